@@ -377,7 +377,7 @@ impl Bully {
     }
 
     /// Records a peer's message of another protocol, which also shows that the peer is alive.
-    pub fn heard(&mut self, from: NodeId) {
+    pub fn mark_alive(&mut self, from: NodeId) {
         if let Some(peer) = self.peers.get_mut(&from) {
             peer.record_message(self.now);
         }

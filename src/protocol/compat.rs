@@ -2,12 +2,15 @@
 
 use crate::ask::{Ask, Done};
 use crate::description::{Description, Facts};
-use crate::durable::Durable;
+use crate::durable::{Durable, InstanceState};
 use crate::eventual::Eventual;
 use crate::host::Host;
+use crate::log::Log;
 use crate::overlay::Overlay;
+use crate::quorum::Members;
+use crate::recovery::{Recovery, state::Part};
 use crate::register::Register;
-use crate::types::NodeId;
+use crate::types::{Instance, NodeId};
 use crate::{Event, Message, Out, Record};
 
 pub(crate) mod in_root {
@@ -294,4 +297,34 @@ impl Ask {
     pub fn without_room(&self, node: NodeId) -> Done {
         self.disk_full_result(node)
     }
+}
+
+/// Defines the former name of each of these methods.
+macro_rules! renamed {
+    ($($owner:ty: $([$const:tt])? $old:ident => $new:ident($this:ident: $receiver:ty $(, $name:ident: $type:ty)*) $(-> $result:ty)?;)*) => {$(
+        impl $owner {
+            #[doc(hidden)]
+            #[deprecated(since = "0.3.0", note = "renamed: see `renamed!` in synod-protocol's `compat.rs`")]
+            pub $($const)? fn $old($this: $receiver $(, $name: $type)*) $(-> $result)? {
+                $this.$new($($name),*)
+            }
+        }
+    )*};
+}
+
+renamed! {
+    crate::bully::Bully: heard => mark_alive(self: &mut Self, from: NodeId);
+    crate::eventual::board::Board: [const] memory => durable(self: &Self) -> &crate::eventual::state::DurableState;
+    Host: memory_status => recovery_status(self: &Self) -> crate::recovery::Status;
+    Log: [const] alarmed => incomplete_epoch(self: &Self) -> Option<crate::types::Ballot>;
+    Log: farewell => broadcast_committed(self: &mut Self, out: &mut Out);
+    Log: [const] memory => durable(self: &Self) -> &crate::log::state::DurableState;
+    Log: tell_committed => notify_committed(self: &mut Self, to: NodeId);
+    crate::paxos::Paxos: remembered => cached_state(self: &Self, instance: &Instance) -> Option<&InstanceState>;
+    Recovery: begin_anew => set_restart_count(self: &mut Self, restarts: u64);
+    Recovery: has_heard_enough => has_enough_responses(self: &Self, part: Part, members: &Members) -> bool;
+    Recovery: is_forgotten => is_lost(self: &Self, part: Part) -> bool;
+    Recovery: [const] memory => durable(self: &Self) -> &crate::recovery::state::DurableState;
+    Register: [const] memory => durable(self: &Self) -> &crate::register::state::DurableState;
+    crate::tpc::Tpc: [const] memory => durable(self: &Self) -> &crate::tpc::state::DurableState;
 }

@@ -255,11 +255,11 @@ impl Steps for Eventual {
     fn abandon(&mut self, _: &mut Out) {}
 
     fn is_blank(&self) -> bool {
-        self.board.memory().is_blank()
+        self.board.durable().is_blank()
     }
 
     fn changes(&self) -> u64 {
-        self.board.memory().changes
+        self.board.durable().changes
     }
 
     fn check_invariants(&self) {
@@ -336,7 +336,7 @@ impl Protocol for Eventual {
     /// Continues the previous board's change numbers; otherwise a client that watches from an old number would miss
     /// changes.
     fn follow(&mut self, before: &Self, out: &mut Out) {
-        self.board.continue_numbering(before.board.memory().changes_once_forgotten());
+        self.board.continue_numbering(before.board.durable().changes_once_forgotten());
         self.save(out);
     }
 
@@ -381,7 +381,7 @@ impl Recoverable for Eventual {
 
     /// Keeps the entries, and resets the version vectors.
     fn on_state_loss(&mut self, losses: u64, _: &mut Out) {
-        let mut durable = self.board.memory().clone();
+        let mut durable = self.board.durable().clone();
         durable.forget();
         self.board = Board::new(durable);
         self.repairs.clear();
@@ -466,7 +466,7 @@ impl Eventual {
 
     /// Persists a local operation, and propagates it.
     fn issue(&mut self, id: Option<Stamp>, text: Option<Arc<str>>, out: &mut Out) -> Stamp {
-        let previous = self.board.memory().versions.of(self.id);
+        let previous = self.board.durable().versions.of(self.id);
         let stamp = self.next_stamp();
         self.clock = self.clock.max(stamp.clock);
         let operation = Operation { id: id.unwrap_or(stamp), stamp, text };
@@ -502,7 +502,7 @@ impl Eventual {
     fn record_progress(&mut self, from: NodeId, have: &Have) {
         self.advance_clock(have.clock);
         let own = have.versions.of(self.id).min(self.clock);
-        if own > self.board.memory().versions.of(self.id) {
+        if own > self.board.durable().versions.of(self.id) {
             if self.lost.is_none() {
                 // The running repairs would let this node cover operations that it did not receive completely.
                 self.repairs.clear();
@@ -523,7 +523,7 @@ impl Eventual {
         if self.has_gap(from, previous) {
             return self.repair(from, out);
         }
-        if !self.board.memory().versions.covers(operation.stamp) {
+        if !self.board.durable().versions.covers(operation.stamp) {
             self.board.put(&operation, false);
             self.board.cover(from, operation.stamp.clock);
             self.save(out);
@@ -552,13 +552,13 @@ impl Eventual {
 
     /// Whether every member is known to have everything that this node has.
     fn is_in_sync(&self) -> bool {
-        let mine = &self.board.memory().versions;
+        let mine = &self.board.durable().versions;
         self.repairs.is_empty()
             && self.members.others(self.id).all(|peer| self.known.get(&peer).is_some_and(|have| have.versions == *mine))
     }
 
     fn progress(&self) -> Have {
-        let durable = self.board.memory();
+        let durable = self.board.durable();
         let (versions, forgotten) = (durable.versions.clone(), durable.forgotten.clone());
         Have { clock: self.clock, versions, forgotten, digest: self.board.digest() >> 2 }
     }
@@ -595,12 +595,12 @@ impl Eventual {
         let everywhere = self.stable_vector();
         Status {
             clock: self.clock,
-            versions: self.board.memory().versions.clone(),
+            versions: self.board.durable().versions.clone(),
             digest: self.board.digest(),
             posts: self.board.len() - self.board.tombstones().len(),
             tombstones: self.board.tombstones().len(),
             pending: self.board.entries(None).filter(|(_, entry)| !everywhere.covers(entry.stamp)).count(),
-            changes: self.board.memory().changes,
+            changes: self.board.durable().changes,
             astray: self.is_newcomer() || self.members.others(self.id).any(|peer| self.needs_full_state_from(peer)),
         }
     }
@@ -629,7 +629,7 @@ impl Eventual {
         // their posts, so that it recognises later operations on them as obsolete. It collects a batch at a time,
         // because each early collection restarts all full state transfers.
         let too_many = if left > most { left - most + most / 4 } else { 0 };
-        let versions = &self.board.memory().versions;
+        let versions = &self.board.durable().versions;
         let known = |tombstone: &&Tombstone| versions.covers(tombstone.id) && versions.covers(tombstone.stamp);
         let oldest =
             self.board.tombstones().iter().filter(|tombstone| !going.contains(tombstone)).filter(known).take(too_many);
@@ -647,7 +647,7 @@ impl Eventual {
 
     /// The stable version vector: the element-wise minimum of the vectors that all members have reported.
     fn stable_vector(&self) -> VectorClock {
-        let mut everywhere = self.board.memory().versions.clone();
+        let mut everywhere = self.board.durable().versions.clone();
         for peer in self.members.others(self.id) {
             match self.known.get(&peer) {
                 Some(have) => everywhere.meet(&have.versions),
@@ -692,7 +692,7 @@ impl Eventual {
     /// After a membership change, stops waiting for lost operations that only removed members knew.
     fn abandon_unrecoverable(&mut self, out: &mut Out) {
         if self.lost.is_some() {
-            self.lost = self.own_clock_at_peers().filter(|own| *own > self.board.memory().versions.of(self.id));
+            self.lost = self.own_clock_at_peers().filter(|own| *own > self.board.durable().versions.of(self.id));
             if !self.may_have_lost_operations() {
                 self.reissue_operations(out);
             }
@@ -702,7 +702,7 @@ impl Eventual {
     /// After recovery, gives new stamps to the operations that this node accepted before it detected its state loss.
     /// Otherwise its next operation would make peers appear to cover them, and they would never be requested.
     fn reissue_operations(&mut self, out: &mut Out) {
-        let durable = self.board.memory();
+        let durable = self.board.durable();
         let covered = durable.versions.of(self.id);
         let is_unsent = |stamp: Stamp| stamp.server == self.id && stamp.clock > covered;
         let unsent = durable.entries.iter().filter(|(_, entry)| is_unsent(entry.stamp));
@@ -733,7 +733,7 @@ fn is_collectable(tombstone: &Tombstone, everywhere: &VectorClock) -> bool {
 impl Eventual {
     /// Lamport's clock condition: a new operation is ordered after all that its server has seen.
     fn next_stamp(&self) -> Stamp {
-        let seen = if !mutant!(ClockSeesNothing) { self.clock } else { self.board.memory().versions.of(self.id) };
+        let seen = if !mutant!(ClockSeesNothing) { self.clock } else { self.board.durable().versions.of(self.id) };
         Stamp { clock: seen + 1, server: self.id }
     }
 
@@ -745,7 +745,7 @@ impl Eventual {
 
     /// A node covers a server's operations in order, so a missing predecessor needs a repair.
     fn has_gap(&self, server: NodeId, previous: u64) -> bool {
-        self.board.memory().versions.of(server) < previous && !mutant!(GapsIgnored)
+        self.board.durable().versions.of(server) < previous && !mutant!(GapsIgnored)
     }
 
     /// The board follows every membership change in the replicated log.
@@ -755,7 +755,7 @@ impl Eventual {
 
     /// A joining node without a board must receive one before it accepts writes: see [`Refusal::Newcomer`].
     fn await_board_if_blank(&mut self) {
-        let is_blank = self.board.memory().versions == VectorClock::default();
+        let is_blank = self.board.durable().versions == VectorClock::default();
         self.newcomer = (is_blank && !mutant!(NewcomerWrites)).then(BTreeSet::new);
     }
 
@@ -769,7 +769,7 @@ impl Eventual {
     /// Whether this node needs a full state transfer from the peer before sending it anything: it was away longer than
     /// the peer retains tombstones, or has lost state.
     fn needs_full_state_from(&self, peer: NodeId) -> bool {
-        let versions = &self.board.memory().versions;
+        let versions = &self.board.durable().versions;
         let lacks = self.known.get(&peer).is_some_and(|have| !versions.covers_all(&have.forgotten));
         (self.lost.is_some() || lacks) && !mutant!(NeverAstray)
     }

@@ -196,7 +196,7 @@ impl Host {
             fork_rng(&mut rng)
         });
         let mut recovery = Recovery::new(id, recovery, recovery_rng.unwrap_or_else(|| fork_rng(&mut rng)));
-        recovery.begin_anew(restart_count);
+        recovery.set_restart_count(restart_count);
         recovery.set_lacks_contacts(contacts.members().others(id).next().is_none());
         let mut host = Self {
             id,

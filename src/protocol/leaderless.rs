@@ -109,7 +109,8 @@ impl Page {
     /// A running node's rows after a name; `None` if it may have lost some.
     #[must_use]
     pub fn of_host(host: &Host, after: Option<&Name>) -> Option<Self> {
-        let (registers, board) = (host.protocol::<Register>()?.memory(), host.protocol::<Eventual>()?.board().memory());
+        let (registers, board) =
+            (host.protocol::<Register>()?.durable(), host.protocol::<Eventual>()?.board().durable());
         let paxos = host.paxos();
         let instances = match after {
             None => Some(paxos.states_from(Unbounded)),
@@ -118,7 +119,7 @@ impl Page {
         };
         let covered = board.versions.iter().map(|(node, clock)| (node.number(), clock)).collect();
         let page = Self { covered, ..Self::first(rows(instances.into_iter().flatten(), registers, board, after)) };
-        let is_recovering = paxos.is_recovering() || host.recovery().is_forgotten(Part::Register);
+        let is_recovering = paxos.is_recovering() || host.recovery().is_lost(Part::Register);
         (!is_recovering && !paxos.has_read_failed()).then_some(page)
     }
 

@@ -350,7 +350,7 @@ impl Log {
 
     /// The durable state.
     #[must_use]
-    pub const fn memory(&self) -> &DurableState {
+    pub const fn durable(&self) -> &DurableState {
         &self.durable
     }
 

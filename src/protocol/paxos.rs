@@ -154,7 +154,7 @@ impl Paxos {
 
     /// The state of an instance, if it is in memory; [`Paxos::state`] reads the archive too.
     #[must_use]
-    pub fn remembered(&self, instance: &Instance) -> Option<&InstanceState> {
+    pub fn cached_state(&self, instance: &Instance) -> Option<&InstanceState> {
         self.instances.get(instance)
     }
 

@@ -269,7 +269,7 @@ impl Recovery {
 
     /// The durable state.
     #[must_use]
-    pub const fn memory(&self) -> &DurableState {
+    pub const fn durable(&self) -> &DurableState {
         &self.durable
     }
 
@@ -680,7 +680,7 @@ impl Recovery {
 
     /// Whether enough members have responded completely.
     #[must_use]
-    pub fn has_heard_enough(&self, part: Part, members: &Members) -> bool {
+    pub fn has_enough_responses(&self, part: Part, members: &Members) -> bool {
         let Some(inquiry) = self.inquiries.get(&part).filter(|_| self.wants(part)) else { return false };
         let intact = inquiry.done.difference(&inquiry.salvaged);
         intact.filter(|node| members.contains(**node) && **node != self.id).count() >= needed(members)
@@ -722,7 +722,7 @@ impl Recovery {
     }
 
     /// Sets the restart count after a new generation, a restart or a reset. Earlier responses no longer count.
-    pub fn begin_anew(&mut self, restarts: u64) {
+    pub fn set_restart_count(&mut self, restarts: u64) {
         Arc::make_mut(&mut self.identity).restarts = restarts;
         self.discard_responses();
     }
@@ -781,7 +781,7 @@ impl std::hash::Hash for Recovery {
 impl Recovery {
     /// Whether a part may have lost data, so that its protocol must not vote.
     #[must_use]
-    pub fn is_forgotten(&self, part: Part) -> bool {
+    pub fn is_lost(&self, part: Part) -> bool {
         (self.is_blank() || self.durable.forgotten.contains(&part)) && !mutant!(ForgottenVotes)
     }
 

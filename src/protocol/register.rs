@@ -360,7 +360,7 @@ impl Register {
 
     /// This node's copies.
     #[must_use]
-    pub const fn memory(&self) -> &DurableState {
+    pub const fn durable(&self) -> &DurableState {
         &self.durable
     }
 

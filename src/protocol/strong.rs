@@ -218,7 +218,7 @@ impl Strong {
     /// Handles a message from another node. Messages that are not about the log are accepted only from members.
     pub fn on_message(&mut self, from: NodeId, message: super::Message, out: &mut Out) {
         if from != self.id {
-            self.bully.heard(from);
+            self.bully.mark_alive(from);
         }
         if let super::Message::Bully(message) = &message
             && let Some(time) = message.log_time()
@@ -388,7 +388,7 @@ impl Strong {
         let leaving = self.log.leaving();
         if self.log.leads().is_some() && !self.is_member() && leaving.is_none() {
             debug!("{} steps down: it was removed from the cluster", self.id);
-            self.log.farewell(out);
+            self.log.broadcast_committed(out);
         }
         self.bully.set_members(self.log.members(), leaving, out);
     }
@@ -402,7 +402,7 @@ impl Strong {
     pub(super) fn settle(&mut self, out: &mut Out) {
         loop {
             self.update_election_members(out);
-            let (epoch, length) = self.log.memory().rank();
+            let (epoch, length) = self.log.durable().rank();
             self.bully.set_rank(epoch, length);
             self.bully.set_may_lead(self.may_lead());
             let notices = self.log.take_notices();
@@ -456,7 +456,7 @@ impl Strong {
             }
             LogNotice::Discarded { epoch, after } => self.return_unsent_calls(epoch, after, out),
             LogNotice::Deposed(higher) => {
-                if let Some(epoch) = higher.or_else(|| self.log.memory().promised) {
+                if let Some(epoch) = higher.or_else(|| self.log.durable().promised) {
                     self.report_deposed(epoch, out);
                 }
             }
@@ -486,7 +486,7 @@ impl Strong {
 
     /// Replaces the state by the log's snapshot, if that is ahead.
     fn apply_snapshot(&mut self, out: &mut Out) {
-        if let Some(snapshot) = self.log.memory().snapshot.as_ref().filter(|snapshot| snapshot.slot > self.applied) {
+        if let Some(snapshot) = self.log.durable().snapshot.as_ref().filter(|snapshot| snapshot.slot > self.applied) {
             (self.services, self.applied) = (snapshot.state.clone(), snapshot.slot);
             self.reported.snapshot = self.applied;
             self.clock.observe_snapshot(self.id, &self.log, &self.services);
@@ -504,7 +504,7 @@ impl Strong {
         self.apply_snapshot(out);
         while self.applied < committed && self.bulk_left > 0 {
             let slot = self.applied + 1;
-            let Some(entry) = self.log.memory().entries.get(slot) else { break };
+            let Some(entry) = self.log.durable().entries.get(slot) else { break };
             let (epoch, command) = (entry.epoch, entry.command.clone());
             let at = Position { epoch: epoch.round, counter: slot };
             let bytes: &[u8] = match &command {
@@ -535,7 +535,7 @@ impl Strong {
                 let added = self.added.filter(|(_, of, added)| (*of, *added) == (epoch, slot) && appended == epoch);
                 if let Some((node, ..)) = added {
                     self.unconfirmed = Some((origin, at, self.now_ticks));
-                    self.log.tell_committed(node);
+                    self.log.notify_committed(node);
                 } else if is_same_entry(appended, epoch) {
                     self.send_result(origin, reply, self.applied, out);
                 } else {
@@ -594,7 +594,7 @@ impl Strong {
         if self.deadlines.has_inherited() || !self.deadlines.is_current(self.applied) || self.log.leads().is_none() {
             return self.deadlines.has_inherited();
         }
-        let (now_ms, unapplied) = (self.time_ms(), self.log.memory().commands_after(self.applied));
+        let (now_ms, unapplied) = (self.time_ms(), self.log.durable().commands_after(self.applied));
         let is_any_active = self.deadlines.inherit(self.services.sessions(), unapplied, now_ms);
         if is_any_active
             && self.services.version() >= V6
@@ -688,7 +688,7 @@ impl Strong {
 
     /// Whether `node` leads, and this node has promised no later epoch, whose leader is about to be announced.
     fn is_led_by(&self, node: NodeId) -> bool {
-        self.leader().is_some_and(|(leader, epoch)| leader == node && Some(epoch) >= self.log.memory().promised)
+        self.leader().is_some_and(|(leader, epoch)| leader == node && Some(epoch) >= self.log.durable().promised)
     }
 
     fn request_transfer(&mut self, out: &mut Out) {
@@ -772,7 +772,7 @@ impl Strong {
     pub fn check_invariants(&self) {
         self.bully.check_invariants();
         self.log.check_invariants();
-        assert!(self.applied <= self.log.memory().committed, "applied index exceeds commit index");
+        assert!(self.applied <= self.log.durable().committed, "applied index exceeds commit index");
     }
 }
 
@@ -791,7 +791,7 @@ fn is_same_entry(appended: Ballot, committed: Ballot) -> bool {
 impl Strong {
     /// Only committed entries are applied.
     fn last_applicable_slot(&self) -> u64 {
-        if !mutant!(AppliesUncommitted) { self.log.memory().committed } else { self.log.memory().length() }
+        if !mutant!(AppliesUncommitted) { self.log.durable().committed } else { self.log.durable().length() }
     }
 
     /// Applying is deterministic: a command runs at the time in its entry, never at the local time.
@@ -818,7 +818,7 @@ impl Strong {
     /// Winning the election only starts phase 1. The winner leads once a quorum has promised its epoch.
     fn claim_epoch(&mut self, out: &mut Out) {
         self.campaign(out);
-        if let Some(epoch) = self.log.memory().promised.filter(|_| mutant!(VictoryIsAuthority)) {
+        if let Some(epoch) = self.log.durable().promised.filter(|_| mutant!(VictoryIsAuthority)) {
             self.bully.established(epoch, out);
         }
     }
@@ -827,7 +827,7 @@ impl Strong {
     /// here, because another node may still commit them.
     fn report_deposed(&mut self, epoch: Ballot, out: &mut Out) {
         if mutant!(EarlierEntryTakenBack) {
-            self.return_unsent_calls(epoch, self.log.memory().length(), out);
+            self.return_unsent_calls(epoch, self.log.durable().length(), out);
         }
         self.bully.deposed(epoch, out);
     }
@@ -835,7 +835,7 @@ impl Strong {
     /// Each epoch starts without session deadlines, because other leaders may have renewed the sessions meanwhile.
     fn reset_deadlines(&mut self) {
         if !mutant!(SessionTimeKept) {
-            self.deadlines = Deadlines::with_barrier(self.log.memory().length());
+            self.deadlines = Deadlines::with_barrier(self.log.durable().length());
         }
     }
 

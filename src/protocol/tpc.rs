@@ -439,7 +439,7 @@ impl Tpc {
 
     /// This node's durable state, including its accounts.
     #[must_use]
-    pub const fn memory(&self) -> &DurableState {
+    pub const fn durable(&self) -> &DurableState {
         &self.durable
     }
 

@@ -108,7 +108,7 @@ fn only_lab_nodes_adopt_a_peers_restart_count_and_only_if_plausible() {
         let identity = Some(Arc::new(Identity { restarts, ..Identity::default() }));
         let prepare = paxos::Message::Prepare { instance: instance(), ballot: ballot(round) };
         host.on_message(Sender { from, generation: Some(1), identity }, prepare.into(), &mut Out::default());
-        let promised = host.paxos().remembered(&instance()).unwrap().promised.unwrap();
+        let promised = host.paxos().cached_state(&instance()).unwrap().promised.unwrap();
         assert_eq!((host.restarts(), promised.round), restarts_and_promise, "lab: {lab}, the sender's: {restarts}");
     }
 }

@@ -90,7 +90,7 @@ impl Counterfactual {
     pub fn holds(&self, story: &Story) -> bool {
         let (Some(mut nodes), Some(chosen)) = (self.nodes(story), &story.chosen) else { return false };
         let has_won = |node: &Paxos| {
-            let decided = node.remembered(&Instance::default()).and_then(|state| state.decided.as_ref());
+            let decided = node.cached_state(&Instance::default()).and_then(|state| state.decided.as_ref());
             decided.is_some_and(|(_, value)| value.as_str() == self.value)
         };
         let retries = if matches!(self.branch, Branch::Begin(_)) { 0 } else { RETRIES };

@@ -112,7 +112,7 @@ impl NodeState {
             state.eventual = newest.map(|(id, _, text)| Post { id: id.to_string(), text: short(text) }).collect();
             state.eventual.reverse();
         }
-        let held = host.protocol::<Register>().and_then(|register| register.memory().registers.get(NAME));
+        let held = host.protocol::<Register>().and_then(|register| register.durable().registers.get(NAME));
         state.register = held.map(|held| (short(&unambiguous(&held.value)), held.timestamp.to_string()));
         state
     }
@@ -122,7 +122,7 @@ impl NodeState {
         let status = bully.status();
         let posts = services.board_newest(MAX_ITEMS).into_iter();
         let lines = services.file_read(NAME).map(|file| file.lines).unwrap_or_default();
-        let length = strong.log().memory().length();
+        let length = strong.log().durable().length();
         Self {
             role: match status.state {
                 State::Looking => Role::Searching,
@@ -204,7 +204,7 @@ impl NodeState {
 
 impl Entry {
     fn of(strong: &Strong, index: u64) -> Option<Self> {
-        let log = strong.log().memory();
+        let log = strong.log().durable();
         let entry = log.entries.get(index)?;
         let command = match &entry.command {
             Command::Noop | Command::Identify(_) => "new epoch".to_owned(),

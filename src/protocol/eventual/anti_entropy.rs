@@ -57,7 +57,7 @@ impl Eventual {
         } else {
             out.send(from, Message::Tell(self.build_page(&ask, whole)));
         }
-        if !self.board.memory().versions.covers_all(&ask.have.versions) && !self.repairs.contains_key(&from) {
+        if !self.board.durable().versions.covers_all(&ask.have.versions) && !self.repairs.contains_key(&from) {
             self.repair(from, out);
         }
     }
@@ -115,7 +115,7 @@ impl Eventual {
         let Some(Repair { whole, target: Some(target), received, .. }) = self.repairs.remove(&from) else { return };
         let Target { versions, forgotten, .. } = target;
         if whole {
-            let durable = self.board.memory();
+            let durable = self.board.durable();
             // Entries that the other node covers but does not have were deleted there.
             let gone = durable.entries.keys().filter(|id| versions.covers(**id) && !received.contains(id));
             let gone: Vec<Stamp> = gone.copied().collect();
@@ -153,7 +153,7 @@ impl Repair {
 impl Eventual {
     /// A peer gets the full state on request, or if it does not cover the deletes whose tombstones were collected.
     fn must_send_full_state(&self, ask: &Ask) -> bool {
-        (ask.whole || !ask.have.versions.covers_all(&self.board.memory().forgotten)) && !mutant!(NeverAstray)
+        (ask.whole || !ask.have.versions.covers_all(&self.board.durable().forgotten)) && !mutant!(NeverAstray)
     }
 }
 

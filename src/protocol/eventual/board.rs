@@ -186,7 +186,7 @@ impl Board {
 
     /// The durable state.
     #[must_use]
-    pub const fn memory(&self) -> &DurableState {
+    pub const fn durable(&self) -> &DurableState {
         &self.durable
     }
 

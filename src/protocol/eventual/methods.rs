@@ -208,7 +208,7 @@ impl Method for Watch {
         let (me, since) = (node_info.id, self.since);
         let look = move |host: &Host, last: bool| match readable_board(me, host) {
             Ok(eventual) => {
-                poll_changes(eventual.board(), since, host.recovery().memory().life.nonce, last).map(Plan::Answer)
+                poll_changes(eventual.board(), since, host.recovery().durable().life.nonce, last).map(Plan::Answer)
             }
             Err(fault) => Some(Plan::Answer(Err(fault))),
         };
@@ -222,7 +222,7 @@ fn poll_changes(board: &Board, since: WatchCursor, nonce: u64, last: bool) -> Op
         return Some(Err(OTHER_HISTORY.fault(format!(
             "position {since} was issued by another node, or before this node started; the changes since then are \
              unknown; list again, and resume from change {}",
-            board.memory().changes
+            board.durable().changes
         ))));
     }
     let Some(changes) = board.changes_since(since.counter) else {
@@ -230,7 +230,7 @@ fn poll_changes(board: &Board, since: WatchCursor, nonce: u64, last: bool) -> Op
             "the changes after {} are not all retained (as after a restart), or that change does not exist yet; this \
              node is at {}: list again, and resume from there",
             since.counter,
-            board.memory().changes
+            board.durable().changes
         );
         return Some(Err(FORGOTTEN.fault(text)));
     };

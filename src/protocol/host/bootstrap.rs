@@ -86,7 +86,7 @@ impl Host {
 
     /// Whether this node has never held client data, and knows of no such data and of no membership change.
     pub(super) fn is_unused(&self) -> bool {
-        let durable = self.recovery.memory();
+        let durable = self.recovery.durable();
         !durable.cluster.is_used
             && durable.cluster.cluster.view.is_none()
             && durable.damages.is_empty()
@@ -96,7 +96,7 @@ impl Host {
 
     /// Whether a recovering node may bootstrap after all, because every known node confirms that the cluster is unused.
     pub(super) fn may_bootstrap_again(&self) -> bool {
-        self.recovery.memory().forgotten.contains(&Part::Log)
+        self.recovery.durable().forgotten.contains(&Part::Log)
             && self.proposed_members().is_some()
             && self.recovery.are_all_unused(self.members(), self.contacts.members())
             && self.is_unused()
@@ -124,8 +124,8 @@ impl Host {
     /// Only data written through a quorum count, because only then does the cluster have enough nodes to restore the
     /// peer. A node of the eventual board recovers its lost operations through the board's own protocol.
     pub(super) fn has_no_votes(&self) -> bool {
-        let durable = self.recovery.memory();
-        let has_log = self.log().is_some_and(|log| log.memory().accepted.is_some());
+        let durable = self.recovery.durable();
+        let has_log = self.log().is_some_and(|log| log.durable().accepted.is_some());
         let is_intact = durable.forgotten.is_empty() && durable.damages.is_empty() || mutant!(DamageCountsAsBlank);
         !self.has_accepted() && !has_log && is_intact
     }

@@ -37,7 +37,7 @@ impl Host {
             version: VERSION,
             epoch: position.epoch,
             applied: strong.applied(),
-            chain: strong.log().memory().entries.hash_at(strong.applied()).map(u64::cast_signed),
+            chain: strong.log().durable().entries.hash_at(strong.applied()).map(u64::cast_signed),
             states: strong.state_hashes().take(2).map(|(slot, hash)| (slot, hash.cast_signed())).collect(),
             restarts: self.identity().restarts,
             names,
@@ -57,7 +57,7 @@ impl Host {
     /// `None` if this node has no digest at the same log index.
     fn has_same_log(&self, theirs: &Digests) -> Option<bool> {
         let strong = self.comparable_log()?;
-        let chains = strong.log().memory().entries.hash_at(theirs.applied).zip(theirs.chain);
+        let chains = strong.log().durable().entries.hash_at(theirs.applied).zip(theirs.chain);
         // Epochs never decrease along a log, which reveals a fork even after the entries are compacted.
         let is_forked = theirs.epoch > strong.services().applied().epoch
             || chains.is_some_and(|(own, other)| own.cast_signed() != other);

@@ -163,7 +163,7 @@ impl Host {
 
     /// Whether this node's cluster can serve clients, as far as the node knows.
     pub(super) fn has_quorum(&self) -> bool {
-        let is_alone = self.log().is_some_and(|log| log.memory().votes() && log.members().iter().eq([self.id]));
+        let is_alone = self.log().is_some_and(|log| log.durable().votes() && log.members().iter().eq([self.id]));
         is_alone || self.strong.as_ref().is_some_and(|strong| strong.leader().is_some())
     }
 

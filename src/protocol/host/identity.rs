@@ -55,7 +55,7 @@ impl Host {
     /// The cluster's ID, initial members and acceptors, as far as this node knows them.
     #[must_use]
     pub const fn cluster(&self) -> &Cluster {
-        &self.recovery.memory().cluster.cluster
+        &self.recovery.durable().cluster.cluster
     }
 
     /// The last node of another cluster that has sent a message, and its cluster.
@@ -105,7 +105,7 @@ impl Host {
     /// cluster ID queries an unknown peer, and adopts the peer's ID if the peer accepts its boot ID.
     fn check_unidentified(&mut self, sender: &Sender, message: &Message, out: &mut Out) -> Screening {
         let (from, Some(theirs)) = (sender.from, &sender.identity) else { return Ok(()) };
-        let (durable, life) = (self.recovery.memory(), self.identity().life);
+        let (durable, life) = (self.recovery.durable(), self.identity().life);
         let is_known = durable.heard.get(&from).is_some_and(|known| known.life == theirs.life);
         let reports_rollback = matches!(message, Message::Recovery(Recovery::Remember { .. }))
             || theirs.incarnations.get(&self.id).is_some_and(|known| *known > life.incarnation);
@@ -136,7 +136,7 @@ impl Host {
             return own != other && !is_other_generation && !ours.succeeds(theirs) && !self.has_taken_part_in(theirs);
         }
         let differs = ours.initial.as_ref().zip(theirs.initial.as_ref()).is_some_and(|(own, other)| own != other);
-        differs && self.log().is_none_or(|log| log.memory().members_at(u64::MAX).is_none())
+        differs && self.log().is_none_or(|log| log.durable().members_at(u64::MAX).is_none())
     }
 
     /// Whether `theirs` results from a forced recovery of this node's cluster that included this node's state. That
@@ -144,7 +144,7 @@ impl Host {
     fn has_taken_part_in(&self, theirs: &Cluster) -> bool {
         theirs.succeeds(self.cluster())
             && theirs.view_number() >= self.cluster().view_number()
-            && self.strong.as_ref().is_none_or(|strong| strong.is_member() || !strong.log().memory().votes())
+            && self.strong.as_ref().is_none_or(|strong| strong.is_member() || !strong.log().durable().votes())
     }
 
     /// Whether `theirs` replaces this node's cluster ID. A lab that is wiped while its ID spreads may choose a second
@@ -155,7 +155,7 @@ impl Host {
     }
 
     pub(super) fn save_cluster(&mut self, cluster: Cluster, out: &mut Out) {
-        let stored = Stored { cluster, generation: self.generation(), ..self.recovery.memory().cluster.clone() };
+        let stored = Stored { cluster, generation: self.generation(), ..self.recovery.durable().cluster.clone() };
         self.save_stored(stored, out);
     }
 
@@ -204,7 +204,7 @@ impl Host {
 
     /// Passes the applied limits on instances to Paxos, and whether the cluster has had a leader.
     pub(super) fn update_paxos(&mut self) {
-        self.paxos.set_bootstrapping(self.log().is_some_and(|log| log.memory().accepted.is_none()));
+        self.paxos.set_bootstrapping(self.log().is_some_and(|log| log.durable().accepted.is_none()));
         self.strong.iter().for_each(|strong| self.paxos.set_byte_limit(strong.services().instance_byte_limit()));
         let limit = self.strong.as_ref().and_then(|strong| strong.services().instance_limit());
         self.paxos.set_instance_limit(limit.map(|limit| usize::try_from(limit).unwrap_or(usize::MAX)));
@@ -213,7 +213,7 @@ impl Host {
     /// Passes the cluster's identity to the log, and the addresses that it must keep beside those of its members.
     pub(super) fn configure_log(&mut self) {
         let ClusterIdentity { initial_members, candidate_id, .. } = &self.cluster_identity;
-        let (cluster, generation) = (&self.recovery.memory().cluster.cluster, self.generation());
+        let (cluster, generation) = (&self.recovery.durable().cluster.cluster, self.generation());
         let candidate = cluster.id.is_none().then_some(ClusterId { random: *candidate_id, generation });
         let Some(strong) = &mut self.strong else { return };
         strong.identify(initial_members, cluster.initial.is_some(), candidate);

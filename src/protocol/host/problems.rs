@@ -57,7 +57,7 @@ impl Host {
     pub fn problems(&self) -> Vec<Problem> {
         let (id, Some(strong)) = (self.id, &self.strong) else { return Vec::new() };
         // After a membership change, a contact that is no member may have been removed, and its machine reused.
-        let has_changed = strong.log().memory().members_at(u64::MAX).is_some();
+        let has_changed = strong.log().durable().members_at(u64::MAX).is_some();
         let is_relevant = |node: &NodeId| !has_changed || strong.log().members().contains(*node);
         let rivals: Vec<NodeId> = self.contacts.rivals.iter().copied().filter(is_relevant).collect();
         let refuses = rivals.len() >= strong.log().members().majority();

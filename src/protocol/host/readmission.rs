@@ -19,13 +19,13 @@ use crate::types::{Instance, NodeId};
 
 /// How long a sole member listens after a start, in ticks. If its directory was rolled back to a time when it was
 /// alone, the present members call it within a few heartbeats.
-const LISTEN_TICKS: u64 = 30;
+pub(super) const LISTEN_TICKS: u64 = 30;
 
 /// The volatile state of a readmission; the recovery protocol keeps the lost parts and the responses.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Readmission {
     /// The remaining ticks for which a sole member listens for former peers before it votes.
-    listening_ticks: u64,
+    pub(super) listening_ticks: u64,
     /// Whether this process has changed the cluster's ID in a forced recovery.
     has_changed_id: bool,
 }
@@ -115,7 +115,7 @@ impl Host {
         self.readmission.listening_ticks = remaining;
         self.update_recovering();
         // Resumes the calls that waited for the listening period to end.
-        if remaining == 0 && !self.recovery.is_forgotten(Part::Register) {
+        if remaining == 0 && !self.recovery.is_lost(Part::Register) {
             let losses = self.losses();
             self.registered.of_part_mut(Part::Register).for_each(|protocol| _ = protocol.recovered(losses, out));
         }
@@ -166,7 +166,7 @@ impl Host {
 
     /// Notifies each protocol whether it must abstain from voting.
     pub(super) fn update_recovering(&mut self) {
-        let is_recovering = |part| self.recovery.is_forgotten(part) || self.readmission.is_listening(part);
+        let is_recovering = |part| self.recovery.is_lost(part) || self.readmission.is_listening(part);
         self.paxos.set_recovering(is_recovering(Part::Single));
         self.strong.iter_mut().for_each(|strong| strong.set_recovering(is_recovering(Part::Log)));
         let losses = self.losses();
@@ -177,19 +177,19 @@ impl Host {
 
     /// How many times this node has lost state.
     const fn losses(&self) -> u64 {
-        self.recovery.memory().life.count()
+        self.recovery.durable().life.count()
     }
 
     // Responding to a recovering peer.
 
     fn on_inquire(&mut self, from: NodeId, inquiry: Inquiry, out: &mut Out) {
         let Inquiry { part, incarnation, after, learn, is_forced } = inquiry;
-        let known = self.recovery.memory().heard.get(&from).map(|known| known.life.incarnation);
+        let known = self.recovery.durable().heard.get(&from).map(|known| known.life.incarnation);
         if known != Some(incarnation) {
             return out.ignore(from, "the request is not from the sender's current incarnation");
         }
         let (is_intact, log) = (self.is_intact(part), self.log().filter(|_| part == Part::Log));
-        let is_salvaged = is_forced && (!is_intact || log.is_some_and(|log| !log.memory().votes()));
+        let is_salvaged = is_forced && (!is_intact || log.is_some_and(|log| !log.durable().votes()));
         let responds = is_intact || is_salvaged;
         let learned = self.paxos.pending_page(learn.as_deref().filter(|_| responds)).map(Box::new);
         let sends_page = responds && may_send_open_instances(learned.as_deref());
@@ -199,7 +199,7 @@ impl Host {
         };
         // A new acceptor may lack the addresses of the initial members, too.
         let referral = matches!(part, Part::Log | Part::Single).then(|| {
-            let members = self.log().and_then(|log| log.memory().members_at(u64::MAX).cloned());
+            let members = self.log().and_then(|log| log.durable().members_at(u64::MAX).cloned());
             Box::new(Referral { members, initial: self.proposed_members(), is_unused: self.is_unused() })
         });
         let retired = self.retired_prefixes_for(page.as_ref());
@@ -283,14 +283,14 @@ impl Host {
         if is_unused && (agrees || !self.members().contains(from)) {
             self.recovery.record_unused_report(from);
         }
-        let mut stored = self.recovery.memory().cluster.clone();
+        let mut stored = self.recovery.durable().cluster.clone();
         stored.is_used |= !is_unused;
         for (node, address) in initial.iter().filter(|_| agrees).flat_map(|initial| initial.addresses()) {
             if stored.cluster.initial.is_some() && !address.is_empty() {
                 stored.addresses.entry(*node).or_insert_with(|| address.clone());
             }
         }
-        if stored == self.recovery.memory().cluster {
+        if stored == self.recovery.durable().cluster {
             self.configure_log();
             self.strong.iter_mut().for_each(|strong| strong.settle(out));
         } else {
@@ -300,7 +300,7 @@ impl Host {
 
     /// Readmits this node for each lost part of its state for which enough peers have responded.
     fn recover(&mut self, out: &mut Out) {
-        let mut lost = self.recovery.memory().forgotten.clone();
+        let mut lost = self.recovery.durable().forgotten.clone();
         let is_bootstrap = self.may_bootstrap_again();
         if is_bootstrap {
             self.adopt_contacts(out);
@@ -337,15 +337,15 @@ impl Host {
     /// voted. A sole member has no peer to query, and waits for an operator.
     fn has_enough_responses(&self, part: Part) -> bool {
         let has_peers = |members: &Members| members.others(self.id).next().is_some();
-        self.configuration_of(part).sets().all(|set| has_peers(set) && self.recovery.has_heard_enough(part, set))
+        self.configuration_of(part).sets().all(|set| has_peers(set) && self.recovery.has_enough_responses(part, set))
     }
 
     /// The status of this node's recovery.
     #[must_use]
-    pub fn memory_status(&self) -> Status {
+    pub fn recovery_status(&self) -> Status {
         self.recovery.status(|part| {
             let configuration = self.configuration_of(part);
-            let lacking = configuration.sets().find(|members| !self.recovery.has_heard_enough(part, members));
+            let lacking = configuration.sets().find(|members| !self.recovery.has_enough_responses(part, members));
             lacking.unwrap_or(&configuration.members).clone()
         })
     }
@@ -365,7 +365,7 @@ impl Host {
     pub(super) fn listen_if_alone(&mut self) {
         let Some(log) = self.log() else { return };
         let acceptors = self.cluster().view.as_ref().map_or_else(|| self.members(), |view| &view.acceptors.members);
-        let has_run = self.identity().life.start > 1 || log.memory().length() > 0;
+        let has_run = self.identity().life.start > 1 || log.durable().length() > 0;
         let is_alone = [log.members(), acceptors].iter().any(|quorum| quorum.iter().eq([self.id]));
         if has_run && is_alone && !mutant!(SoleMemberLeadsAtOnce) {
             self.readmission.listening_ticks = LISTEN_TICKS;
@@ -395,7 +395,7 @@ impl Host {
     /// A node sends only state that it has not lost. The eventual board is exempt: it has no votes, and its own
     /// protocol tracks which peers are complete.
     fn is_intact(&self, part: Part) -> bool {
-        part == Part::Board || !self.recovery.is_forgotten(part) || mutant!(ForgetfulTells)
+        part == Part::Board || !self.recovery.is_lost(part) || mutant!(ForgetfulTells)
     }
 
     /// A page of instances reports every promise and acceptance, except in learned instances that are sent separately.

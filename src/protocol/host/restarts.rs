@@ -45,7 +45,7 @@ impl Host {
     /// to another cluster.
     #[must_use]
     pub fn later_generation(&self) -> Option<u64> {
-        let has_log = self.log().is_some_and(|log| log.memory().length() > 0);
+        let has_log = self.log().is_some_and(|log| log.durable().length() > 0);
         self.restarts.later_generation.filter(|_| self.paxos.instance_count() == 0 && !has_log)
     }
 
@@ -53,7 +53,7 @@ impl Host {
     pub fn restart(&mut self, out: &mut Out) {
         // A promised epoch binds like an acceptance: discarding it within the generation would break the promise.
         let is_empty = self.paxos.instance_count() == 0
-            && self.log().is_none_or(|log| log.memory().promised.is_none())
+            && self.log().is_none_or(|log| log.durable().promised.is_none())
             && self.registered.each().all(|protocol| protocol.is_blank());
         let stays = self.restarts.followed_generation && is_empty && self.identity().restarts == 0;
         self.enter_generation(self.generation().saturating_add(u64::from(!stays)), false, out);
@@ -97,9 +97,9 @@ impl Host {
             && has_cluster_id(sender)
             && !self.options.lab
             && self.cluster().id.is_none()
-            && Part::ALL.into_iter().all(|part| self.recovery.is_forgotten(part))
+            && Part::ALL.into_iter().all(|part| self.recovery.is_lost(part))
             && !self.has_accepted()
-            && self.log().is_some_and(|log| log.memory().end().0 == 0)
+            && self.log().is_some_and(|log| log.durable().end().0 == 0)
         {
             self.recovery.reset_cluster(out);
             self.cluster_identity.reset(self.contacts.listed());
@@ -116,14 +116,14 @@ impl Host {
         if let (Some(strong), Some(options)) = (&mut self.strong, self.options.strong) {
             strong.abandon(out);
             // A restart discards the log, but does not make lost state count as intact.
-            let log = DurableState { proven: strong.log().memory().proven, ..DurableState::default() };
+            let log = DurableState { proven: strong.log().durable().proven, ..DurableState::default() };
             let initial = self.cluster_identity.initial_members().clone();
             *strong = Strong::new(self.id, initial, options, log, fork_rng(&mut self.rng));
         }
         self.update_disk();
         self.registered.each_mut().for_each(|protocol| protocol.abandon(out));
         let members = self.cluster_identity.initial_members().members();
-        let start = Start { id: self.id, founders: members, members, recovery: self.recovery.memory() };
+        let start = Start { id: self.id, founders: members, members, recovery: self.recovery.durable() };
         let fresh = Protocols::new(start, &self.options.registry, Default::default(), |_| fork_rng(&mut self.rng));
         let earlier = std::mem::replace(&mut self.registered, fresh);
         self.update_recovering();
@@ -180,7 +180,7 @@ impl Host {
         let (theirs, ours) = (RestartCount::from(sender.restarts), self.restart_count());
         // A production cluster may have begun as a lab. A node without instances loses nothing by following it.
         let follows = self.shares_lab_with(Some(sender))
-            || self.recovery.is_forgotten(Part::Single) && self.paxos.instance_count() == 0;
+            || self.recovery.is_lost(Part::Single) && self.paxos.instance_count() == 0;
         if follows && theirs.is_ahead_of(ours, MAX_GENERATION_LEAP) {
             if theirs.restarts > ours.restarts {
                 self.enter_restart(theirs, true, out);
@@ -233,7 +233,7 @@ impl Host {
     fn set_restart_count(&mut self, restarts: u64, followed: bool) {
         self.restarts.followed_restart = followed;
         self.disagreements.instances.clear();
-        self.recovery.begin_anew(restarts);
+        self.recovery.set_restart_count(restarts);
     }
 }
 

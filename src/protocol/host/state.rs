@@ -33,10 +33,10 @@ impl Host {
     /// Derived on demand, because the recovery and the log persist the underlying facts.
     pub(super) fn state(&self) -> State {
         match self.log() {
-            _ if self.recovery.is_blank() => State::Empty,
             Some(log) if log.votes() => State::Voting,
-            Some(log) if log.memory().proven && !log.memory().gaps.is_empty() => State::Repairing,
-            None if self.recovery.memory().forgotten.is_empty() => State::Voting,
+            _ if self.recovery.is_blank() => State::Empty,
+            Some(log) if log.durable().proven && !log.durable().gaps.is_empty() => State::Repairing,
+            None if self.recovery.durable().forgotten.is_empty() => State::Voting,
             _ => State::Recovering,
         }
     }

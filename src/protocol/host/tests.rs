@@ -105,7 +105,7 @@ pub(crate) fn message_from_later_generation_is_followed_and_earlier_dropped() {
         if discards {
             // The new generation is on disk before any message or record in it.
             assert_eq!(done.first(), Some(&move_saved), "{case}");
-            let promised = host.paxos().remembered(&Instance::default()).and_then(|state| state.promised);
+            let promised = host.paxos().cached_state(&Instance::default()).and_then(|state| state.promised);
             assert!(promised.is_none_or(|promised| promised == ballot(5, 2)), "{case}");
         }
     }
@@ -193,7 +193,7 @@ fn restart_empties_the_board_and_advances_its_change_number() {
                 disk.apply(&record);
             }
         }
-        let memory = host.protocol::<Eventual>().unwrap().board().memory();
+        let memory = host.protocol::<Eventual>().unwrap().board().durable();
         assert_eq!(*memory, disk.registered.eventual);
         (host.generation(), memory.changes)
     };

@@ -425,7 +425,7 @@ impl Log {
 
     /// Makes the next [`Log::flush`] send a follower the commit index and any missing entries, because a client of that
     /// follower is waiting for them.
-    pub fn tell_committed(&mut self, to: NodeId) {
+    pub fn notify_committed(&mut self, to: NodeId) {
         let Role::Leader(leading) = &mut self.role else { return };
         if let Some(follower) = leading.followers.get_mut(&to) {
             follower.needs_commit = true;
@@ -433,7 +433,7 @@ impl Log {
     }
 
     /// Sends all followers the commit index at once, before this node leaves the cluster.
-    pub fn farewell(&mut self, out: &mut Out) {
+    pub fn broadcast_committed(&mut self, out: &mut Out) {
         let Role::Leader(leading) = &mut self.role else { return };
         leading.followers.values_mut().for_each(|follower| follower.needs_commit = true);
         let length = leading.flushed;
@@ -592,7 +592,7 @@ impl Log {
             Ok(next) => {
                 let slot = self.append_membership(next);
                 // The new member must learn of its membership soon, because the others may already need its vote.
-                self.tell_committed(node);
+                self.notify_committed(node);
                 Notice::Joined { node, epoch, slot }
             }
             Err(why) => Notice::NotJoined { why: Some(why) },
@@ -710,7 +710,7 @@ impl Log {
             return false;
         };
         if !leading.may_hand_over(matched, committed) {
-            self.tell_committed(node);
+            self.notify_committed(node);
         } else if !is_notified {
             let until_ticks = now + CAMPAIGN_TICKS + 3 * self.latency_ticks;
             leading.successor = Some(Successor { node, until_ticks, is_notified: true });

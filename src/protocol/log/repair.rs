@@ -332,7 +332,7 @@ impl Log {
 
     /// The epoch whose leader lacks entries that are committed on this node.
     #[must_use]
-    pub const fn alarmed(&self) -> Option<Ballot> {
+    pub const fn incomplete_epoch(&self) -> Option<Ballot> {
         self.repair.conflicting_epoch
     }
 }

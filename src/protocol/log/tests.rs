@@ -85,10 +85,10 @@ fn late_fetch_keeps_acknowledged_entries() {
     deliver_accept(&mut log, Some(Beginning { accepted: None, length: 0, start: 1 }), 3, all[2].hash, &[]);
     assert!(log.is_fetching());
     deliver_accept(&mut log, None, 1, all[0].hash, &all[1..]);
-    assert_eq!(log.memory().length(), 4);
+    assert_eq!(log.durable().length(), 4);
     let piece = Piece::Entries { after: 1, entries: all[1..3].to_vec() };
     log.on_message(node(1), Message::Fetched { epoch: Some(epoch), piece }, &mut Out::default());
-    assert_eq!(log.memory().length(), 4, "entries that were acknowledged are gone");
+    assert_eq!(log.durable().length(), 4, "entries that were acknowledged are gone");
 }
 
 /// While a snapshot is being written, the log that it was taken from may be replaced.
@@ -103,7 +103,7 @@ pub(crate) fn compaction_rejects_foreign_uncommitted_or_old_snapshot() {
     let mut compact = |slot: u64, hash| {
         let mut out = Out::default();
         log.compact((slot, hash), state("a state"), &mut out);
-        (out.len(), log.memory().snapshot.as_ref().map(|snapshot| snapshot.slot))
+        (out.len(), log.durable().snapshot.as_ref().map(|snapshot| snapshot.slot))
     };
     let hash = |slot: usize| all[slot - 1].hash;
     assert_eq!(compact(2, hash(2) ^ 1), (0, None), "of another log");
@@ -157,7 +157,7 @@ pub(crate) fn the_log_of_the_highest_epoch_is_adopted() {
     durable.apply(&Record::Sync { epoch: first, after: 0, entries });
     let (mut log, epoch) = candidate(durable);
     deliver_promise(&mut log, epoch, None, 5);
-    assert_eq!((log.leads(), log.memory().length()), (Some(epoch), 2));
+    assert_eq!((log.leads(), log.durable().length()), (Some(epoch), 2));
 }
 
 #[test]
@@ -167,9 +167,9 @@ pub(crate) fn votes_of_another_epoch_are_not_counted() {
     assert_eq!(log.campaigns(), Some(epoch), "a promise");
     let (mut log, epoch) = leader();
     deliver_accepted(&mut log, 2, Ballot { round: epoch.round + 1, ..epoch }, 1);
-    assert_eq!(log.memory().committed, 0, "an acceptance");
+    assert_eq!(log.durable().committed, 0, "an acceptance");
     deliver_accepted(&mut log, 2, epoch, 1);
-    assert_eq!(log.memory().committed, 1);
+    assert_eq!(log.durable().committed, 1);
 }
 
 /// The leader sends no Confirm before its epoch has committed an entry. A read counts only Confirms sent after it

@@ -257,7 +257,7 @@ const NOTHING_READ: &str = "nothing was read";
 /// Only an intact acceptor learns every value, so no other node may report one as missing.
 fn check_learns(host: &Host) -> Result<(), Fault> {
     // A new lab responds while its other nodes are still starting.
-    if host.recovery().is_forgotten(Part::Single) && !(host.is_lab() && host.recovery().is_blank()) {
+    if host.recovery().is_lost(Part::Single) && !(host.is_lab() && host.recovery().is_blank()) {
         return Err(
             UNAVAILABLE.fault(format!("unavailable: {} is recovering; {NOTHING_READ}; call another node", host.id()))
         );

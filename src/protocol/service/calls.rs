@@ -329,7 +329,7 @@ impl ReadOptions {
         if !self.is_local() {
             return Freshness::default();
         }
-        let (length, applied) = (strong.log().memory().length(), strong.applied());
+        let (length, applied) = (strong.log().durable().length(), strong.applied());
         let behind_ms = self.max_behind_ms.and_then(|_| strong.behind_ms());
         Freshness { applied: Some(applied), behind: Some(length.saturating_sub(applied)), behind_ms }
     }

@@ -91,7 +91,7 @@ impl WatchCursor {
         if strong.services().skipped(self.counter).is_some() {
             return Relation::Foreign;
         }
-        let known = strong.log().memory().entries.hash_at(self.counter);
+        let known = strong.log().durable().entries.hash_at(self.counter);
         match (self.hash, known) {
             (Some(hash), Some(known)) if hash != known => Relation::Foreign,
             _ => Relation::Within,
@@ -119,7 +119,7 @@ impl WatchCursor {
 
     /// The next position, if the client wants text.
     pub(crate) fn next(self, strong: &Strong, history: HistoryId, counter: u64) -> Option<String> {
-        let hash = strong.log().memory().entries.hash_at(counter);
+        let hash = strong.log().durable().entries.hash_at(counter);
 
         let (generation, cluster) = (history.generation, history.cluster.filter(|_| !history.has_legacy_member));
         self.is_text.then(|| Self { counter, generation, hash, cluster, is_text: true }.to_string())

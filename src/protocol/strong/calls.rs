@@ -374,7 +374,7 @@ impl Strong {
             Some(Origin::Peer(node, id)) => {
                 out.send(node, Message::ReadAt { id, slot });
                 // The other node must reach the leader's commit index before it can answer.
-                self.log.tell_committed(node);
+                self.log.notify_committed(node);
             }
             None => {}
         }

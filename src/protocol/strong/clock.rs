@@ -83,7 +83,7 @@ impl Clock {
     pub(super) fn start_epoch(&mut self, log: &Log, services: &Services, applied: u64) {
         let Some(epoch) = log.leads().filter(|epoch| self.own.is_none_or(|own| own.epoch != *epoch)) else { return };
         // The log may have entries that are not known to be committed yet.
-        let (mut clock, mut latest, durable) = (*self, services.time_ms(), log.memory());
+        let (mut clock, mut latest, durable) = (*self, services.time_ms(), log.durable());
         for entry in (applied + 1..=durable.length()).filter_map(|slot| durable.entries.get(slot)) {
             if let Command::Service(command) = &entry.command {
                 clock.observe_entry(entry.epoch, command);
@@ -98,7 +98,7 @@ impl Clock {
     pub(super) fn observe_snapshot(&mut self, id: NodeId, log: &Log, services: &Services) {
         let round = services.applied().epoch;
         let highest = Ballot { round, node: NodeId::new(i32::MAX.cast_unsigned()).unwrap_or(id) };
-        let epoch = log.memory().accepted.filter(|epoch| epoch.round == round).unwrap_or(highest);
+        let epoch = log.durable().accepted.filter(|epoch| epoch.round == round).unwrap_or(highest);
         self.merge(Anchor { epoch, time_ms: services.time_ms(), local_ms: self.now_ms + 1, is_private: true });
     }
 

@@ -291,9 +291,9 @@ pub(crate) mod tests {
     fn renewal_appends_no_entry_and_requires_owner() {
         let mut alone = SingleNode::new();
         let id = open(&mut alone);
-        let length = alone.strong.log().memory().length();
+        let length = alone.strong.log().durable().length();
         assert_eq!(ticks_to_expiry(&mut alone, |alone, _| renew(alone, id, None)), 5 * TTL_TICKS);
-        assert_eq!(alone.strong.log().memory().length(), length);
+        assert_eq!(alone.strong.log().durable().length(), length);
         assert!(ticks_to_expiry(&mut alone, |alone, _| renew(alone, id, Some("another"))) < 2 * TTL_TICKS);
     }
 

@@ -119,7 +119,7 @@ pub(crate) mod tests {
         let mut alone = SingleNode::new();
         alone.put(1);
         assert!(last_result(&mut alone).0.is_ok());
-        let length = alone.strong.log().memory().length();
+        let length = alone.strong.log().durable().length();
         alone.strong.set_disk_low(true);
         let refused = Err(Failure::NoRoom { node: alone.strong.id });
         for _ in 0..3 {
@@ -129,7 +129,7 @@ pub(crate) mod tests {
             assert_eq!(alone.results.pop(), Some(Done::Readable(Ok(()))));
             (0..2 * YIELD_TICKS).for_each(|_| alone.step(Strong::on_tick));
         }
-        assert_eq!(alone.strong.log().memory().length(), length, "nothing became an entry");
+        assert_eq!(alone.strong.log().durable().length(), length, "nothing became an entry");
         assert!(alone.strong.log().leads().is_some());
         alone.strong.set_disk_low(false);
         alone.put(1);
@@ -140,7 +140,7 @@ pub(crate) mod tests {
     pub(crate) fn unsaved_and_unsent_entry_fails_as_definite() {
         let mut alone = SingleNode::new();
         alone.put(1);
-        let kept = alone.strong.log().memory().length();
+        let kept = alone.strong.log().durable().length();
         assert!(last_result(&mut alone).0.is_ok());
         alone.put(1);
         let (result, entry) = last_result(&mut alone);

@@ -68,7 +68,7 @@ pub(crate) mod tests {
         let earlier = Ballot { round: epoch.round - 1, ..epoch };
         let action = Action::KvPut { key: "k", value: "<int>1</int>", fence: None };
         let command = Command { request: None, time_ms: 0, author: 2, action }.encode();
-        let mut length = alone.strong.log().memory().length();
+        let mut length = alone.strong.log().durable().length();
         for (id, epoch, entries) in [
             (7, Some(epoch), 1),
             (7, Some(epoch), 0),
@@ -83,7 +83,7 @@ pub(crate) mod tests {
             let message = Message::Forward { id, epoch, command: command.clone() };
             alone.step(|strong, out| strong.on_call(peer, message, out));
             length += entries;
-            assert_eq!(alone.strong.log().memory().length(), length, "call {id} for {epoch:?}");
+            assert_eq!(alone.strong.log().durable().length(), length, "call {id} for {epoch:?}");
         }
     }
 

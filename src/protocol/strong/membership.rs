@@ -74,7 +74,7 @@ impl Strong {
         {
             return;
         }
-        if self.log.leads().is_some() && !self.log.memory().is_changing() && self.reason_to_defer(change).is_some() {
+        if self.log.leads().is_some() && !self.log.durable().is_changing() && self.reason_to_defer(change).is_some() {
             return self.defer_change(origin, change, out);
         }
         match self.log.change(change, out) {
@@ -177,9 +177,9 @@ impl Strong {
         let assigns = |command| {
             matches!(ServiceCommand::decode(command), Ok(ServiceCommand { action: Action::Acceptors { .. }, .. }))
         };
-        let covered = self.log.memory().snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);
+        let covered = self.log.durable().snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);
         self.applied < covered
-            || self.log.memory().commands_after(self.applied).any(|command| version(command) >= V7 && assigns(command))
+            || self.log.durable().commands_after(self.applied).any(|command| version(command) >= V7 && assigns(command))
     }
 
     /// The previous acceptors, if they must hand off their state to the current members.
@@ -251,7 +251,7 @@ impl Strong {
     }
 
     pub(super) fn tick_config_master(&mut self, out: &mut Out) {
-        let durable = self.log.memory();
+        let durable = self.log.durable();
         let is_current = self.applied >= durable.committed.max(self.master.pending) && !durable.is_changing();
         if self.log.leads().is_some() && !self.log.is_commit_index_stale() && is_current {
             self.master.pending = self.append_config_entry().unwrap_or(0);

@@ -332,7 +332,7 @@ impl Method for Members {
             let members = log.membership().addresses().iter().map(member).collect();
             let learners = strong.services().learners().addresses().iter();
             let learners = learners.filter(|(node, _)| !log.members().contains(**node)).map(member).collect();
-            let (changing, freshness) = (log.memory().is_changing(), options.freshness(strong));
+            let (changing, freshness) = (log.durable().is_changing(), options.freshness(strong));
             Ok(MembersAnswer { members, learners, changing, freshness })
         })
     }

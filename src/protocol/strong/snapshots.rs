@@ -82,7 +82,7 @@ impl Compaction {
         if let Some((slot, hash, arrived)) = log.take_received_rows() {
             return self.schedule(Due { slot, hash, services: arrived });
         }
-        let durable = log.memory();
+        let durable = log.durable();
         let kept = durable.snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);
         let Snapshots { entries, bytes } = when;
         let (since, is_sending_snapshot) = (applied.saturating_sub(kept), log.is_sending_snapshot());
@@ -122,7 +122,7 @@ impl Due {
     /// Takes a snapshot at the applied index, so that it covers exactly the entries that its state reflects.
     fn capture(services: &Services, applied: u64, log: &Log) -> Option<Self> {
         let slot = applied - u64::from(mutant!(SnapshotOfEarlierSlot));
-        Some(Self { slot, hash: log.memory().entries.hash_at(slot)?, services: services.clone() })
+        Some(Self { slot, hash: log.durable().entries.hash_at(slot)?, services: services.clone() })
     }
 
     /// The slot and hash at which the snapshot was taken, however many entries were applied while it was written.
@@ -130,7 +130,7 @@ impl Due {
         if !mutant!(SnapshotOfLaterSlot) {
             return Some((self.slot, self.hash));
         }
-        Some((applied, log.memory().entries.hash_at(applied)?))
+        Some((applied, log.durable().entries.hash_at(applied)?))
     }
 }
 
@@ -222,7 +222,7 @@ pub(super) mod tests {
         assert!(due.slot < alone.strong.applied());
         alone.step(|strong, out| _ = strong.snapshot_written(due.clone(), out));
         assert_eq!(alone.saved, [due.slot]);
-        let kept = alone.strong.log().memory().snapshot.clone().unwrap();
+        let kept = alone.strong.log().durable().snapshot.clone().unwrap();
         assert_eq!(kept.state.applied().counter, due.slot, "the snapshot has the state at its own slot");
         // The entries added meanwhile make the next snapshot due at once.
         let next = alone.strong.take_due().unwrap();
@@ -271,7 +271,7 @@ pub(super) mod tests {
     #[test]
     fn oversized_log_forces_snapshot_during_transfer() {
         let mut alone = serving_snapshot();
-        let weight = alone.strong.log().memory().entries.weight();
+        let weight = alone.strong.log().durable().entries.weight();
         alone.strong.options.snapshots.bytes = weight;
         alone.put(1);
         assert!(alone.strong.take_due().is_none());
@@ -299,7 +299,7 @@ pub(super) mod tests {
         let mut alone = SingleNode::new();
         alone.put(EVERY);
         let lost = alone.strong.take_due().unwrap();
-        let durable = alone.strong.log().memory().clone();
+        let durable = alone.strong.log().durable().clone();
         let SingleNode { strong: before, .. } = alone;
         let rng = Pcg64Mcg::seed_from_u64(2);
         let members = before.log().membership().clone();

@@ -64,7 +64,7 @@ pub struct StrongStatus {
 impl StrongStatus {
     #[doc(hidden)]
     pub fn of(strong: &Strong) -> Self {
-        let (status, durable) = (strong.bully().status(), strong.log().memory());
+        let (status, durable) = (strong.bully().status(), strong.log().durable());
         let (leader, epoch) = strong.leader().unzip();
         let textbook = strong.bully().is_textbook().then_some(true);
         Self {

@@ -75,7 +75,7 @@ impl Versions<'_> {
     }
 
     fn first_command(&self) -> FirstCommand<'_> {
-        let durable = self.log.memory();
+        let durable = self.log.durable();
         if durable.snapshot.is_some() {
             return FirstCommand::Unknown;
         }
@@ -142,7 +142,7 @@ impl Versions<'_> {
     }
 
     fn unapplied_commands(&self) -> impl Iterator<Item = &[u8]> {
-        self.log.memory().commands_after(self.applied)
+        self.log.durable().commands_after(self.applied)
     }
 }
 
@@ -266,11 +266,11 @@ mod tests {
     #[test]
     fn first_command_raises_version_unless_a_member_is_older() {
         let mut alone = SingleNode::new();
-        let first = alone.strong.log().memory().length() + 1;
+        let first = alone.strong.log().durable().length() + 1;
         for id in [1, 2] {
             alone.step(|strong, out| strong.command(RequestId(id), encoded(Action::Expire), false, 100, out));
         }
-        let version_at = |slot| match &alone.strong.log().memory().entries.get(slot).unwrap().command {
+        let version_at = |slot| match &alone.strong.log().durable().entries.get(slot).unwrap().command {
             super::Command::Service(command) => version(command),
             other => panic!("{other:?}"),
         };
@@ -283,7 +283,7 @@ mod tests {
         let mut alone = SingleNode::new();
         alone.step(|strong, _| _ = strong.log.append(super::Command::Service(encoded(Action::Expire).into())));
         assert_eq!(alone.strong.services().version(), 0);
-        let length = alone.strong.log().memory().length();
+        let length = alone.strong.log().durable().length();
         (0..5).for_each(|_| alone.step(Strong::on_tick));
         assert_eq!((alone.strong.services().version(), alone.strong.applied()), (VERSION, length + 1));
     }
@@ -318,7 +318,7 @@ mod tests {
         for is_applied in [false, true] {
             let mut check = |command: Command<'_>| {
                 let (_, slot) = alone.strong.append_command(command.encode().into()).unwrap();
-                let entry = &alone.strong.log().memory().entries.get(slot).unwrap().command;
+                let entry = &alone.strong.log().durable().entries.get(slot).unwrap().command;
                 let super::Command::Service(bytes) = entry else { panic!("{entry:?}") };
                 assert_eq!(Command::decode(bytes), Ok(legacy), "{is_applied}");
             };
@@ -348,14 +348,14 @@ mod tests {
         assert_eq!(alone.strong.services().version(), VERSION);
         let mut newer = encoded(Action::Expire);
         newer[0] = VERSION + 1;
-        let length = alone.strong.log().memory().length();
+        let length = alone.strong.log().durable().length();
         // This leader does not append it, but a newer leader may have done so earlier.
         alone.step(|strong, out| strong.command(RequestId(2), newer.clone(), false, 100, out));
-        assert_eq!(alone.strong.log().memory().length(), length);
+        assert_eq!(alone.strong.log().durable().length(), length);
         let before = alone.strong.services().clone();
         alone.step(|strong, _| _ = strong.log.append(super::Command::Service(newer.into())));
         alone.step(Strong::on_tick);
-        assert_eq!(alone.strong.log().memory().committed, length + 1);
+        assert_eq!(alone.strong.log().durable().committed, length + 1);
         assert!(alone.strong.applied() == length && *alone.strong.services() == before);
         (0..1000).for_each(|_| alone.step(Strong::on_tick));
         assert!(alone.strong.log().leads().is_none());

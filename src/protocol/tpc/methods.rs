@@ -123,7 +123,7 @@ impl Method for Resolve {
         let id: TransactionId = self.id.parse().map_err(|error| BAD_OPTION.fault(format!("{error}")))?;
         Ok(Plan::act(node_info.id, move |host, out| {
             let tpc = host.protocol_mut::<Tpc>().ok_or_else(no_tpc)?;
-            if !tpc.memory().prepared.contains_key(&id) {
+            if !tpc.durable().prepared.contains_key(&id) {
                 return Err(NOT_FOUND.fault(format!("transaction {id} is not in doubt on this node")));
             }
             let resolved = tpc.resolve(id, self.commit, out).map(|()| self.commit);
@@ -148,7 +148,7 @@ macro_rules! read_only_methods {
 
 read_only_methods! {
     Balance -> i64: |of, tpc| {
-        let balance = tpc.memory().accounts.get(of.account.as_str()).copied();
+        let balance = tpc.durable().accounts.get(of.account.as_str()).copied();
         balance.ok_or_else(|| {
             let loss = match tpc.lost.accounts.get(of.account.as_str()) {
                 Some(balance) => format!(": it was lost with the node's state; its last known balance is {balance}"),
@@ -158,7 +158,7 @@ read_only_methods! {
             NOT_FOUND.fault(format!("no account '{}' on this node{loss}", of.account.escape_debug()))
         })
     };
-    Accounts -> BTreeMap<Arc<str>, i64>: |_, tpc| Ok(tpc.memory().accounts.clone());
+    Accounts -> BTreeMap<Arc<str>, i64>: |_, tpc| Ok(tpc.durable().accounts.clone());
     Ended -> Outcome: |of, tpc| {
         let id: TransactionId = of.id.parse().map_err(|error| BAD_OPTION.fault(format!("{error}")))?;
         Ok(tpc.outcome(id))

@@ -164,7 +164,7 @@ fn invalid_accounts_transactions_and_senders_are_rejected() {
     for from in [other, non_member, NodeId::GUEST] {
         cluster.step(one, |node, out| node.on_message(from, message.clone(), out));
     }
-    assert!(cluster.in_flight.is_empty() && cluster.nodes[&one].memory().prepared.is_empty());
+    assert!(cluster.in_flight.is_empty() && cluster.nodes[&one].durable().prepared.is_empty());
 }
 
 /// Corruption of another protocol's state also begins a new incarnation, but leaves the accounts intact.
@@ -175,8 +175,8 @@ fn only_total_state_loss_closes_the_accounts() {
     cluster.step(id, |node, out| node.open("A", 5, out)).unwrap().unwrap();
     let start = |incarnation, rows: &Rows| start(id, &cluster.adapter.members, incarnation, rows, 1);
     let (part, all) = (BootId::renewed(0, 7, false), BootId::renewed(0, 7, true));
-    assert_eq!(start(part, &cluster.disks[&id].registered.tpc).memory().accounts["A"], 5);
-    assert!(start(all, &cluster.disks[&id].registered.tpc).memory().accounts.is_empty());
+    assert_eq!(start(part, &cluster.disks[&id].registered.tpc).durable().accounts["A"], 5);
+    assert!(start(all, &cluster.disks[&id].registered.tpc).durable().accounts.is_empty());
     assert!(start(all, &Rows::new()).last_sequence > 0, "its counters must be new ones");
 }
 

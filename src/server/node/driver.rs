@@ -153,7 +153,7 @@ struct CommitStall {
 impl CommitStall {
     fn observe(&mut self, host: &Host, ticks: u32) {
         let Some(log) = host.strong().map(Strong::log) else { return };
-        let (committed, length) = (log.memory().committed, log.memory().length());
+        let (committed, length) = (log.durable().committed, log.durable().length());
         let is_stalled = log.leads().is_some() && length > committed && committed == self.committed;
         *self = Self { committed, ticks: if is_stalled { self.ticks.saturating_add(ticks) } else { 0 } };
     }
@@ -394,10 +394,10 @@ impl Driver {
             strong.give_snapshot_up();
             return self.enter_disk_low();
         };
-        let old = strong.log().memory().snapshot.clone();
+        let old = strong.log().durable().snapshot.clone();
         let compacted = strong.snapshot_written(*due, &mut self.out);
         let slot = |snapshot: &Option<Snapshot>| snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);
-        let new = slot(&strong.log().memory().snapshot);
+        let new = slot(&strong.log().durable().snapshot);
         if new > slot(&old) {
             self.reports.snapshot_written(new);
         }

@@ -141,7 +141,7 @@ impl RecoveryStatus {
     }
 
     pub(super) fn of(host: &Host) -> Self {
-        let (status, memory) = (host.memory_status(), host.recovery().memory());
+        let (status, memory) = (host.recovery_status(), host.recovery().durable());
         let log = host.strong().map(Strong::log);
         let row = |(part, MissingResponses { silent, needed }): (Part, MissingResponses)| ForgottenRow {
             part: part.to_string(),
@@ -149,9 +149,9 @@ impl RecoveryStatus {
             needed: needed as u64,
         };
         let forgotten: Vec<ForgottenRow> = status.waits.into_iter().map(row).collect();
-        let mut first = log.map_or(0, |log| log.memory().length()) + 1;
+        let mut first = log.map_or(0, |log| log.durable().length()) + 1;
         let mut gaps = Vec::new();
-        for gap in log.into_iter().flat_map(|log| &log.memory().gaps) {
+        for gap in log.into_iter().flat_map(|log| &log.durable().gaps) {
             gaps.push(GapRow { first, last: gap.through });
             first = gap.through + gap.rest.len() as u64 + 1;
         }
@@ -166,7 +166,7 @@ impl RecoveryStatus {
             gaps,
             damage: damage.map(|damage| DamageRow { table: damage.table, what: damage.what, at: damage.at }).collect(),
             blank_until: if status.is_blank { host.recovery().unasked(host.members()).collect() } else { Vec::new() },
-            alarm: log.and_then(Log::alarmed),
+            alarm: log.and_then(Log::incomplete_epoch),
         }
     }
 

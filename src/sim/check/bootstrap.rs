@@ -64,7 +64,7 @@ impl Witnesses {
 
     /// The messages of a batch that cannot be saved count as lost.
     pub(crate) fn save_failed(&mut self, host: &Host) {
-        let peer_states = &host.recovery().memory().heard;
+        let peer_states = &host.recovery().durable().heard;
         self.node(host.id()).reached_by.retain(|peer| peer_states.get(peer).is_some_and(PeerState::is_first_hand));
     }
 
@@ -89,7 +89,7 @@ impl Witnesses {
             let filled = self.nodes.get(&other).and_then(|other| other.filled);
             other == host.id() && is_unused || filled.is_none_or(|filled| filled > node.started)
         };
-        let bootstraps = !host.recovery().memory().cluster.is_used && host.members().iter().all(was_empty);
+        let bootstraps = !host.recovery().durable().cluster.is_used && host.members().iter().all(was_empty);
         let is_alone = replicated(host).log().members().iter().eq([host.id()]);
         let is_second = self.has_lost_data || node.was_wiped && (is_alone || host.members() != initial);
         let is_witness = |peer: &NodeId| self.nodes.get(peer).is_some_and(|it| it.was_used) && !was_empty(*peer);

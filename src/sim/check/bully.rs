@@ -315,7 +315,7 @@ impl Subject for ElectionChecker {
         })?;
         let key = status.epoch.map(|epoch| (who.generation, epoch));
         let seen = self.last_seen(who.node);
-        seen.rank = strong.log().memory().rank();
+        seen.rank = strong.log().durable().rank();
         let news = std::mem::replace(&mut seen.coordinator, key) != key;
         match key {
             // The coordinator's own promise may still be on its way to disk, but no other node knows of it.
@@ -367,7 +367,7 @@ impl Subject for ElectionChecker {
     }
 
     fn on_restart(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
-        let promised = host.strong().and_then(|strong| strong.log().memory().promised);
+        let promised = host.strong().and_then(|strong| strong.log().durable().promised);
         let promised = promised.map(|epoch| (who.generation, epoch));
         let saved = self.last_seen(who.node).promised.filter(|(generation, _)| *generation == who.generation);
         ensure(promised >= saved, rule::EPOCHS_GROW, || {

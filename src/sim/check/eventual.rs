@@ -198,7 +198,7 @@ impl Subject for Boards {
         // A node that is no member does not synchronise its board; neither does a removed one that has not learned of
         // its removal.
         let logs = core.iter().filter_map(|host| Some((host.generation(), host.strong()?.log())));
-        let newest = logs.max_by_key(|(generation, log)| (*generation, log.memory().committed));
+        let newest = logs.max_by_key(|(generation, log)| (*generation, log.durable().committed));
         let ours = |host: &&Host| newest.is_none_or(|(_, log)| log.members().contains(host.id()));
         let core: Vec<&Host> = core.iter().copied().filter(ours).collect();
         let Some(first) = core.first() else { return Ok(()) };
@@ -227,7 +227,7 @@ impl Subject for Boards {
         let own = self.operations.get(&generation).into_iter().flatten();
         let own = own.filter(|(stamp, _)| !self.unreplicated.contains(&(generation, **stamp)));
         for (stamp, operation) in own.filter(|(stamp, _)| core.iter().any(|host| host.id() == stamp.server)) {
-            let entry = board.board().memory().entries.get(&operation.id);
+            let entry = board.board().durable().entries.get(&operation.id);
             let stands = entry.is_none_or(|entry| entry.text.is_none() || entry.stamp >= *stamp);
             let is_deleted = entry.is_none_or(|entry| entry.text.is_none());
             if !stands || (operation.text.is_none() && !is_deleted) {
@@ -250,7 +250,7 @@ impl Subject for Boards {
         let Message::Spread(spread) = message else { return Ok(()) };
         let Some(board) = host.protocol::<Eventual>() else { return Ok(()) };
         // The node's own operations in the same step may be later ones; each must be above the previous one.
-        let stored = board.board().memory();
+        let stored = board.board().durable();
         let stamps = stored.entries.iter().flat_map(|(id, entry)| [*id, entry.stamp]);
         let seen = stamps.map(|stamp| (stamp.server, stamp.clock)).chain(stored.versions.iter());
         let highest = seen.filter(|(server, _)| *server != who.node).map(|(_, clock)| clock).max().unwrap_or(0);
@@ -330,9 +330,9 @@ impl Subject for Boards {
     fn on_restart(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let Some(board) = host.protocol::<Eventual>() else { return Ok(()) };
         let (generation, stored_state) = self.stored_state(who.node);
-        let same = *generation != who.generation || board.board().memory() == stored_state;
+        let same = *generation != who.generation || board.board().durable() == stored_state;
         ensure(same, rule::KEPT, || {
-            format!("{} restarts with {:?}, but had synced {stored_state:?}", who.node, board.board().memory())
+            format!("{} restarts with {:?}, but had synced {stored_state:?}", who.node, board.board().durable())
         })?;
         self.on_step(who, host)
     }

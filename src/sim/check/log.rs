@@ -444,7 +444,7 @@ impl Subject for LogChecker {
         let Some(strong) = host.strong() else { return Ok(()) };
         self.witnesses.started(who.node, &View::of(host), self.clients.now_ms);
         self.assume_contact(host)?;
-        self.replicas.on_restart(who, strong.log().memory())
+        self.replicas.on_restart(who, strong.log().durable())
     }
 
     fn on_run_end(&mut self) -> Verdict {

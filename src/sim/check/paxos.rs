@@ -134,7 +134,7 @@ impl Paxos {
         if self.unaware.contains(&who.node) || is_fast(ballot) {
             return Ok(());
         }
-        let accepted = host.paxos().remembered(instance).and_then(|state| state.accepted.clone());
+        let accepted = host.paxos().cached_state(instance).and_then(|state| state.accepted.clone());
         let run = self.instance_record(who.generation, instance).ballots.entry(ballot).or_default();
         let node = who.node;
         ensure(ballot.node == node, rule::ONE_OWNER, || format!("{node} runs ballot {ballot}"))?;
@@ -301,7 +301,7 @@ impl Subject for Paxos {
     /// liveness probe's and those reported to clients; no client is still waiting.
     fn check_converged(&self, core: &[&Host]) -> Result<(), String> {
         let knows = |host: &Host, instance: &Instance| {
-            host.paxos().remembered(instance).is_some_and(|state| state.decided.is_some())
+            host.paxos().cached_state(instance).is_some_and(|state| state.decided.is_some())
         };
         let Some(generation) = core.first().map(|host| host.generation()) else { return Ok(()) };
         if core.iter().any(|host| host.generation() != generation) {
@@ -512,7 +512,7 @@ impl Subject for Paxos {
             format!("{} synced generation {kept}, but restarts in {}", who.node, who.generation)
         })?;
         for (instance, held) in self.nodes.get(&(who.node, who.generation)).into_iter().flatten() {
-            let state = host.paxos().remembered(instance);
+            let state = host.paxos().cached_state(instance);
             let promised = state.and_then(|state| state.promised);
             let accepted = state.and_then(|state| state.accepted.as_ref());
             let decided = state.is_some_and(|state| state.decided.is_some());

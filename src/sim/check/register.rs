@@ -318,8 +318,8 @@ impl Subject for Registers {
         else {
             return Ok(());
         };
-        ensure(*generation != who.generation || register.memory() == stored_state, rule::KEPT, || {
-            format!("{} restarts with {:?}, but had synced {stored_state:?}", who.node, register.memory())
+        ensure(*generation != who.generation || register.durable() == stored_state, rule::KEPT, || {
+            format!("{} restarts with {:?}, but had synced {stored_state:?}", who.node, register.durable())
         })
     }
 

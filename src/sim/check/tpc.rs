@@ -239,9 +239,9 @@ impl Subject for Transfers {
             return Ok(());
         };
         let is_kept =
-            *generation != who.generation || rows.is_empty() || DurableState::of(rows).as_ref() == Some(tpc.memory());
+            *generation != who.generation || rows.is_empty() || DurableState::of(rows).as_ref() == Some(tpc.durable());
         ensure(is_kept, rule::KEPT, || {
-            format!("{} restarts with {:?}, but had synced {rows:?}", who.node, tpc.memory())
+            format!("{} restarts with {:?}, but had synced {rows:?}", who.node, tpc.durable())
         })
     }
 

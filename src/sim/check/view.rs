@@ -54,10 +54,10 @@ pub(crate) const fn replicated(host: &Host) -> &Strong {
 impl View {
     pub(crate) fn of(host: &Host) -> Self {
         let (log, recovery) = (replicated(host).log(), host.recovery());
-        let durable = log.memory();
+        let durable = log.durable();
         let health = match () {
             () if recovery.is_blank() => Health::Empty,
-            () if recovery.is_forgotten(Part::Log) => Health::Recovering,
+            () if recovery.is_lost(Part::Log) => Health::Recovering,
             () if !durable.proven => Health::Restoring,
             () if !durable.gaps.is_empty() => Health::Gaps,
             () => Health::Voting,
@@ -65,7 +65,7 @@ impl View {
         let is_used = !log.is_unused() || host.has_accepted();
         Self {
             health,
-            is_acceptor_intact: !recovery.is_forgotten(Part::Single) && !recovery.is_forgotten(Part::Register),
+            is_acceptor_intact: !recovery.is_lost(Part::Single) && !recovery.is_lost(Part::Register),
             incarnation: host.identity().life.incarnation,
             promised: durable.promised,
             rank: (durable.accepted, log.handed_out()),
@@ -81,7 +81,7 @@ impl View {
             is_in_handoff: host.acceptors().previous.is_some(),
             has_responses: recovery.logs().next().is_some(),
             is_used,
-            has_data: is_used || !recovery.memory().damages.is_empty(),
+            has_data: is_used || !recovery.durable().damages.is_empty(),
         }
     }
 

@@ -26,7 +26,7 @@ pub(super) struct Histories(BTreeMap<(u64, u64), u64>);
 
 impl Histories {
     pub(super) fn observe(&mut self, host: &Host) -> Verdict {
-        let (Some(id), log) = (host.cluster().id, replicated(host).log().memory()) else { return Ok(()) };
+        let (Some(id), log) = (host.cluster().id, replicated(host).log().durable()) else { return Ok(()) };
         for slot in (log.entries.base()..=log.committed).rev() {
             let hash = log.entries.hash_at(slot).unwrap_or_default();
             if let Some(known) = self.0.insert((id.random, slot), hash) {
@@ -126,7 +126,7 @@ impl World {
     ) -> Step {
         let works = |host: &Host| {
             let applied = replicated(host).services().applied();
-            host.recovery().memory().forgotten.is_empty()
+            host.recovery().durable().forgotten.is_empty()
                 && replicated(host).leader().is_some_and(|(_, epoch)| epoch.round == applied.epoch)
                 && applied.counter > committed
                 && host.cluster().id != former
@@ -142,7 +142,7 @@ impl World {
         Ok(ensure(host.is_none(), rule::FORCED, || {
             format!(
                 "{:?} after entry {committed}",
-                host.map(|it| (it.id(), it.cluster(), replicated(it).applied(), it.memory_status()))
+                host.map(|it| (it.id(), it.cluster(), replicated(it).applied(), it.recovery_status()))
             )
         })?)
     }

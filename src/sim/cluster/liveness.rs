@@ -220,7 +220,7 @@ impl World {
     }
 
     fn logs_of(&self, up: &[usize]) -> impl Iterator<Item = &DurableState> {
-        up.iter().filter_map(|at| Some(replicated(self.machines[*at].host()?).log().memory()))
+        up.iter().filter_map(|at| Some(replicated(self.machines[*at].host()?).log().durable()))
     }
 
     /// Whether each corrupt entry of a node has a good copy on a member that is up, or is in the snapshot of an intact one.

@@ -207,14 +207,16 @@ impl Oracle {
             })?;
         }
         let (Some((slot, epoch)), Some(ledger)) = (node.owed_log.take(), &self.ledger) else { return Ok(()) };
-        ensure(ledger.is_in(replicated(host).log().memory(), slot) && view.promised >= epoch, rule::VOTES_AGAIN, || {
-            format!("node {id} lost its state after entry {slot} and epoch {epoch:?}, but votes with: {view}")
-        })
+        ensure(
+            ledger.is_in(replicated(host).log().durable(), slot) && view.promised >= epoch,
+            rule::VOTES_AGAIN,
+            || format!("node {id} lost its state after entry {slot} and epoch {epoch:?}, but votes with: {view}"),
+        )
     }
 
     fn check_acceptor(&mut self, host: &Host, view: &View) -> Verdict {
         let owed = &mut self.nodes[index(host.id())].owed_values;
-        if host.recovery().is_forgotten(Part::Single) {
+        if host.recovery().is_lost(Part::Single) {
             owed.get_or_insert_with(|| self.instances.chosen());
             return Ok(());
         }
@@ -240,7 +242,7 @@ fn is_sole_acceptor(host: &Host) -> bool {
 impl World {
     pub(super) fn observe_start(&mut self, at: usize) -> Step {
         let (Some(host), node) = (self.machines[at].host(), &mut self.oracle.nodes[at]) else { return Ok(()) };
-        let (log, view) = (replicated(host).log().memory(), View::of(host));
+        let (log, view) = (replicated(host).log().durable(), View::of(host));
         if node.is_faulty && node.last_fault == Some(Action::CorruptEntry) && node.view.health == Health::Voting {
             let lost = log.corrupt_slots().count();
             ensure(lost <= 2, rule::SALVAGED, || format!("node {} has lost {lost} entries", host.id()))?;
@@ -421,7 +423,7 @@ impl World {
     /// ledger.
     fn check_log(&mut self, at: usize, view: &View) -> Verdict {
         let (Some(host), oracle) = (self.machines[at].host(), &mut self.oracle) else { return Ok(()) };
-        let (id, log, members) = (host.id(), replicated(host).log().memory(), oracle.members().clone());
+        let (id, log, members) = (host.id(), replicated(host).log().durable(), oracle.members().clone());
         let has_data = |slot| {
             log.entries.get(slot).is_none_or(|entry| matches!(entry.command, Command::Service(_) | Command::Members(_)))
         };

@@ -41,7 +41,7 @@ impl Strays {
 
     /// Checks that no node mistakes the duplicate process for the member, or the member for a duplicate.
     pub(super) fn check(&self, host: &Host) -> Verdict {
-        let recorded = host.recovery().memory().heard.iter().find(|(node, peer)| self.is_stray(**node, peer.life));
+        let recorded = host.recovery().durable().heard.iter().find(|(node, peer)| self.is_stray(**node, peer.life));
         ensure(recorded.is_none() && host.rejected_by().is_none(), rule::ONE_PROCESS, || {
             format!("node {} has recorded {recorded:?}, and is rejected by {:?}", host.id(), host.rejected_by())
         })

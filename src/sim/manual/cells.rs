@@ -34,7 +34,7 @@ pub(super) fn cells(protocol: Protocol, host: &Host, instance: Option<&Instance>
 }
 
 fn acceptor(host: &Host, instance: &Instance) -> Cells {
-    let state = host.paxos().remembered(instance).cloned().unwrap_or_default();
+    let state = host.paxos().cached_state(instance).cloned().unwrap_or_default();
     vec![
         ("promised", list(state.promised)),
         ("accepted", list(state.accepted.map(|(ballot, value)| format!("'{}' in {ballot}", shown(&value))))),
@@ -54,7 +54,7 @@ fn election(host: &Host) -> Option<Cells> {
 
 fn log(host: &Host) -> Option<Cells> {
     let strong = host.strong()?;
-    let durable = strong.log().memory();
+    let durable = strong.log().durable();
     Some(vec![
         ("promised", list(durable.promised)),
         ("entries", durable.length().to_string()),
@@ -65,16 +65,16 @@ fn log(host: &Host) -> Option<Cells> {
 
 fn board(eventual: &Eventual) -> Cells {
     let board = eventual.board();
-    let deleted = board.memory().entries.iter().filter(|(_, entry)| entry.text.is_none());
+    let deleted = board.durable().entries.iter().filter(|(_, entry)| entry.text.is_none());
     vec![
         ("posts", list(board.posts(None).map(|(_, _, text)| format!("'{text}'")))),
         ("tombstones", list(deleted.map(|(id, _)| id))),
-        ("version vector", list(board.memory().versions.iter().map(|(node, clock)| format!("{clock}.{node}")))),
+        ("version vector", list(board.durable().versions.iter().map(|(node, clock)| format!("{clock}.{node}")))),
     ]
 }
 
 fn register(register: &Register) -> Cells {
-    let held = || register.memory().registers.values();
+    let held = || register.durable().registers.values();
     vec![("value", list(held().map(|held| shown(&held.value)))), ("timestamp", list(held().map(|held| held.timestamp)))]
 }
 
@@ -91,7 +91,7 @@ fn ring(overlay: &Overlay) -> Cells {
 }
 
 fn accounts(tpc: &Tpc) -> Cells {
-    let durable = tpc.memory();
+    let durable = tpc.durable();
     let prepared = durable.prepared.iter().map(|(id, changes)| format!("{:+} for {id}", changes.values().sum::<i64>()));
     vec![
         ("balance", list(durable.accounts.values())),

@@ -196,7 +196,7 @@ impl State {
 
     /// Paxos: the value that a node has learned.
     pub(super) fn decision(&self, node: NodeId) -> Option<&Value> {
-        self.world.host(node)?.paxos().remembered(&Instance::default())?.decided.as_ref().map(|(_, value)| value)
+        self.world.host(node)?.paxos().cached_state(&Instance::default())?.decided.as_ref().map(|(_, value)| value)
     }
 
     fn time_out(&mut self, node: NodeId) {

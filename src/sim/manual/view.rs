@@ -207,7 +207,7 @@ impl Session {
             Some(_) => "up",
         };
         let cells = host.map(|host| cells(self.setup().protocol, host, instance)).unwrap_or_default();
-        let state = host.and_then(|host| host.paxos().remembered(&instance.cloned().unwrap_or_default()).cloned());
+        let state = host.and_then(|host| host.paxos().cached_state(&instance.cloned().unwrap_or_default()).cloned());
         let state = state.unwrap_or_default();
         let acceptor = Cells {
             node: node.number(),

@@ -151,9 +151,9 @@ impl Cluster {
     fn is_settled(&self) -> bool {
         let leads = |node: &Node| node.host.strong().is_some_and(|strong| strong.log().leads().is_some());
         let knows = |node: &Node| {
-            let status = node.host.memory_status();
+            let status = node.host.recovery_status();
             let boards = node.host.protocol::<Eventual>().is_none_or(|board| !board.is_repairing());
-            status.waits.is_empty() && !status.is_blank && node.host.strong().unwrap().log().memory().votes() && boards
+            status.waits.is_empty() && !status.is_blank && node.host.strong().unwrap().log().durable().votes() && boards
         };
         self.nodes.iter().any(leads) && self.nodes.iter().all(knows)
     }
@@ -175,10 +175,10 @@ impl Cluster {
     fn missing_parts(&self) -> Vec<String> {
         let mut missing = Vec::new();
         for Node { id, host, .. } in &self.nodes {
-            let status = host.memory_status();
+            let status = host.recovery_status();
             missing
                 .extend(status.waits.iter().map(|(part, waits)| format!("{id} waits for {waits:?} to tell of {part}")));
-            if !host.strong().unwrap().log().memory().votes() {
+            if !host.strong().unwrap().log().durable().votes() {
                 missing.push(format!("{id} does not vote"));
             }
         }
@@ -449,7 +449,7 @@ fn read_and_write(cluster: &mut Cluster, fixture: &ClusterFixture) -> Result<Vec
             continue;
         }
         // A board serves the posts that it has; the node's status must report that some may be lost.
-        let is_reported = cluster.nodes[at].host.memory_status().waits.contains_key(&Part::Board);
+        let is_reported = cluster.nodes[at].host.recovery_status().waits.contains_key(&Part::Board);
         if !is_reported {
             return Err(format!("{}'s board has no {missing:?}", node_id(at)));
         }

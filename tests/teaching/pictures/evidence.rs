@@ -154,7 +154,7 @@ impl<'a> Evidence<'a> {
             actor = to;
             nodes.get_mut(&to).unwrap().on_message(from, message, &mut out);
         }
-        let decided = |node: &Paxos| Some(node.remembered(&Instance::default())?.decided.clone()?.1);
+        let decided = |node: &Paxos| Some(node.cached_state(&Instance::default())?.decided.clone()?.1);
         nodes.values().all(|node| decided(node) == Some(Value::new(value)))
     }
 }

@@ -302,7 +302,7 @@ fn epochs_are_durable_before_they_are_sent(_: &World<Elector>, state: &ModelStat
 
 fn epochs_grow(_: &World<Elector>, state: &ModelState) -> bool {
     state.nodes.iter().all(|node| {
-        let promised = node.subject.strong.log().memory().promised;
+        let promised = node.subject.strong.log().durable().promised;
         node.subject.violation != Some(EPOCH_REUSED) && promised >= node.disk.log.promised
     })
 }

@@ -40,7 +40,7 @@ fn merge_all<'a>(operations: impl IntoIterator<Item = &'a Operation>) -> Durable
     let record = board.take_record();
     let mut durable = DurableState::default();
     record.iter().for_each(|record| durable.apply(record));
-    assert_eq!(durable, *board.memory(), "what was saved is what is there");
+    assert_eq!(durable, *board.durable(), "what was saved is what is there");
     assert_eq!(Board::new(durable.clone()).digest(), board.digest(), "the digest does not hang on the order");
     // The number of changes does depend on the order.
     DurableState { changes: 0, ..durable }

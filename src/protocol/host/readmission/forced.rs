@@ -15,16 +15,16 @@ impl Host {
     /// Whether this node's directory was restored from a backup independently of its peers. Each restored directory
     /// skips to a different revision, so the members must first agree on the highest.
     pub(in crate::host) fn is_restoring(&self) -> bool {
-        let (durable, Some(log)) = (self.recovery.memory(), self.log()) else { return false };
+        let (durable, Some(log)) = (self.recovery.durable(), self.log()) else { return false };
         self.cluster().id.is_none()
             && self.generation() > 1
             && durable.forgotten.iter().eq(&[Part::Log])
             && durable.damages.is_empty()
-            && log.memory().snapshot.as_ref().is_some_and(|snapshot| snapshot.slot == log.memory().length())
+            && log.durable().snapshot.as_ref().is_some_and(|snapshot| snapshot.slot == log.durable().length())
     }
 
     pub(super) fn is_forced(&self) -> bool {
-        self.recovery.memory().is_forced() || self.is_restoring()
+        self.recovery.durable().is_forced() || self.is_restoring()
     }
 
     /// Adopts the most up-to-date log of any member, if the recovery is forced and all have responded. Returns whether
@@ -39,7 +39,7 @@ impl Host {
         // The adopted log may predate the current members, so the nodes known from other sources must respond too.
         let acceptors = self.cluster().view.iter().flat_map(|view| view.acceptors.members.iter());
         let running =
-            self.recovery.memory().heard.keys().copied().filter(|node| self.admission.is_running(*node, self.clock));
+            self.recovery.durable().heard.keys().copied().filter(|node| self.admission.is_running(*node, self.clock));
         let contacts = self.contacts.members().iter().filter(|_| best.holds.length == 0);
         let others: Vec<NodeId> = acceptors.chain(running).chain(contacts).collect();
         let is_silent = |node| logs.iter().all(|(responder, _)| *responder != node);

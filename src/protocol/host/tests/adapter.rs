@@ -129,13 +129,13 @@ impl HostCluster {
             self.run(1);
         }
         let states: Vec<_> =
-            self.nodes.iter().map(|(id, host)| (id, host.cluster().to_string(), host.memory_status())).collect();
+            self.nodes.iter().map(|(id, host)| (id, host.cluster().to_string(), host.recovery_status())).collect();
         panic!("no {what}: {states:?}");
     }
 
     /// Whether a node votes in all protocols.
     pub(super) fn votes(&self, id: u32) -> bool {
-        self.nodes.contains_key(&node(id)) && self.log(id).votes() && self.host(id).memory_status().waits.is_empty()
+        self.nodes.contains_key(&node(id)) && self.log(id).votes() && self.host(id).recovery_status().waits.is_empty()
     }
 
     /// Starts a call, and returns its number.

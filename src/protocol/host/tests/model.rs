@@ -79,7 +79,7 @@ fn process(id: NodeId, mut durable: Durable, context: StartContext) -> (ModelHos
 
 impl ModelHost {
     fn is_recovering(&self) -> bool {
-        self.0.recovery.is_blank() || !self.0.recovery.memory().forgotten.is_empty()
+        self.0.recovery.is_blank() || !self.0.recovery.durable().forgotten.is_empty()
     }
 
     /// Ticks matter only to a recovering node, which sends inquiries and processes the responses.
@@ -200,7 +200,7 @@ fn one_value_is_chosen(_: &World<ModelHost>, state: &ModelState) -> bool {
         ClientResponse::Chosen(value) => Some(value),
         ClientResponse::Written(_) | ClientResponse::Read(_) => None,
     });
-    let known = state.nodes.iter().filter_map(|node| host(node).paxos.remembered(&Instance::default()));
+    let known = state.nodes.iter().filter_map(|node| host(node).paxos.cached_state(&Instance::default()));
     let decided = known.filter_map(|known| known.decided.as_ref().map(|(_, value)| value));
     responses.chain(decided).collect::<BTreeSet<_>>().len() <= 1
 }
@@ -217,8 +217,8 @@ fn no_majority_misses_a_write(_: &World<ModelHost>, state: &ModelState) -> bool 
     });
     responses.max().is_none_or(|newest| {
         let misses = |node: &&Arc<Node<ModelHost>>| {
-            let registers = &host(node).protocol::<Register>().unwrap().memory().registers;
-            let is_lost = host(node).recovery.is_forgotten(Part::Register);
+            let registers = &host(node).protocol::<Register>().unwrap().durable().registers;
+            let is_lost = host(node).recovery.is_lost(Part::Register);
             !is_lost && registers.get(NAME).is_none_or(|held| held.timestamp < newest)
         };
         2 * state.nodes.iter().filter(misses).count() < state.nodes.len()
@@ -243,7 +243,7 @@ const SAFETY: &[Named] = &[
 
 /// Events that must occur in some run, or the exploration proves little.
 const COVERAGE: &[Named] = &[("a wiped node recovers", |_, state| {
-    state.nodes.iter().any(|node| node.losses > 0 && host(node).recovery.memory().life.incarnation > 0)
+    state.nodes.iter().any(|node| node.losses > 0 && host(node).recovery.durable().life.incarnation > 0)
         && state.nodes.iter().all(|node| !node.subject.is_recovering())
 })];
 
@@ -254,7 +254,7 @@ const PAXOS_COVERAGE: &[Named] = &[
     }),
     ("a wiped node inherits an acceptance", |_, state| {
         let known = state.nodes.iter().filter(|node| node.losses > 0);
-        known.filter_map(|node| host(node).paxos.remembered(&Instance::default())).any(|known| known.is_inherited)
+        known.filter_map(|node| host(node).paxos.cached_state(&Instance::default())).any(|known| known.is_inherited)
     }),
     ("both clients get a response", |_, state| state.events.len() == 2),
 ];

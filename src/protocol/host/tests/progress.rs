@@ -81,7 +81,7 @@ fn corrupt_log_is_repaired_from_a_member_added_in_the_corrupt_entries() {
     cluster.add(2, 1);
     assert!(cluster.put(1, "old"));
     cluster.run(50);
-    let end = cluster.log(1).memory().length();
+    let end = cluster.log(1).durable().length();
     cluster.stop(&[1]);
     cluster.corrupt(1, 1..=end);
     cluster.boot(1, &[1]);
@@ -93,7 +93,7 @@ fn corrupt_log_is_repaired_from_a_member_added_in_the_corrupt_entries() {
 #[test]
 fn corrupt_entry_is_discarded_if_no_peer_has_a_copy() {
     let (mut cluster, leader) = with_unreplicated_entry(&[1, 2]);
-    let end = cluster.log(leader).memory().length();
+    let end = cluster.log(leader).durable().length();
     cluster.stop(&[leader]);
     cluster.corrupt(leader, end..=end);
     cluster.adapter.is_lost = None;
@@ -106,7 +106,7 @@ fn corrupt_first_entry_is_discarded_if_no_peer_has_a_copy() {
     let mut cluster = HostCluster::empty(1);
     cluster.adapter.is_lost = Some(|message| matches!(message, Message::Log(log::Message::Accept { .. })));
     [1, 2].into_iter().for_each(|id| cluster.boot_as(true, id, &[1, 2]));
-    cluster.until("first entry", |cluster| cluster.log(2).memory().length() == 1);
+    cluster.until("first entry", |cluster| cluster.log(2).durable().length() == 1);
     cluster.stop(&[2]);
     cluster.corrupt(2, 1..=1);
     cluster.adapter.is_lost = None;
@@ -118,12 +118,12 @@ fn corrupt_first_entry_is_discarded_if_no_peer_has_a_copy() {
 #[test]
 fn a_corrupt_entry_is_kept_while_too_few_members_respond() {
     let (mut cluster, leader) = with_unreplicated_entry(&[1, 2, 3]);
-    let end = cluster.log(leader).memory().length();
+    let end = cluster.log(leader).durable().length();
     cluster.stop(&[leader, leader % 3 + 1]);
     cluster.corrupt(leader, end..=end);
     cluster.boot(leader, &[1, 2, 3]);
     cluster.run(1000);
-    assert!(!cluster.votes(leader) && cluster.host(leader).memory_status().waits.is_empty());
+    assert!(!cluster.votes(leader) && cluster.host(leader).recovery_status().waits.is_empty());
 }
 
 #[test]

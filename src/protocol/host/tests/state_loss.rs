@@ -61,7 +61,7 @@ fn corrupt_empty_node_votes_in_no_protocol() {
         let context = StartContext { joins, ..StartContext::default() };
         durable.begin(context).iter().for_each(|record| durable.apply(record));
         let host = Host::new(node(1), first_nodes(3), Options::default(), durable, 7);
-        assert_eq!(Part::ALL.map(|part| host.recovery().is_forgotten(part)), Part::ALL.map(|_| true));
+        assert_eq!(Part::ALL.map(|part| host.recovery().is_lost(part)), Part::ALL.map(|_| true));
     }
 }
 
@@ -184,7 +184,7 @@ pub(crate) fn responses_from_before_a_state_loss_do_not_count() {
         {
             let sender = sender_in(&host, sender);
             receive(&mut host, sender, response.clone());
-            assert_eq!(host.recovery().is_forgotten(part), !is_enough, "{part}");
+            assert_eq!(host.recovery().is_lost(part), !is_enough, "{part}");
             effects(&mut host, Host::on_tick);
         }
     }
@@ -253,10 +253,10 @@ fn log_recovery_ignores_the_nodes_own_membership_entry() {
     let inquiries = messages.filter(|(_, message)| matches!(message, Message::Recovery(Recovery::Inquire(_))));
     assert_eq!(inquiries.map(|(to, _)| to).collect::<BTreeSet<_>>(), [2, 3].map(node).into());
     for from in [2, 3] {
-        assert!(host.recovery().is_forgotten(Part::Log), "the response of {from} is needed");
+        assert!(host.recovery().is_lost(Part::Log), "the response of {from} is needed");
         receive(&mut host, sent_by(from, 1), Recovery::Told(first_page(Part::Log, Some(log_page(None, 0, 0)))));
     }
-    assert!(!host.recovery().is_forgotten(Part::Log));
+    assert!(!host.recovery().is_lost(Part::Log));
 }
 
 /// Node 2 appends the removal of 3, and crashes. 1 and 3 replace that entry, and choose others. Then 1 loses its log.
@@ -281,7 +281,7 @@ pub(crate) fn removed_member_is_queried_until_its_removal_is_chosen() {
             let log = host(2, other_has, committed).strong().unwrap().log().tell().unwrap();
             let response = first_page(Part::Log, Some(Page::Log(Box::new(log))));
             receive(&mut recovering, sent_by(2, 1), Recovery::Told(response));
-            let (is_chosen, is_lost) = (other_has && committed == 2, recovering.recovery().is_forgotten(Part::Log));
+            let (is_chosen, is_lost) = (other_has && committed == 2, recovering.recovery().is_lost(Part::Log));
             assert_eq!(is_lost, !is_chosen, "{has_itself} {other_has} {committed}");
         }
     }
@@ -305,12 +305,12 @@ fn bootstrap_waits_for_a_caller_even_if_its_message_was_ignored() {
         receive(&mut host, caller, message.clone());
         (0..100).for_each(|_| _ = effects(&mut host, Host::on_tick));
         abstain(&mut host, 2, true);
-        assert!(host.recovery().is_forgotten(Part::Log), "{message:?}");
+        assert!(host.recovery().is_lost(Part::Log), "{message:?}");
 
         let caller = sender_in(&host, (5, 0, false));
         receive(&mut host, caller, prepare(1, 5));
         abstain(&mut host, 5, is_unused);
-        assert_eq!(host.recovery().is_forgotten(Part::Log), !is_unused, "{message:?}");
+        assert_eq!(host.recovery().is_lost(Part::Log), !is_unused, "{message:?}");
     }
 }
 

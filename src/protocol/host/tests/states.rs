@@ -40,7 +40,7 @@ fn node_follows_the_documented_state_transitions() {
     assert_eq!(states_after_boot(&mut cluster, 1), [Empty, Recovering, Voting], "wipe");
 
     let (mut cluster, leader) = with_unreplicated_entry(&[1, 2]);
-    let end = cluster.log(leader).memory().length();
+    let end = cluster.log(leader).durable().length();
     cluster.stop(&[leader]);
     cluster.corrupt(leader, end..=end);
     cluster.adapter.is_lost = None;

@@ -63,7 +63,7 @@ impl TestNode {
     }
 
     pub(super) fn promise(&mut self, from: u32, holds: Holding, members: Option<Arc<Membership>>) {
-        let epoch = self.log.memory().promised.unwrap();
+        let epoch = self.log.durable().promised.unwrap();
         self.receive(from, Message::Promise { epoch, holds, votes: true, members, previous: None });
     }
 
@@ -94,7 +94,7 @@ impl TestNode {
     }
 
     pub(super) fn committed(&self) -> u64 {
-        self.log.memory().committed
+        self.log.durable().committed
     }
 
     /// The receivers of matching messages since the last check.
@@ -133,7 +133,7 @@ fn joining_node_counts_only_after_its_membership_entry() {
     one.step(Log::flush);
     // The new node has caught up to the log's length when the change began. The entry in slot 3 makes it a member.
     one.receive(4, Message::Accepted { epoch, length: Some(1) });
-    assert!(one.log.members().contains(node(4)) && one.log.memory().is_changing());
+    assert!(one.log.members().contains(node(4)) && one.log.durable().is_changing());
     one.acknowledge(4);
     assert_eq!(one.committed(), 1, "the new member and the leader are two of four");
     one.acknowledge(2);
@@ -142,7 +142,7 @@ fn joining_node_counts_only_after_its_membership_entry() {
     assert_eq!(one.committed(), 2, "the membership entry also needs three of four");
     [2, 4, 2].into_iter().for_each(|from| one.acknowledge(from));
     assert_eq!(one.committed(), 4);
-    assert!(!one.log.memory().is_changing());
+    assert!(!one.log.durable().is_changing());
 }
 
 #[test]
@@ -155,7 +155,7 @@ fn silent_joining_node_leaves_membership_unchanged() {
         one.step(Log::on_tick);
     }
     assert!(one.log.take_notices().contains(&Notice::NotJoined { why: Some(ChangeRefusal::Silent) }));
-    assert_eq!((one.log.members().len(), one.log.memory().length()), (3, 1));
+    assert_eq!((one.log.members().len(), one.log.durable().length()), (3, 1));
     assert!(!one.log.correspondents().contains_key(&node(4)));
 }
 
@@ -251,7 +251,7 @@ fn truncation_restores_previous_membership() {
     let began = Some(Beginning { accepted: Some(epoch(1, 2)), length: 1, start: 2 });
     let (after, hash, entries) = (1, first.hash, vec![other]);
     one.receive(7, Message::Accept { epoch: epoch(2, 7), began, after, hash, entries, committed: 1 });
-    assert_eq!((one.log.members().len(), one.log.memory().length()), (3, 2));
+    assert_eq!((one.log.members().len(), one.log.durable().length()), (3, 2));
 }
 
 #[test]
@@ -260,7 +260,7 @@ fn joining_node_with_empty_log_neither_votes_nor_campaigns() {
     let mut out = Out::default();
     log.on_tick(&mut out);
     log.campaign(&mut out);
-    assert!(!log.memory().proven && log.memory().promised.is_none(), "a non-member does not campaign");
+    assert!(!log.durable().proven && log.durable().promised.is_none(), "a non-member does not campaign");
     let sent = deliver(&mut log, 1, Message::Prepare { epoch: epoch(1, 1) });
     assert!(matches!(sent[..], [Message::Promise { votes: false, .. }]), "{sent:?}");
 }
@@ -280,10 +280,10 @@ fn late_fetch_does_not_truncate_committed_entries() {
     assert!(one.receivers_of(|message| matches!(message, Message::Fetch { .. })).contains(&2));
     let rest = entries[1..].to_vec();
     one.receive(2, Message::Accept { epoch, began: None, after: 1, hash: hash_at(1), entries: rest, committed: 5 });
-    assert_eq!((one.log.memory().length(), one.committed()), (5, 5));
+    assert_eq!((one.log.durable().length(), one.committed()), (5, 5));
     let piece = Piece::Entries { after: 1, entries: entries[1..3].to_vec() };
     one.receive(2, Message::Fetched { epoch: Some(epoch), piece });
-    assert_eq!((one.log.memory().length(), one.committed()), (5, 5));
+    assert_eq!((one.log.durable().length(), one.committed()), (5, 5));
 }
 
 /// A leader discards unflushed entries when it steps down, and fails their calls as definite. So no follower may have
@@ -323,7 +323,7 @@ fn stale_accepted_does_not_stall_replication_after_compaction() {
     one.receive(2, Message::Accepted { epoch, length: Some(1) });
     one.step(Log::flush);
     one.step(|log, out| {
-        let hash = log.memory().entries.hash_at(4).unwrap();
+        let hash = log.durable().entries.hash_at(4).unwrap();
         log.compact((4, hash), state(""), out);
     });
     one.acknowledge(2);
@@ -362,9 +362,9 @@ pub(crate) fn a_joint_configuration_commits_with_both_majorities() {
     one.promise(3, empty_log(), None);
     one.step(Log::on_tick);
     (0..3).for_each(|_| one.acknowledge(3));
-    assert_eq!((one.log.members().len(), one.log.memory().length(), one.committed()), (3, 2, 1));
+    assert_eq!((one.log.members().len(), one.log.durable().length(), one.committed()), (3, 2, 1));
     one.acknowledge(2);
-    assert_eq!((one.log.memory().length(), one.committed()), (3, 1), "the change is chosen, and repeated");
+    assert_eq!((one.log.durable().length(), one.committed()), (3, 1), "the change is chosen, and repeated");
     one.acknowledge(3);
     assert_eq!(one.committed(), 3, "the repetition needs only the new members");
 }
@@ -389,8 +389,8 @@ pub(crate) fn sole_remaining_member_leads_after_losing_commit_index() {
     assert!(one.change(&remove(2)).is_ok());
     one.acknowledge(2);
     one.step(Log::flush);
-    assert!(!one.log.memory().is_changing());
-    let durable = DurableState { committed: 0, ..one.log.memory().clone() };
+    assert!(!one.log.durable().is_changing());
+    let durable = DurableState { committed: 0, ..one.log.durable().clone() };
     one.log = Log::new(node(1), members(&[1, 2]).members().clone(), Options::default(), durable);
     one.step(Log::campaign);
     assert!(one.log.leads().is_some());
@@ -414,7 +414,7 @@ pub(crate) fn fetch_is_cancelled_when_source_loses_state() {
         }
         let piece = Piece::Entries { after: 0, entries: vec![entry] };
         one.receive(2, Message::Fetched { epoch: Some(epoch), piece });
-        assert_eq!(one.log.memory().length(), u64::from(!has_lost_state));
+        assert_eq!(one.log.durable().length(), u64::from(!has_lost_state));
     }
 }
 
@@ -424,13 +424,13 @@ fn membership_change_is_uncommitted_if_its_second_entry_was_not_saved() {
     one.acknowledge(2);
     one.change(&remove(2)).unwrap();
     one.step(Log::flush);
-    let saved = DurableState { committed: 0, ..one.log.memory().clone() };
+    let saved = DurableState { committed: 0, ..one.log.durable().clone() };
     one.acknowledge(2);
     one.step(Log::flush);
     assert_eq!((saved.length(), one.committed()), (2, 3));
     assert_eq!(one.log.committed_in(&saved), 1);
 
-    let saved = DurableState { committed: 0, ..one.log.memory().clone() };
+    let saved = DurableState { committed: 0, ..one.log.durable().clone() };
     one.log.append(Command::Noop);
     one.step(Log::flush);
     assert_eq!((one.committed(), one.log.committed_in(&saved)), (4, 3));

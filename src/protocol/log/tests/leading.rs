@@ -35,7 +35,7 @@ impl Leader {
             leader.acknowledge(id, 1);
         }
         leader.tick();
-        assert_eq!(leader.log.memory().committed, 1);
+        assert_eq!(leader.log.durable().committed, 1);
         for id in 1..=4 {
             leader.acknowledge(id, 1);
         }
@@ -109,7 +109,7 @@ fn batch_grows_while_previous_batch_is_in_flight() {
     assert_eq!(leader.acknowledge(2, 2), accepts(&[1, 2, 3, 4], 2, 5));
     leader.acknowledge(1, 7);
     leader.acknowledge(2, 7);
-    assert_eq!(leader.log.memory().committed, 7);
+    assert_eq!(leader.log.durable().committed, 7);
     assert!(!leader.log.is_writing());
 }
 
@@ -122,7 +122,7 @@ fn accepted_for_unsent_entries_is_ignored() {
     for id in 1..=4 {
         assert_eq!(leader.acknowledge(id, 4), []);
     }
-    assert_eq!(leader.log.memory().committed, 1);
+    assert_eq!(leader.log.durable().committed, 1);
     leader.tick();
 }
 
@@ -131,9 +131,9 @@ fn unsent_entries_are_discarded_on_step_down() {
     let mut leader = Leader::new(Options::default());
     leader.append(1);
     leader.append(2);
-    assert_eq!(leader.log.memory().length(), 4);
+    assert_eq!(leader.log.durable().length(), 4);
     leader.step(|log, _| log.resign());
-    assert_eq!(leader.log.memory().length(), 2);
+    assert_eq!(leader.log.durable().length(), 2);
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn thrifty_leader_sends_to_quorum_at_once_and_to_others_periodically() {
     assert_eq!(leader.append(1), accepts(&[1, 2], 1, 1));
     leader.acknowledge(1, 2);
     assert_eq!(leader.acknowledge(2, 2), []);
-    assert_eq!(leader.log.memory().committed, 2);
+    assert_eq!(leader.log.durable().committed, 2);
     assert_eq!(leader.append(1), accepts(&[1, 2], 2, 1));
     leader.acknowledge(1, 3);
     leader.acknowledge(2, 3);
@@ -200,7 +200,7 @@ fn late_follower_is_replaced_in_quorum_and_stays_out() {
     assert_eq!(leader.tick(), []);
     assert_eq!(leader.tick(), accepts(&[3], 1, 1));
     leader.acknowledge(3, 2);
-    assert_eq!(leader.log.memory().committed, 2);
+    assert_eq!(leader.log.durable().committed, 2);
     assert_eq!(leader.append(1), accepts(&[1, 3], 2, 1));
     // The replaced follower returns, but stays outside the quorum.
     leader.acknowledge(2, 2);
@@ -218,7 +218,7 @@ fn disconnected_follower_is_replaced_in_quorum_at_once() {
     let sent = leader.step(|log, _| log.disconnected(node(2)));
     assert_eq!(sent, accepts(&[3], 1, 1));
     leader.acknowledge(3, 2);
-    assert_eq!(leader.log.memory().committed, 2);
+    assert_eq!(leader.log.durable().committed, 2);
 }
 
 #[test]
@@ -227,10 +227,10 @@ fn follower_with_waiting_read_gets_commit_index_at_once() {
     leader.append(1);
     leader.acknowledge(1, 2);
     leader.acknowledge(2, 2);
-    assert_eq!(leader.step(|log, _| log.tell_committed(node(4))), accepts(&[4], 1, 1));
+    assert_eq!(leader.step(|log, _| log.notify_committed(node(4))), accepts(&[4], 1, 1));
     leader.acknowledge(4, 2);
     // The follower knows the commit index already, so nothing is sent.
-    assert_eq!(leader.step(|log, _| log.tell_committed(node(4))), []);
+    assert_eq!(leader.step(|log, _| log.notify_committed(node(4))), []);
 }
 
 #[test]

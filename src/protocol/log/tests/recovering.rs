@@ -54,9 +54,9 @@ fn non_voting_promise_is_neither_adopted_nor_counted() {
     deliver(&mut log, 3, promise_message(epoch, holds, false));
     assert_eq!((log.campaigns(), log.is_fetching()), (Some(epoch), false), "a non-voting promise is not counted");
     deliver_promise(&mut log, epoch, None, 0);
-    assert_eq!((log.leads(), log.memory().length()), (Some(epoch), 1), "its log is not adopted");
+    assert_eq!((log.leads(), log.durable().length()), (Some(epoch), 1), "its log is not adopted");
     deliver_accepted(&mut log, 1, epoch, 1);
-    assert_eq!(log.memory().committed, 0, "it has accepted nothing");
+    assert_eq!(log.durable().committed, 0, "it has accepted nothing");
 }
 
 /// Node 1 of five as a candidate, whose log holds `entries`, all of one epoch.
@@ -100,10 +100,10 @@ pub(crate) fn commit_index_in_promise_is_not_adopted() {
     let piece = Piece::Rows { slot: 6, hash, offset: 0, rows, next: None, members: None };
     repaired.on_message(node(2), Message::Fetched { epoch: None, piece }, &mut Out::default());
     let holds = repaired.holding();
-    assert!(holds.committed == 6 && repaired.votes() && repaired.memory().promised < Some(epoch));
+    assert!(holds.committed == 6 && repaired.votes() && repaired.durable().promised < Some(epoch));
 
     deliver(&mut log, 3, promise_message(epoch, holds, true));
-    assert_eq!((log.leads(), log.memory().committed), (Some(epoch), 0));
+    assert_eq!((log.leads(), log.durable().committed), (Some(epoch), 0));
 }
 
 /// A candidate may still rely on a promise that this node made before it lost its state.
@@ -114,7 +114,7 @@ pub(crate) fn recovering_node_inherits_highest_promised_epoch() {
     log.set_recovering(true);
     let report = Report { promised: Some(epoch(5)), holds: empty_log(), hash: 0, members: None, previous: None };
     log.inherit([(node(2), &report), (node(3), &report)].into_iter(), &mut Out::default());
-    assert_eq!(log.memory().promised, Some(epoch(5)));
+    assert_eq!(log.durable().promised, Some(epoch(5)));
     let sent = deliver(&mut log, 2, Message::Prepare { epoch: epoch(4) });
     assert!(matches!(sent[..], [Message::Reject { .. }]), "{sent:?}");
 }
@@ -135,7 +135,7 @@ fn recovery_restores_accepted_epoch_from_own_entries() {
         let report = Report { promised: Some(epoch), holds: empty_log(), hash: 0, members: None, previous: None };
         log.inherit([(node(2), &report), (node(3), &report)].into_iter(), &mut Out::default());
         log.set_recovering(false);
-        assert_eq!((log.votes(), log.memory().rank()), (true, (Some(epoch), intact as u64)));
+        assert_eq!((log.votes(), log.durable().rank()), (true, (Some(epoch), intact as u64)));
         log.check_invariants();
     }
 }
@@ -161,7 +161,7 @@ pub(crate) fn gap_is_filled_only_by_entries_with_matching_hash() {
         let mut log = log_with_gap(&original);
         let piece = Piece::Entries { after: 1, entries: vec![entry] };
         log.on_message(node(2), Message::Fetched { epoch: None, piece }, &mut Out::default());
-        assert_eq!(log.memory().length(), if is_filled { 3 } else { 1 });
+        assert_eq!(log.durable().length(), if is_filled { 3 } else { 1 });
     }
 }
 
@@ -179,7 +179,7 @@ pub(crate) fn entries_after_gap_are_not_truncated_within_their_epoch() {
         let (began, entries) = (Some(Beginning { accepted: None, length: 0, start: 1 }), original[..through].to_vec());
         let length =
             accepted_length(&mut log, Message::Accept { epoch, began, after: 0, hash: 0, entries, committed: 0 });
-        assert_eq!((length, log.votes(), log.memory().end().0), ((through == 5).then_some(5), through == 5, 5));
+        assert_eq!((length, log.votes(), log.durable().end().0), ((through == 5).then_some(5), through == 5, 5));
     }
 }
 
@@ -213,8 +213,8 @@ fn snapshot_replaces_gap_that_peers_have_compacted() {
         let rows = state("").page(&[], usize::MAX).unwrap().rows;
         let piece = Piece::Rows { slot, hash, offset: 0, rows, next: None, members: None };
         log.on_message(node(2), Message::Fetched { epoch: None, piece }, &mut Out::default());
-        assert_eq!((log.memory().length(), log.memory().entries.base(), log.votes()), (length, slot, true));
-        assert_eq!(log.memory().entries.last_hash(), original[length as usize - 1].hash);
+        assert_eq!((log.durable().length(), log.durable().entries.base(), log.votes()), (length, slot, true));
+        assert_eq!(log.durable().entries.last_hash(), original[length as usize - 1].hash);
     }
 }
 

@@ -89,9 +89,9 @@ fn held_back_entries_are_discarded_when_successor_campaigns() {
     one.acknowledge(2);
     one.step(|log, _| assert!(log.hand_over(Some(node(2)))));
     one.step(append);
-    assert_eq!((one.receivers_of(is_lead), one.log.memory().length()), ([2].into(), 2));
+    assert_eq!((one.receivers_of(is_lead), one.log.durable().length()), ([2].into(), 2));
     one.receive(2, Message::Prepare { epoch: epoch(2, 2) });
-    assert_eq!((one.log.leads(), one.log.memory().length()), (None, 1));
+    assert_eq!((one.log.leads(), one.log.durable().length()), (None, 1));
 }
 
 #[test]

@@ -51,7 +51,7 @@ impl Adapter for LogAdapter {
     }
 
     fn begin_step(&mut self, log: &Log) {
-        self.before = (log.leads(), log.memory().committed);
+        self.before = (log.leads(), log.durable().committed);
     }
 
     /// A node receives its messages to itself within the step.
@@ -142,7 +142,7 @@ impl LogCluster {
         if log.leads().is_some() && !log.members().contains(id) && log.leaving().is_none() {
             log.resign();
         }
-        let (log, durable) = (&self.nodes[&id], self.nodes[&id].memory());
+        let (log, durable) = (&self.nodes[&id], self.nodes[&id].durable());
         // The hash also covers all entries before it.
         for slot in durable.entries.base().max(1)..=durable.committed {
             let hash = durable.entries.hash_at(slot).unwrap();
@@ -190,7 +190,7 @@ impl LogCluster {
             let members = durable.members_at(durable.length());
             members.map_or_else(|| self.adapter.initial_members.contains(id), |members| members.members().contains(id))
         };
-        let live = self.nodes.values().map(Log::memory);
+        let live = self.nodes.values().map(Log::durable);
         if !self.disks.values().map(|disk| &disk.log).chain(live).any(effective) {
             // Its process has ended, which closes the connections of its messages in flight.
             self.in_flight.retain(|envelope| envelope.sender.from != id);
@@ -235,7 +235,7 @@ impl LogCluster {
             970..980 => {
                 let state = state("a state of some length");
                 self.step(id, |log, out| {
-                    let (slot, entries) = (log.memory().committed, &log.memory().entries);
+                    let (slot, entries) = (log.durable().committed, &log.durable().entries);
                     let hash = entries.hash_at(slot).unwrap();
                     // Sometimes uses a wrong hash, as if the log had been replaced while the snapshot was written.
                     let hash = hash.wrapping_add(u64::from(slot % 7 == 0));
@@ -270,7 +270,7 @@ impl LogCluster {
                 let members = self.nodes[&id].members().clone();
                 let lengths: Vec<_> = members
                     .iter()
-                    .map(|id| self.nodes[&id].memory())
+                    .map(|id| self.nodes[&id].durable())
                     .map(|durable| (durable.committed, durable.length(), durable.entries.last_hash()))
                     .collect();
                 let alike = lengths.iter().all(|one| *one == lengths[0] && one.0 == one.1);
@@ -283,7 +283,7 @@ impl LogCluster {
                 self.step(id, |log, out| assert!(matches!(log.change(&change, out), Some(Ok(_))), "{change:?}"));
                 self.run(300);
                 let log = &self.nodes[&id];
-                assert!(!log.memory().is_changing() && *log.members() != members, "{change:?} was not committed");
+                assert!(!log.durable().is_changing() && *log.members() != members, "{change:?} was not committed");
                 return self.check_memberships();
             }
         }

@@ -50,7 +50,7 @@ fn transfer(mut source: Log, mut later: Option<(usize, Log)>, is_old: bool) -> (
         assert!(piece.weight() < 100, "{piece:?}");
         request = fetch_exchange(&mut log, node(2), piece);
     }
-    (log.memory().snapshot.clone().unwrap(), count)
+    (log.durable().snapshot.clone().unwrap(), count)
 }
 
 #[test]

@@ -84,5 +84,5 @@ fn follower_resumes_fetch_from_next_leader() {
     one.receive(3, announce(epoch(2, 3), Some(epoch(1, 2)), 5, 6));
     assert_eq!(next_request(&mut one), (3, 3));
     deliver_entries(&mut one, 3, Some(epoch(2, 3)), 3, &entries[3..]);
-    assert_eq!(one.log.memory().rank(), (Some(epoch(2, 3)), 6));
+    assert_eq!(one.log.durable().rank(), (Some(epoch(2, 3)), 6));
 }

@@ -175,7 +175,7 @@ impl Paxos {
     /// This node's acceptance, if it counts towards a majority. An inherited one does not, nor does one in the fast
     /// ballot; not even in a lab, whose data directory may come from a production node.
     fn own_vote(&self, instance: &Instance) -> Option<&(Ballot, Value)> {
-        let own = self.remembered(instance).filter(|state| !state.is_inherited && !self.ext.recovering)?;
+        let own = self.cached_state(instance).filter(|state| !state.is_inherited && !self.ext.recovering)?;
         own.accepted.as_ref().filter(|(ballot, _)| !is_fast(*ballot) || mutant!(LearnerCountsOffers))
     }
 

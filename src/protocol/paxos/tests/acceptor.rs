@@ -31,7 +31,7 @@ fn check(promised: &str, accepted: &str, request: &str, expected: &[&str]) {
             durable.apply(record);
         }
     }
-    let held = paxos.remembered(&Instance::default()).cloned().unwrap_or_default();
+    let held = paxos.cached_state(&Instance::default()).cloned().unwrap_or_default();
     assert_eq!(held, durable.instances.remove(&Instance::default()).unwrap_or_default(), "{request}");
 }
 

@@ -35,7 +35,7 @@ fn nodes_that_have_learned() -> [Paxos; 3] {
     let cached = paxos.clone();
     learn_large(&mut paxos, "abcdefgh").into_iter().for_each(|known| source.write(known));
     turn(&mut paxos, Paxos::on_tick);
-    assert_eq!(paxos.remembered(&Instance::default()), None);
+    assert_eq!(paxos.cached_state(&Instance::default()), None);
     [cached, paxos, connected(disk_with(&source))]
 }
 

@@ -96,7 +96,7 @@ fn is_decided_by(reports: &[(u32, &str)]) -> bool {
         let accepted = vec![known(Instance::default(), of, "A")];
         step(&mut paxos, *from, Message::Learned(Answer { accepted, ..Answer::default() }));
     }
-    paxos.remembered(&Instance::default()).unwrap().decided.is_some()
+    paxos.cached_state(&Instance::default()).unwrap().decided.is_some()
 }
 
 #[test]

@@ -190,7 +190,7 @@ fn chosen(state: &ModelState) -> &[(Ballot, Value)] {
 }
 
 fn instance_states(state: &ModelState) -> impl Iterator<Item = (&Node<Decree>, &InstanceState)> {
-    state.nodes.iter().filter_map(|node| Some((&**node, node.subject.0.remembered(&Instance::default())?)))
+    state.nodes.iter().filter_map(|node| Some((&**node, node.subject.0.cached_state(&Instance::default())?)))
 }
 
 /// A node's durable state.

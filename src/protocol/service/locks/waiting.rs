@@ -348,7 +348,7 @@ fn with_deadlock(strong: &Strong, name: &str, owner: &str, rules: &Rules, answer
 /// For how long a lock has been held, in log time; `None` if this node has the grant from a snapshot, and its log no longer
 /// has the entry that made it.
 pub(in crate::service) fn held_for_ms(strong: &Strong, lock: &LockInfo) -> Option<u64> {
-    let logged = || match &strong.log().memory().entries.get(lock.at.counter)?.command {
+    let logged = || match &strong.log().durable().entries.get(lock.at.counter)?.command {
         LogCommand::Service(bytes) => proposed_time(bytes),
         _ => None,
     };

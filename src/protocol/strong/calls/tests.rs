@@ -43,7 +43,7 @@ pub(crate) fn deposed_leader_returns_only_unsent_calls() {
     let (earlier, unsent) = (RequestId(7), RequestId(8));
     for is_disk_full in [false, true] {
         let (mut strong, mut out) = (SingleNode::new().strong, Out::default());
-        let (node, length) = (strong.id, strong.log.memory().length());
+        let (node, length) = (strong.id, strong.log.durable().length());
         strong.insert_call_sent_to(earlier, &[node]);
         strong.slots.insert(length + 5, (epoch(0, 1), Origin::Local(earlier)));
         strong.command(unsent, Vec::new(), false, 100, &mut out);

@@ -35,7 +35,7 @@ impl Interpreter for TpcCluster {
             "copy" => self.in_flight.extend(self.held.iter().cloned()),
             "accounts" => {
                 for (id, node) in &self.nodes {
-                    for (account, balance) in &node.memory().accounts {
+                    for (account, balance) in &node.durable().accounts {
                         writeln!(self.output, "{account} on {id} holds {balance}")?;
                     }
                 }

@@ -52,7 +52,7 @@ impl TpcCluster {
     }
 
     fn balance(&self, id: NodeId) -> i64 {
-        self.nodes[&id].memory().accounts["A"]
+        self.nodes[&id].durable().accounts["A"]
     }
 }
 

@@ -109,7 +109,7 @@ impl Expiry {
     /// Checks that, after a tick, a leader without entries in flight has no overdue lease. All real time since it
     /// applied the last timestamped entry counts as elapsed, even across leader changes.
     pub(crate) fn on_step(&mut self, who: NodeIdentity, strong: &Strong, now_ms: u64) -> Verdict {
-        let (durable, services) = (strong.log().memory(), strong.services());
+        let (durable, services) = (strong.log().durable(), strong.services());
         let (ticks, applied) = (strong.now_ticks(), strong.applied());
         if let Some(epoch) = strong.log().leads() {
             let is_of_epoch = |slot: &u64| durable.entries.get(*slot).is_some_and(|entry| entry.epoch == epoch);

@@ -79,7 +79,7 @@ impl Replicas {
 
     /// A node has taken a step, whose records may not be durable yet.
     pub(crate) fn on_step(&mut self, who: NodeIdentity, strong: &Strong) -> Verdict {
-        let memory = strong.log().memory();
+        let memory = strong.log().durable();
         if let (Some(epoch), Some((slot, members))) = (strong.log().leads(), memory.entries.members(0, memory.length()))
         {
             self.observe(who, epoch, slot, members.members())?;
@@ -92,7 +92,7 @@ impl Replicas {
 
     /// All saves of a node are durable. Returns whether its log has changed since the last call.
     pub(crate) fn on_idle(&mut self, who: NodeIdentity, strong: &Strong) -> Result<bool, BrokenInvariant> {
-        let (log, memory) = (strong.log(), strong.log().memory());
+        let (log, memory) = (strong.log(), strong.log().durable());
         let snapshot = memory.snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);
         let saved = self.stored_log(who).map_or(0, StoredLog::last_hash);
         let look = Fingerprint {

@@ -48,7 +48,7 @@ impl Votes {
     /// Quorums are crash-consistent: a node holds no vote that it knows its sender to have lost.
     pub(crate) fn check_held(&self, host: &Host) -> Verdict {
         let (me, log) = (host.id(), replicated(host).log());
-        let current = |node| host.recovery().memory().heard.get(&node).map_or(0, |peer| peer.life.incarnation);
+        let current = |node| host.recovery().durable().heard.get(&node).map_or(0, |peer| peer.life.incarnation);
         for (node, _) in host.recovery().logs() {
             ensure(self.recovery_responses.get(&node) >= Some(&current(node)), rule::CURRENT_VOTES, || {
                 format!("node {me} recovers by a response that node {node} sent before it lost its state")
@@ -72,10 +72,10 @@ impl Votes {
     /// The leader of this epoch has advanced its commit index.
     pub(crate) fn check_commit(&self, host: &Host, epoch: Ballot) -> Verdict {
         let log = replicated(host).log();
-        let slot = log.memory().committed;
+        let slot = log.durable().committed;
         let has = |node: &NodeId| *node == host.id() || self.acceptances.get(&(epoch, *node)) >= Some(&slot);
         let is_majority = |members: &Members| members.iter().filter(has).count() >= members.majority();
-        let members = log.memory().members_at(slot).map_or_else(|| host.members(), |members| members.members());
+        let members = log.durable().members_at(slot).map_or_else(|| host.members(), |members| members.members());
         ensure(is_majority(members) || is_majority(log.members()), rule::COMMITTED, || {
             format!("node {} commits {slot} in {epoch} without a majority of {members:?}", host.id())
         })

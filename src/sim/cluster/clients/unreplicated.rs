@@ -101,7 +101,7 @@ impl World {
     /// replicas, so this holds only on disks that have lost nothing.
     pub(crate) fn check_transfers(&mut self) -> Verdict {
         let balance = |at: usize, account: &str, coordinator: usize| {
-            let state = self.machines[at].host()?.protocol::<Tpc>()?.memory();
+            let state = self.machines[at].host()?.protocol::<Tpc>()?.durable();
             let is_in_doubt = state.prepared.keys().any(|id| id.coordinator == node_id(coordinator));
             state.accounts.get(account).copied().filter(|_| !is_in_doubt)
         };

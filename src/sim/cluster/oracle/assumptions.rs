@@ -28,7 +28,7 @@ impl World {
         }
         let is_stale = self.oracle.nodes[index(sender.from)].stale_boots.contains(&identity.life);
         let (life, seen) =
-            (identity.life, host.recovery().memory().heard.get(&sender.from).copied().unwrap_or_default());
+            (identity.life, host.recovery().durable().heard.get(&sender.from).copied().unwrap_or_default());
         // Probes and refusals are harmless: the receiver neither acts on them nor records their sender.
         let is_admission = matches!(
             message,
@@ -49,7 +49,7 @@ impl World {
         if !peers.is_empty() && !has_lost_all(host) {
             return Err(Stop::Undetectable(Sometimes::UnwitnessedRollback));
         }
-        let heard = &host.recovery().memory().heard;
+        let heard = &host.recovery().durable().heard;
         peers.retain(|peer| heard.get(&node_id(*peer)).is_some_and(|it| nodes[*peer].stale_boots.contains(&it.life)));
         nodes[at].misled_by = peers;
         Ok(())
@@ -97,5 +97,5 @@ const fn is_behind(own: BootId, seen: BootId, progress: u64) -> bool {
 }
 
 fn has_lost_all(host: &Host) -> bool {
-    Part::ALL.into_iter().all(|part| host.recovery().is_forgotten(part))
+    Part::ALL.into_iter().all(|part| host.recovery().is_lost(part))
 }

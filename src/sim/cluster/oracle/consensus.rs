@@ -21,7 +21,7 @@ impl World {
         let (who, machine, node) = (self.identity(at), &self.machines[at], &self.oracle.nodes[at]);
         let interrupted = mem::take(&mut machine.disk.lock().interrupted);
         let (Some(host), Some(replicas)) = (machine.host(), &mut self.oracle.replicas) else { return Ok(()) };
-        let log = replicated(host).log().memory();
+        let log = replicated(host).log().durable();
         if node.loads == 1 {
             replicas.inherit(who, log);
             return Ok(());
