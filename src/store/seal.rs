@@ -69,7 +69,7 @@ pub(super) struct SealState {
 
 impl SealRecord {
     /// Formats a line of constant length, so that it can be overwritten in place.
-    fn to_line(&self, id: NodeId) -> String {
+    fn format_line(&self, id: NodeId) -> String {
         let Self { log, single, state, origin } = *self;
         let Some(SealState { noted, end: (length, hash), digest }) = state else {
             let crc = schema::checksum("seal", &[text(&log.to_string()), text(&single.to_string())]);
@@ -98,7 +98,7 @@ impl SealRecord {
             _ => return None,
         };
         // For a line of an older format the id is irrelevant.
-        let as_written = line.to_line(id.or_else(|| NodeId::new(1))?);
+        let as_written = line.format_line(id.or_else(|| NodeId::new(1))?);
         (as_written == text).then_some((id, line))
     }
 
@@ -156,7 +156,7 @@ impl Seal {
     }
 
     pub(super) fn write(&self, line: &SealRecord) -> Result<(), StoreError> {
-        self.file.write_all_at(line.to_line(self.id).as_bytes(), 0).map_err(|source| self.io_failure(source))
+        self.file.write_all_at(line.format_line(self.id).as_bytes(), 0).map_err(|source| self.io_failure(source))
     }
 
     pub(super) fn sync(&self) -> Result<(), StoreError> {

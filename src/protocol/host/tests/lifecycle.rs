@@ -122,7 +122,7 @@ fn sole_acceptor_listens_for_former_peers_regardless_of_its_log() {
             (durable.log.promised, durable.log.accepted) = (Some(ballot(1, 1)), Some(ballot(1, 1)));
         }
         let host = host_with_log(1, 1, durable);
-        assert_eq!(host.readmission.listening_ticks, crate::host::readmission::LISTEN_TICKS);
+        assert_eq!(host.readmission.listening_ticks, readmission::LISTEN_TICKS);
     }
 }
 
