@@ -167,6 +167,6 @@ mod tests {
         watch.ledger(1).on_vote(node(2), epoch(), (accepted, 5));
         let leader = NodeIdentity { node: node(1), starts: 1, generation: 1, incarnation: 0 };
         let adopts = |length| watch.check_adopted(leader, epoch(), Beginning { accepted, length, start: length + 1 });
-        assert_eq!([4, 5].map(adopts).map(broken), [rule::ADOPTS_HIGHEST, ""]);
+        assert_eq!([4, 5].map(adopts).map(violated_rule), [rule::ADOPTS_HIGHEST, ""]);
     }
 }

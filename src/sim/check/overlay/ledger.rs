@@ -240,7 +240,7 @@ impl Ledger {
         match message {
             Message::Dht(chord::Message::Copied { id, kept: true }) => {
                 let Some((key, stamp)) = self.asked.get(&(who.node, *id)) else { return Ok(()) };
-                ensure(on_save(Namespace::Dht, key) >= Some(stamp), rule::SAVED_FIRST, about)
+                ensure(saved(Namespace::Dht, key) >= Some(stamp), rule::SAVED_FIRST, about)
             }
             Message::Flood(flood::Message::Forgot { id }) => {
                 let (Some((key, upto)), Some(held)) = (self.deletes.get(&(who.node, *id)), held) else {
@@ -250,7 +250,7 @@ impl Ledger {
                 ensure(left.is_none_or(|left| left > *upto), rule::SAVED_FIRST, about)
             }
             Message::Index(index::Message::Enter { key, serial, .. }) => {
-                let is_saved = on_save(Namespace::Index, key).is_some_and(|newest| newest.counter >= *serial);
+                let is_saved = saved(Namespace::Index, key).is_some_and(|newest| newest.counter >= *serial);
                 ensure(is_saved, rule::SAVED_FIRST, about)
             }
             Message::Index(index::Message::Entered { id, done: true, serial }) => {
