@@ -127,9 +127,14 @@ pub fn list(nodes: &[u32]) -> String {
 
 /// A value in quotes, with terminal control characters replaced.
 pub(super) fn quoted(value: &str) -> String {
-    synod_protocol::values::quoted(value).replace(char::is_control, "·")
+    printable(&synod_protocol::values::quoted(value))
 }
 
 pub(super) fn plural(count: usize, one: &str, many: &str) -> String {
     format!("{count} {}", if count == 1 { one } else { many })
+}
+
+/// Replaces terminal control characters, which a trace from a file may contain.
+pub(super) fn printable(text: &str) -> String {
+    text.replace(char::is_control, "·")
 }

@@ -120,14 +120,7 @@ impl Gates {
 
     fn open_where(&self, opens: impl Fn(&Gate) -> bool) -> Vec<Outgoing> {
         let mut gates = self.gates.lock();
-        let mut released = Vec::new();
-        gates.retain(|_, gate| {
-            let opens = opens(gate);
-            if opens {
-                released.extend(gate.held.drain(..));
-            }
-            !opens
-        });
+        let mut released = Vec::from_iter(gates.extract_if(.., |_, gate| opens(gate)).flat_map(|(_, gate)| gate.held));
         self.any.store(!gates.is_empty(), Ordering::Release);
         self.changed.notify_all();
         // Across all gates, in the order in which they were held.
@@ -141,17 +134,9 @@ impl Gates {
     pub fn wait_for(&self, kind: Kind, to: NodeId, count: usize, timeout: Duration) -> usize {
         let deadline = Instant::now() + timeout;
         let mut gates = self.gates.lock();
-        loop {
-            let held = gates.get(&(kind, to)).map(|gate| gate.held.len());
-            match held {
-                Some(held) if held < count => {
-                    if self.changed.wait_until(&mut gates, deadline).timed_out() {
-                        return gates.get(&(kind, to)).map_or(0, |gate| gate.held.len());
-                    }
-                }
-                held => return held.unwrap_or(0),
-            }
-        }
+        let is_short = |gate: &Gate| gate.held.len() < count;
+        self.changed.wait_while_until(&mut gates, |gates| gates.get(&(kind, to)).is_some_and(is_short), deadline);
+        gates.get(&(kind, to)).map_or(0, |gate| gate.held.len())
     }
 
     /// The message that has been held longest at any gate.

@@ -261,21 +261,13 @@ impl fmt::Display for Filter {
         if *self == Self::default() {
             return f.write_str("all");
         }
-        let mut first = true;
-        for fault in Fault::ALL {
-            let (from, to) = self.window(fault);
-            if from >= to {
-                continue;
-            }
-            f.write_str(if first { "" } else { "," })?;
-            first = false;
-            match (from, to) {
-                Self::ANY => f.write_str(fault.name())?,
-                (from, u32::MAX) => write!(f, "{}={from}..", fault.name())?,
-                (from, to) => write!(f, "{}={from}..{to}", fault.name())?,
-            }
-        }
-        f.write_str(if first { "none" } else { "" })
+        let words = Vec::from_iter(Fault::ALL.into_iter().filter_map(|fault| match self.window(fault) {
+            (from, to) if from >= to => None,
+            Self::ANY => Some(fault.name().to_owned()),
+            (from, u32::MAX) => Some(format!("{}={from}..", fault.name())),
+            (from, to) => Some(format!("{}={from}..{to}", fault.name())),
+        }));
+        if words.is_empty() { f.write_str("none") } else { f.write_str(&words.join(",")) }
     }
 }
 
@@ -292,8 +284,7 @@ impl FromStr for Filter {
                 continue;
             }
             let fault = Fault::ALL.into_iter().find(|fault| fault.name() == name).ok_or_else(|| {
-                let names: Vec<&str> = Fault::ALL.into_iter().map(Fault::name).collect();
-                format!("unknown fault '{name}'; expected one of all, none, {}", names.join(", "))
+                format!("unknown fault '{name}'; expected one of all, none, {}", Fault::ALL.map(Fault::name).join(", "))
             })?;
             let window = window.map_or(Some(Self::ANY), |window| {
                 let (from, to) = window.split_once("..")?;

@@ -23,7 +23,6 @@ pub mod description;
 pub mod merge;
 pub mod ring;
 
-use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::{fmt, io};
 
@@ -214,14 +213,8 @@ impl Event {
         if self.clock.is_empty() || self.clock.len() != other.clock.len() {
             return None;
         }
-        let (mut lower, mut higher) = (false, false);
-        for (one, other) in self.clock.iter().zip(&other.clock) {
-            match one.cmp(other) {
-                Ordering::Less => lower = true,
-                Ordering::Greater => higher = true,
-                Ordering::Equal => {}
-            }
-        }
+        let pairs = || self.clock.iter().zip(&other.clock);
+        let (lower, higher) = (pairs().any(|(one, other)| one < other), pairs().any(|(one, other)| one > other));
         Some(match (lower, higher) {
             (true, false) => Relation::Before,
             (false, true) => Relation::After,

@@ -174,17 +174,11 @@ impl Cluster {
             _ => list(&deciders),
         };
         let best = if able.is_empty() { &unable } else { &able }.iter().max_by_key(|reach| reach.voters.len());
-        let votes = best.map_or_else(
-            || "there is no voter here".to_owned(),
-            |best| {
-                format!(
-                    "{} of {} voters reachable, {} needed",
-                    best.voters.len(),
-                    self.voters(protocol).len(),
-                    best.needs
-                )
-            },
-        );
+        let voters = self.voters(protocol).len();
+        let votes = match best {
+            Some(best) => format!("{} of {voters} voters reachable, {} needed", best.voters.len(), best.needs),
+            None => "there is no voter here".to_owned(),
+        };
         let risk = match critical.len() {
             0 if able.is_empty() => String::new(),
             0 => " Tolerates any single crash.".to_owned(),

@@ -201,3 +201,7 @@ fn poll<T>(timeout: Duration, mut check: impl FnMut() -> Result<Option<T>, Error
         pause = longest.min(2 * pause);
     }
 }
+
+fn numbers(nodes: &[NodeId]) -> Vec<u32> {
+    nodes.iter().map(|node| node.number()).collect()
+}

@@ -1,6 +1,7 @@
 //! Maps an event to its label, tone and vote in a diagram.
 
 use super::{Mark, Tone};
+use crate::explain::printable;
 use crate::names::Names;
 use crate::trace::{Event, Kind};
 
@@ -198,10 +199,6 @@ fn update(note: &str, stamp: &str) -> String {
 /// A label without a mark or a vote.
 const fn plain<'a>(label: String, tone: Tone, is_single_decree: bool) -> Description<'a> {
     Description { label, tone, is_single_decree, is_noise: false, is_key: false, mark: None, vote: None }
-}
-
-fn printable(text: &str) -> String {
-    text.replace(char::is_control, "·")
 }
 
 /// Shortens a value for a label.

@@ -123,8 +123,8 @@ impl Grid {
 
     /// Draws an arrow's shaft.
     fn stroke(&self, cells: &mut [char], arrow: &Arrow) {
-        let (left, right) = min_max(self.x(arrow.from), self.x(arrow.to));
-        for cell in &mut cells[left + 1..right] {
+        let (from, to) = (self.x(arrow.from), self.x(arrow.to));
+        for cell in &mut cells[from.min(to) + 1..from.max(to)] {
             *cell = if matches!(*cell, '│' | '┼') { '┼' } else { shaft(arrow.fate) };
         }
     }
@@ -141,10 +141,6 @@ const fn head(delivery: Delivery, points_right: bool) -> char {
         (_, true) => '▶',
         (_, false) => '◀',
     }
-}
-
-const fn min_max(one: usize, other: usize) -> (usize, usize) {
-    if one < other { (one, other) } else { (other, one) }
 }
 
 const fn mark_symbol(mark: Mark) -> char {

@@ -79,10 +79,8 @@ pub fn tell(trace: &Trace) -> Option<Vec<String>> {
     };
     let start = start + events[start..end].iter().position(is_lost).unwrap_or(0);
     let before = &events[start..end];
-    let mut paragraphs = Vec::new();
-    paragraphs.push(describe_loss(before));
-    paragraphs.push(describe_win(before, leader));
-    paragraphs.push(describe_promises(before, leader, &epoch, trace.header.nodes.len()));
+    let promises = describe_promises(before, leader, &epoch, trace.header.nodes.len());
+    let mut paragraphs = vec![describe_loss(before), describe_win(before, leader), promises];
     paragraphs.extend(describe_repair(&events[start..], leader, &epoch));
     for &at in later {
         paragraphs.push(format!(
@@ -99,7 +97,7 @@ fn describe_loss(events: &[Event]) -> String {
     let mut missed: BTreeMap<u32, BTreeSet<u32>> = BTreeMap::new();
     for event in events {
         let Some(node) = event.node else { continue };
-        let old = event.about.ballot.as_deref().and_then(parse_ballot).map(|(_, node)| node);
+        let old = event.ballot().map(|(_, node)| node);
         match (event.kind, event.name.as_deref(), old) {
             (Kind::Tell, Some("Looks"), Some(old)) => _ = missed.entry(old).or_default().insert(node),
             (Kind::Tell, Some("StepsDown"), _) => {

@@ -86,14 +86,13 @@ const fn general_rule(question: Question) -> &'static str {
 }
 
 fn roles_example(story: &Story) -> Vec<String> {
-    let proposers: BTreeSet<u32> = story.ballots.iter().map(|ballot| ballot.proposer()).collect();
-    let acceptors = story.nodes.iter().copied().filter(|&node| story.acceptor(node).promised.is_some()).collect();
-    let vec = |set: BTreeSet<u32>| set.into_iter().collect::<Vec<_>>();
+    let proposers = Vec::from_iter(story.ballots.iter().map(Ballot::proposer));
+    let acceptors = Vec::from_iter(story.nodes.iter().copied().filter(|&node| story.acceptor(node).promised.is_some()));
     vec![format!(
         "In your last run {} proposed. As acceptors, {} promised or accepted a ballot. As learners, {} learned the \
          chosen value.",
-        list(&vec(proposers)),
-        list(&vec(acceptors)),
+        list(&proposers),
+        list(&acceptors),
         list(&story.knows)
     )]
 }

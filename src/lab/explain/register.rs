@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::story::group_nodes;
-use super::{list, quoted};
+use super::{list, printable, quoted};
 use crate::trace::{Event, Kind};
 
 /// The events of the last request.
@@ -46,7 +46,7 @@ pub(super) fn explain(events: &[Event]) -> Option<Vec<String>> {
         paragraphs.push(format!(
             "Phase 1: {node} read its own copy of register {}, and queried {}. {reports}. Only the first R copies count, \
              including its own.",
-            first.about.note.as_ref()?.replace(char::is_control, "·"),
+            printable(first.about.note.as_ref()?),
             peers(Kind::Send, "register.query")
         ));
     }

@@ -1,7 +1,7 @@
 //! Explains a transaction of two-phase commit.
 
-use super::list;
 use super::story::group_nodes;
+use super::{list, printable};
 use crate::trace::{Event, Kind};
 
 /// The transaction ID of a message, and the rest of its note.
@@ -27,9 +27,7 @@ pub(super) fn explain(events: &[Event]) -> Option<Vec<String>> {
         "Transaction {id} used two-phase commit. Phase 1: the coordinator {node} sent Prepare to {}.",
         list(&peers(Kind::Send, "tpc.prepare"))
     );
-    first.extend(
-        votes.iter().map(|(vote, nodes)| format!(" {} voted {}.", list(nodes), vote.replace(char::is_control, "·"))),
-    );
+    first.extend(votes.iter().map(|(vote, nodes)| format!(" {} voted {}.", list(nodes), printable(vote))));
     let committed = peers(Kind::Send, "tpc.commit");
     let second = if !committed.is_empty() {
         format!(

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Caption, Line, NodeState, Role, Setting, Topic};
 use crate::diagram::Picture;
-use crate::explain::list;
+use crate::explain::{list, printable};
 use crate::trace::{Event, Kind, Trace};
 
 /// The cluster after one row of a diagram.
@@ -174,9 +174,4 @@ fn table(nodes: &[u32], states: &BTreeMap<u32, NodeState>, topic: Topic) -> Vec<
     }
     let name = |group: &[u32]| if group == nodes { "all nodes".to_owned() } else { list(group) };
     groups.iter().map(|(text, group)| format!("    {}: {text}", name(group))).collect()
-}
-
-/// Replaces terminal control characters, which a trace from a file may contain.
-fn printable(text: &str) -> String {
-    text.replace(char::is_control, "·")
 }

@@ -28,7 +28,7 @@ use synod_lab::trace::Trace;
 use synod_protocol::types::{Instance, NodeId, Value};
 use synod_protocol::values::shown;
 
-use super::{Error, Nodes, STEP_TIMEOUT, agreed_statuses, call_all, poll, statuses};
+use super::{Error, Nodes, STEP_TIMEOUT, agreed_statuses, call_all, numbers, poll, statuses};
 use crate::api::{GateRow, InstanceRow, LinkRow, Status};
 use crate::rpc::xray;
 
@@ -353,7 +353,7 @@ fn timed_out(what: &str) -> Error {
 
 /// `8000, 8001 and 8002`.
 fn list(nodes: &[NodeId]) -> String {
-    Names::default().list(&nodes.iter().map(|node| node.number()).collect::<Vec<_>>())
+    Names::default().list(&numbers(nodes))
 }
 
 fn are_down(nodes: &[NodeId]) -> String {

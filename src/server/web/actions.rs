@@ -285,21 +285,13 @@ fn await_applied(web: &Web, caller: &Caller, form: &Form, counter: Option<u64>) 
 
 fn change_post(web: &Web, caller: &Caller, (board, id): (Board, &str), form: &Form) -> Result<Success, Failure> {
     let id = PostId::read(board, id)?;
-    let message = match form.value("delete").unwrap_or("0") {
-        "0" => {
-            let Changed { counter } = call_board(web, caller, form, &board.method("modify"), &(&id, entry(form)?))?;
-            await_applied(web, caller, form, counter);
-            format!("Post {id} was updated.")
-        }
-        "1" => {
-            let Changed { counter } = call_board(web, caller, form, &board.method("delete"), &(&id,))?;
-            await_applied(web, caller, form, counter);
-            format!("Post {id} was deleted.")
-        }
-        _ => {
-            return Err(bad_request("The field delete must be 0 (modify) or 1 (delete); nothing was done."));
-        }
+    let (Changed { counter }, verb) = match form.value("delete").unwrap_or("0") {
+        "0" => (call_board(web, caller, form, &board.method("modify"), &(&id, entry(form)?))?, "updated"),
+        "1" => (call_board(web, caller, form, &board.method("delete"), &(&id,))?, "deleted"),
+        _ => return Err(bad_request("The field delete must be 0 (modify) or 1 (delete); nothing was done.")),
     };
+    await_applied(web, caller, form, counter);
+    let message = format!("Post {id} was {verb}.");
     Ok(Success { status: 200, message, notice: None, location: None, back_to: board.section(form) })
 }
 
@@ -532,8 +524,7 @@ fn link_calls(method: &'static str, one: &[NodeId], other: &[NodeId]) -> Vec<Cal
 /// Cuts the links in both directions between the chosen nodes and all others.
 fn partition(members: &[NodeId], form: &Form) -> Result<(Vec<Call>, String), Failure> {
     let is_chosen = |node: &&NodeId| form.value(&format!("side-{node}")).is_some();
-    let one: Vec<NodeId> = members.iter().filter(is_chosen).copied().collect();
-    let other: Vec<NodeId> = members.iter().filter(|node| !one.contains(node)).copied().collect();
+    let (one, other): (Vec<NodeId>, Vec<NodeId>) = members.iter().partition(is_chosen);
     if one.is_empty() || other.is_empty() {
         return Err(bad_request("Select at least one node, but not all; nothing was done."));
     }

@@ -50,12 +50,12 @@ pub(super) fn text(handle: &Handle, streams: usize) -> Result<String, &'static s
     access(&mut out, handle.access.counts());
     if let Some(certified) = &handle.tls {
         let help = "Seconds until the first certificate in the chain of this node expires.";
-        out.metric("synod_certificate_expiry_seconds", GAUGE, help, &[], certified.expires_in());
+        out.gauge("synod_certificate_expiry_seconds", help, certified.expires_in());
     }
     paxos(&mut out, &snapshot);
     recovery(&mut out, &snapshot);
     let help = "Open event streams to web pages.";
-    out.metric("synod_page_streams", GAUGE, help, &[], streams as u64);
+    out.gauge("synod_page_streams", help, streams as u64);
     process(&mut out, handle);
     Ok(out.0)
 }
@@ -83,20 +83,20 @@ fn keys(out: &mut Exposition, KvUsage { limits, used }: KvUsage) {
         ("bytes", "Bytes of all keys and values.", used.bytes),
         ("bytes_limit", "Maximum bytes of all keys and values.", limits.bytes),
     ] {
-        out.metric(&format!("synod_kv_{name}"), GAUGE, help, &[], value);
+        out.gauge(&format!("synod_kv_{name}"), help, value);
     }
 }
 
 fn disk(out: &mut Exposition, handle: &Handle, snapshot: &Snapshot) {
     let help = "Whether clients' writes are refused because the disk is full.";
-    out.metric("synod_disk_full", GAUGE, help, &[], u64::from(snapshot.disk.is_some()));
+    out.gauge("synod_disk_full", help, u64::from(snapshot.disk.is_some()));
     if let Ok(FreeSpace { free, size }) = FreeSpace::on_disk_of(&handle.data) {
-        out.metric("synod_disk_free_bytes", GAUGE, "Free disk space in the data directory.", &[], free);
-        out.metric("synod_disk_size_bytes", GAUGE, "Size of the data directory's disk.", &[], size);
+        out.gauge("synod_disk_free_bytes", "Free disk space in the data directory.", free);
+        out.gauge("synod_disk_size_bytes", "Size of the data directory's disk.", size);
     }
     if let Ok(Headroom { inodes, free_inodes, .. }) = Headroom::of(&handle.data) {
-        out.metric("synod_disk_free_inodes", GAUGE, "Free inodes in the data directory.", &[], free_inodes);
-        out.metric("synod_disk_inodes", GAUGE, "Inodes of the data directory's disk; 0 if unlimited.", &[], inodes);
+        out.gauge("synod_disk_free_inodes", "Free inodes in the data directory.", free_inodes);
+        out.gauge("synod_disk_inodes", "Inodes of the data directory's disk; 0 if unlimited.", inodes);
     }
     let help = "Latency of writing and syncing a batch of records.";
     out.family("synod_disk_wal_fsync_duration_seconds", HISTOGRAM, help);
@@ -161,20 +161,9 @@ fn recovery(out: &mut Exposition, snapshot: &Snapshot) {
         out.metric(&format!("synod_memory_{name}"), kind, help, &[], value);
     }
     let is_diverged = snapshot.problems.iter().any(|problem| problem.refuses);
-    out.metric(
-        "synod_diverged",
-        GAUGE,
-        "Whether the node refuses calls because it disagrees with its peers.",
-        &[],
-        u8::from(is_diverged),
-    );
-    out.metric(
-        "synod_problems",
-        GAUGE,
-        "Problems in the node's status that an operator must solve.",
-        &[],
-        snapshot.problems.len(),
-    );
+    let help = "Whether the node refuses calls because it disagrees with its peers.";
+    out.gauge("synod_diverged", help, u8::from(is_diverged));
+    out.gauge("synod_problems", "Problems in the node's status that an operator must solve.", snapshot.problems.len());
 }
 
 fn paxos(out: &mut Exposition, snapshot: &Snapshot) {
@@ -202,7 +191,7 @@ fn paxos(out: &mut Exposition, snapshot: &Snapshot) {
         out.metric(&format!("synod_paxos_{name}"), kind, help, &[], value);
     }
     if let Some(limit) = snapshot.strong.as_ref().and_then(|log| log.instance_limit) {
-        out.metric("synod_paxos_instances_limit", GAUGE, "Maximum number of instances.", &[], limit);
+        out.gauge("synod_paxos_instances_limit", "Maximum number of instances.", limit);
     }
 }
 
@@ -211,16 +200,16 @@ fn process(out: &mut Exposition, handle: &Handle) {
     let started = SystemTime::now().checked_sub(handle.since.elapsed());
     if let Some(started) = started.and_then(|started| started.duration_since(UNIX_EPOCH).ok()) {
         let help = "Start time of the process, in seconds since the Unix epoch.";
-        out.metric("process_start_time_seconds", GAUGE, help, &[], started.as_secs_f64());
+        out.gauge("process_start_time_seconds", help, started.as_secs_f64());
     }
     let time = clock_gettime(ClockId::ProcessCPUTime);
     let seconds = time.tv_sec as f64 + time.tv_nsec as f64 / 1e9;
     out.metric("process_cpu_seconds_total", COUNTER, "User and system CPU time, in seconds.", &[], seconds);
     if let Some(kib) = fs::read_to_string("/proc/self/status").ok().as_deref().and_then(resident_kib) {
-        out.metric("process_resident_memory_bytes", GAUGE, "Resident memory size, in bytes.", &[], kib << 10);
+        out.gauge("process_resident_memory_bytes", "Resident memory size, in bytes.", kib << 10);
     }
     if let Ok(open) = fs::read_dir("/proc/self/fd") {
-        out.metric("process_open_fds", GAUGE, "Open file descriptors.", &[], open.count() as u64);
+        out.gauge("process_open_fds", "Open file descriptors.", open.count() as u64);
     }
 }
 
@@ -239,6 +228,11 @@ type Labels<'a> = &'a [(&'a str, &'a dyn Display)];
 struct Exposition(String);
 
 impl Exposition {
+    /// Writes a gauge without labels.
+    fn gauge(&mut self, name: &str, help: &str, value: impl Display) {
+        self.metric(name, GAUGE, help, &[], value);
+    }
+
     /// Appends a metric with a single sample.
     fn metric(&mut self, name: &str, kind: &str, help: &str, labels: Labels<'_>, value: impl Display) {
         self.family(name, kind, help);

@@ -13,7 +13,7 @@ use synod_protocol::types::{Instance, NodeId, Value};
 use super::order::{self, Turn};
 use super::{Acceptors, Line, Observer, timed_out};
 use crate::api::{MAX_EVENTS, Released, TracePage};
-use crate::control::{Error, Nodes, STEP_TIMEOUT, poll};
+use crate::control::{Error, Nodes, STEP_TIMEOUT, numbers, poll};
 
 /// The TTL of the gates, in case the controlling process is killed. A long race renews them.
 const GATE_MS: u32 = 40_000;
@@ -272,8 +272,4 @@ impl<N: Nodes> Drop for Schedule<'_, N> {
             _ = self.call::<IgnoredAny>(node, "lab.trace.switch", &(false,));
         }
     }
-}
-
-fn numbers(nodes: &[NodeId]) -> Vec<u32> {
-    nodes.iter().map(|node| node.number()).collect()
 }

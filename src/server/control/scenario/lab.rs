@@ -173,7 +173,3 @@ pub(super) fn is_indefinite(error: &Error) -> bool {
     let Error::Call(_, CallError::Fault(fault)) = error else { return false };
     FaultKind::of_code(fault.code).is_some_and(|kind| !kind.definite)
 }
-
-pub(super) fn numbers(nodes: &[NodeId]) -> Vec<u32> {
-    nodes.iter().map(|node| node.number()).collect()
-}

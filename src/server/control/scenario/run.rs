@@ -13,9 +13,9 @@ use synod_lab::trace::{Event, Facts, Header, Kind, Trace};
 use synod_protocol::types::NodeId;
 
 use super::Played;
-use super::lab::{Lab, TTL_MS, numbers};
+use super::lab::{Lab, TTL_MS};
 use crate::api::{MAX_EVENTS, TracePage};
-use crate::control::{self, Error, Nodes};
+use crate::control::{self, Error, Nodes, numbers};
 use crate::rpc::topics::{States, text_of};
 
 /// The cluster's leader and state after the nodes have converged.

@@ -104,10 +104,7 @@ fn summary(view: &View) -> Markup {
         @for problem in view.nodes().filter_map(|(_, status)| status).flat_map(|status| &status.problems) {
             p class="verdict bad" { strong { (icon("▲")) " Needs repair:" } " " (problem.what) }
         }
-        @if let Some(alarm) = log.and_then(|log| log.kv.alarm()) {
-            p class="verdict bad" { strong { (icon("▲")) " Nearly full:" } " " (alarm) }
-        }
-        @for alarm in view.here.instance_alarms() {
+        @for alarm in log.and_then(|log| log.kv.alarm()).into_iter().chain(view.here.instance_alarms()) {
             p class="verdict bad" { strong { (icon("▲")) " Nearly full:" } " " (alarm) }
         }
     }

@@ -24,7 +24,7 @@ pub(super) fn locks(view: &View) -> Markup {
             (row(&key, &lock.name, &[&mode(lock), &lock.owner, &lock.token, &held_for(lock), &left, &waiting(lock)]))
         }
     };
-    replica(view, table("Held locks", "No lock is held.", &columns, locks.len(), rows))
+    replica(view, "Held locks", "No lock is held.", &columns, locks.len(), rows)
 }
 
 pub(super) fn sessions(view: &View) -> Markup {
@@ -38,7 +38,7 @@ pub(super) fn sessions(view: &View) -> Markup {
             (row(&session.id, &session.id, &[&name, &ttl, &session.keys, &session.locks]))
         }
     };
-    replica(view, table("Open sessions", "No session is open.", &columns, count, rows))
+    replica(view, "Open sessions", "No session is open.", &columns, count, rows)
 }
 
 pub(super) fn files(view: &View) -> Markup {
@@ -48,10 +48,7 @@ pub(super) fn files(view: &View) -> Markup {
             (row(&file.name, &file.name, &[&file.lines, &file.bytes, &format!("{}.{}", file.epoch, file.counter)]))
         }
     };
-    replica(
-        view,
-        table("Text files", "There are no files.", &["File", "Lines", "Bytes", "Last change"], files.len(), rows),
-    )
+    replica(view, "Text files", "There are no files.", &["File", "Lines", "Bytes", "Last change"], files.len(), rows)
 }
 
 pub(super) fn keys(view: &View) -> Markup {
@@ -62,7 +59,7 @@ pub(super) fn keys(view: &View) -> Markup {
             (row(&entry.key, &short(&entry.key), &[&short(&shown(&entry.value)), &entry.version]))
         }
     };
-    replica(view, table("Keys and their values", "There are no keys.", &["Key", "Value", "Version"], count, rows))
+    replica(view, "Keys and their values", "There are no keys.", &["Key", "Value", "Version"], count, rows)
 }
 
 pub(super) fn changes(view: &View) -> Markup {
@@ -77,7 +74,7 @@ pub(super) fn changes(view: &View) -> Markup {
             (row(&key, &change.counter, &[&short(&change.key), &value, &change.version]))
         }
     };
-    replica(view, table("Recent key changes", "No key has changed recently.", &columns, changes.len(), rows))
+    replica(view, "Recent key changes", "No key has changed recently.", &columns, changes.len(), rows)
 }
 
 /// The table of elections. An election is implemented as the lock of the same name, so every lock with one holder is
@@ -92,14 +89,14 @@ pub(super) fn elections(view: &View) -> Markup {
             (row(&lock.name, &lock.name, &[&lock.owner, &lock.token, &held_for(lock), &waiting(lock)]))
         }
     };
-    replica(view, table("Elections and their leaders", "No election has a leader.", &columns, locks.len(), rows))
+    replica(view, "Elections and their leaders", "No election has a leader.", &columns, locks.len(), rows)
 }
 
 pub(super) fn queues(view: &View) -> Markup {
     let (queues, has_more) = &view.services.queues;
     let count = queues.len() + usize::from(*has_more);
     let rows = html! { @for queue in queues { (row(&queue.name, &queue.name, &[&queue.items])) } };
-    replica(view, table("Non-empty queues", "All queues are empty.", &["Queue", "Items"], count, rows))
+    replica(view, "Non-empty queues", "All queues are empty.", &["Queue", "Items"], count, rows)
 }
 
 pub(super) fn services(view: &View) -> Markup {
@@ -112,15 +109,12 @@ pub(super) fn services(view: &View) -> Markup {
             }
         }
     };
-    replica(
-        view,
-        table("Service instances", "No service is registered.", &["Service", "Instance", "Address"], count, rows),
-    )
+    replica(view, "Service instances", "No service is registered.", &["Service", "Instance", "Address"], count, rows)
 }
 
 /// A table of this node's copy of replicated data.
-fn replica(view: &View, table: Markup) -> Markup {
-    html! { (staleness(view)) (table) }
+fn replica(view: &View, caption: &str, empty: &str, columns: &[&str], count: usize, rows: Markup) -> Markup {
+    html! { (staleness(view)) (table(caption, empty, columns, count, rows)) }
 }
 
 /// Warns if this node's copy of replicated data may be stale. The outer element is always present, so that the script
