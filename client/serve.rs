@@ -12,7 +12,7 @@ use std::io::{self, IsTerminal, Read};
 use std::net::{TcpListener, ToSocketAddrs};
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread;
 use std::time::Duration;
 
@@ -43,13 +43,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Runs one node until it receives a stop request.
 pub(crate) fn serve(args: &ServeArgs) -> Status {
     allocator::configure();
-    match try_serve(args) {
-        Ok(()) => Status::Done,
-        Err((status, text)) => {
-            error!("{text}");
-            status
-        }
-    }
+    let Err((status, text)) = try_serve(args) else { return Status::Done };
+    error!("{text}");
+    status
 }
 
 type Failure = (Status, String);
@@ -97,6 +93,8 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
     let local = args.socket().map(|path| LocalSocket::bind(path, args.unix_mode.unwrap_or(0o600)));
     let local = local.transpose().map_err(|error| unavailable(error.to_string()))?;
     let reloads = args.reload_socket.as_deref().map(reload::ReloadSocket::bind).transpose().map_err(unavailable)?;
+    let parent = args.parent_on_stdout.then(parent).transpose();
+    let parent = parent.map_err(|error| unavailable(format!("stdout: {error}")))?;
     let settings = Settings {
         id,
         members,
@@ -106,11 +104,7 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
         data,
         seal,
         lab,
-        parent: args
-            .parent_on_stdout
-            .then(parent)
-            .transpose()
-            .map_err(|error| unavailable(format!("stdout: {error}")))?,
+        parent,
         trace,
         decided_files: !args.no_decided_files,
         access,
@@ -156,9 +150,8 @@ fn parent() -> io::Result<Parent> {
 
 /// The node's data directory. Logs the choice if `./data` has state that is not in the default directory.
 pub(crate) fn data_of(args: &ServeArgs) -> PathBuf {
-    args.data
-        .clone()
-        .unwrap_or_else(|| DataDir::of_nodes(&[args.node_id()]).log_choice().join(args.node_id().to_string()))
+    let id = args.node_id();
+    args.data.clone().unwrap_or_else(|| DataDir::of_nodes(&[id]).log_choice().join(id.to_string()))
 }
 
 /// This node's listen address, and the addresses of all members.
@@ -206,10 +199,6 @@ enum Request {
 fn requests(signals: &[i32], until_stdin_closes: bool) -> io::Result<Receiver<Request>> {
     let (sender, requests) = channel();
     let mut signals = Signals::new(signals)?;
-    let notify = |sender: &Sender<Request>, request| {
-        // If the receiver is gone, the process is stopping already.
-        _ = sender.send(request);
-    };
     let on_signal = sender.clone();
     let had_terminal = io::stdin().is_terminal();
     thread::Builder::new().name("signals".to_owned()).spawn(move || {
@@ -222,14 +211,15 @@ fn requests(signals: &[i32], until_stdin_closes: bool) -> io::Result<Receiver<Re
                 SIGUSR1 => Request::ReopenLog,
                 _ => Request::Terminate,
             };
-            notify(&on_signal, request);
+            // If the receiver is gone, the process is stopping already.
+            _ = on_signal.send(request);
         }
     })?;
     if until_stdin_closes {
         thread::Builder::new().name("stdin".to_owned()).spawn(move || {
             let mut sink = [0; 64];
             while io::stdin().read(&mut sink).is_ok_and(|count| count > 0) {}
-            notify(&sender, Request::Stop("its stdin was closed"));
+            _ = sender.send(Request::Stop("its stdin was closed"));
         })?;
     }
     Ok(requests)
@@ -237,13 +227,10 @@ fn requests(signals: &[i32], until_stdin_closes: bool) -> io::Result<Receiver<Re
 
 /// Runs a local cluster until SIGINT or SIGTERM.
 pub(crate) fn up(local: &LocalArgs) -> Status {
-    match try_up(local) {
-        Ok(status) => status,
-        Err(text) => {
-            error!("{text}");
-            Status::Unavailable
-        }
-    }
+    try_up(local).unwrap_or_else(|text| {
+        error!("{text}");
+        Status::Unavailable
+    })
 }
 
 fn try_up(local: &LocalArgs) -> Result<Status, String> {
@@ -257,24 +244,17 @@ fn try_up(local: &LocalArgs) -> Result<Status, String> {
         }
         started => started.map_err(|error| error.to_string())?,
     };
-    let mut ready = String::new();
-    for (port, member) in cluster.members() {
-        ready.push_str(&format!("node {port} listens on http://{}\n", member.address));
-    }
-    ready.push_str("ready; Ctrl-C stops all\n");
+    let nodes = cluster.members().map(|(port, member)| format!("node {port} listens on http://{}\n", member.address));
+    let ready = nodes.collect::<String>() + "ready; Ctrl-C stops all\n";
     // The program that started this may not read its output.
     if let Err(error) = output::write(&ready) {
         return Ok(output::failed(&error, "; the nodes are stopped"));
     }
-    loop {
-        match stop.recv_timeout(POLL_INTERVAL) {
-            Err(RecvTimeoutError::Timeout) => {
-                for port in cluster.reap() {
-                    let log: PathBuf = data.join(port.to_string()).join("node.log");
-                    error!("node {port} exited; see {}", log.display());
-                }
-            }
-            Ok(_) | Err(RecvTimeoutError::Disconnected) => return Ok(Status::Done),
+    while stop.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+        for port in cluster.reap() {
+            let log: PathBuf = data.join(port.to_string()).join("node.log");
+            error!("node {port} exited; see {}", log.display());
         }
     }
+    Ok(Status::Done)
 }

@@ -150,14 +150,9 @@ pub(crate) fn run(args: &ConfigArgs) -> Status {
         None => show(args, &mut console).map_err(|error| error.to_string()),
         Some(ConfigAction::Serve(node)) => show_node(node, &mut console),
     };
-    let status = shown.map_or_else(
-        |error| {
-            console.error(&error);
-            Status::Usage
-        },
-        |()| Status::Done,
-    );
-    console.end("config", status)
+    let Err(error) = shown else { return console.end("config", Status::Done) };
+    console.error(&error);
+    console.end("config", Status::Usage)
 }
 
 fn show(args: &ConfigArgs, console: &mut Console) -> Result<(), ClusterError> {

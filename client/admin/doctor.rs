@@ -61,8 +61,7 @@ pub(crate) fn run(args: &DoctorArgs) -> ExitCode {
     });
     let findings = rules::findings(&observation);
     print_findings(&mut lab.console, &observation, &findings, &repair);
-    let worst = findings.first().map(|finding| finding.severity);
-    let (word, code) = match worst {
+    let (word, code) = match findings.first().map(|finding| finding.severity) {
         None => ("healthy", 0),
         Some(Severity::Warning) => ("warnings", 1),
         Some(Severity::Error) => ("errors", 2),

@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
-use std::{env, fs, io};
+use std::{env, fmt, fs, io};
 
 use log::LevelFilter;
 use synod::store::recover::{self, NewCluster, Plan, Preview, RecoverError, look};
@@ -62,10 +62,7 @@ pub(crate) fn run(args: &RecoverArgs) -> ExitCode {
         None if args.yes => recover(args),
         None => dry_run(args),
     };
-    let (text, outcome) = match result {
-        Ok(result) => result,
-        Err(error) => (format!("error: not recovered: {error}\n"), Outcome::Refused),
-    };
+    let (text, outcome) = result.unwrap_or_else(|error| (format!("error: not recovered: {error}\n"), Outcome::Refused));
     match output::write(&text) {
         Ok(()) => ExitCode::from(outcome as u8),
         Err(error) => output::failed(&error, "").into(),
@@ -146,15 +143,18 @@ fn new_cluster_hint(args: &RecoverArgs) -> String {
     )
 }
 
+/// The report on a node that needs no recovery.
+fn nothing_lost(args: &RecoverArgs, id: impl fmt::Display) -> (String, Outcome) {
+    let dir = args.dir.display();
+    (format!("{dir}: node {id} has no lost state to give up.\n{}", new_cluster_hint(args)), Outcome::Done)
+}
+
 /// The dry run: describes what would be lost.
 fn dry_run(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
     let Preview { id, losses } = without_logs(|| look(&args.dir, args.seal.as_deref()))?;
     let dir = args.dir.display();
     if losses.is_empty() {
-        return Ok((
-            format!("{dir}: node {id} has no lost state to give up.\n{}", new_cluster_hint(args)),
-            Outcome::Done,
-        ));
+        return Ok(nothing_lost(args, id));
     }
     let text = format!(
         "{dir}: node {id} has lost state. If the other members can supply it, start the node with them and it \
@@ -184,10 +184,7 @@ fn recover(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
     let plan = Plan::of(&args.dir, args.seal.as_deref())?;
     let (dir, id, losses) = (args.dir.display(), plan.id(), list_losses(plan.losses()));
     if losses.is_empty() {
-        return Ok((
-            format!("{dir}: node {id} has no lost state to give up.\n{}", new_cluster_hint(args)),
-            Outcome::Done,
-        ));
+        return Ok(nothing_lost(args, id));
     }
     plan.carry_out()?;
     let text = format!(
@@ -207,12 +204,10 @@ fn list_losses(losses: &[String]) -> String {
 fn command(args: &RecoverArgs) -> String {
     // Destructured exhaustively, so that a new option cannot be missed here.
     let RecoverArgs { dir, seal, new_cluster, highest, discard, yes: _ } = args;
-    let mode = if *new_cluster {
-        " --new-cluster"
-    } else if *discard {
-        " --discard"
-    } else {
-        ""
+    let mode = match (new_cluster, discard) {
+        (true, _) => " --new-cluster",
+        (false, true) => " --discard",
+        (false, false) => "",
     };
     let highest = highest.map(|number| format!(" --highest {number}")).unwrap_or_default();
     let seal = seal.as_deref().map(|seal| format!(" --seal {}", quoted(seal))).unwrap_or_default();

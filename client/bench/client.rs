@@ -53,13 +53,8 @@ impl<'a> Client<'a> {
 
     /// Connects if necessary. A failure counts as an error, and returns `false`.
     pub(super) fn connect(&mut self) -> bool {
-        match self.caller.connect(self.work.requests()) {
-            Ok(()) => true,
-            Err(error) => {
-                self.record_failure(&error);
-                false
-            }
-        }
+        let connected = self.caller.connect(self.work.requests());
+        connected.inspect_err(|error| self.record_failure(error)).is_ok()
     }
 
     /// Sends the next request, or first makes a pending maintenance call. Does nothing if the workload is exhausted.

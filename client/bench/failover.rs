@@ -14,7 +14,6 @@ use std::time::{Duration, Instant};
 use log::warn;
 use rustix::process::Signal;
 use synod::api::{Got, StrongStatus, Wrote};
-use synod::protocol::types::Ballot;
 use synod::rpc::client::CallError;
 use synod_client::failover::{ATTEMPT, Failover, Failure as CallFailure};
 
@@ -144,7 +143,8 @@ fn fail_leader(
     meter: &GapMeter,
     interrupted: &AtomicBool,
 ) -> Result<Round, Failure> {
-    meter.run_for(SETTLE_TIME + WRITE_ROUND_TRIPS * testbed.round_trip, interrupted)?;
+    let settle_time = SETTLE_TIME + WRITE_ROUND_TRIPS * testbed.round_trip;
+    meter.run_for(settle_time, interrupted)?;
     let leader = testbed.nodes.wait_for_leader(None, None, interrupted)?;
     let epoch = testbed.nodes.epoch();
     meter.restart();
@@ -154,7 +154,11 @@ fn fail_leader(
         Disruption::Transfer => transfer(&testbed.nodes, leader)?,
         Disruption::Term => testbed.signal(leader, Signal::TERM)?,
     }
-    let gone = gap_after_loss(testbed, leader, epoch, meter, interrupted);
+    // Wait until there is another leader and the load has run for a while again.
+    let gone = testbed.nodes.wait_for_leader(epoch, Some(leader), interrupted).and_then(|successor| {
+        meter.run_for(settle_time, interrupted)?;
+        Ok((successor, meter.longest()))
+    });
     // Also after an error, because a stopped process cannot shut down.
     if args.how == Disruption::Stop {
         testbed.signal(leader, Signal::CONT)?;
@@ -191,40 +195,22 @@ fn transfer(nodes: &Nodes, leader: usize) -> Result<(), Failure> {
     }
 }
 
-/// Waits until there is another leader and the load has run for a while again.
-fn gap_after_loss(
-    testbed: &Testbed,
-    lost: usize,
-    epoch: Option<Ballot>,
-    meter: &GapMeter,
-    interrupted: &AtomicBool,
-) -> Result<(usize, Duration), Failure> {
-    let successor = testbed.nodes.wait_for_leader(epoch, Some(lost), interrupted)?;
-    meter.run_for(SETTLE_TIME + WRITE_ROUND_TRIPS * testbed.round_trip, interrupted)?;
-    Ok((successor, meter.longest()))
-}
-
 /// Waits until the node `late` may vote, and has applied all entries that were committed when the wait began.
 fn wait_until_caught_up(nodes: &Nodes, late: usize, interrupted: &AtomicBool) -> Result<(), Failure> {
     let others = (0..nodes.count()).filter(|&node| node != late);
     let goal = others.filter_map(|node| nodes.status(node)).map(|status| status.committed).max().unwrap_or(0);
     let deadline = Instant::now() + TIMEOUT;
     loop {
-        match nodes.status(late) {
-            Some(status) if status.votes && status.applied >= goal => return Ok(()),
-            Some(status) if Instant::now() > deadline => {
-                let (port, applied) = (nodes.port(late), status.applied);
-                return Err(Failure::Unavailable(format!(
-                    "node {port} did not catch up: applied {applied} of {goal} entries"
-                )));
-            }
-            None if Instant::now() > deadline => {
-                return Err(Failure::Unavailable(format!(
-                    "node {} is still unreachable after the failover",
-                    nodes.port(late)
-                )));
-            }
-            _ => {}
+        let status = nodes.status(late);
+        if status.as_ref().is_some_and(|status| status.votes && status.applied >= goal) {
+            return Ok(());
+        }
+        if Instant::now() > deadline {
+            let port = nodes.port(late);
+            return Err(Failure::Unavailable(match status {
+                Some(status) => format!("node {port} did not catch up: applied {} of {goal} entries", status.applied),
+                None => format!("node {port} is still unreachable after the failover"),
+            }));
         }
         interrupted.check()?;
         thread::sleep(POLL);

@@ -118,11 +118,8 @@ fn measure(
 ) -> Result<Row, Failure> {
     let leader = testbed.nodes.wait_for_leader(None, None, interrupted)?;
     let address = testbed.nodes.address(leader);
-    let version: Version = testbed
-        .nodes
-        .setup_client(leader)
-        .call("synod.version", &())
-        .map_err(|error| Failure::Unavailable(format!("{}: {error}", testbed.nodes.port(leader))))?;
+    let version = testbed.nodes.setup_client(leader).call::<_, Version>("synod.version", &());
+    let version = version.map_err(|error| Failure::Unavailable(format!("{}: {error}", testbed.nodes.port(leader))))?;
     let honest = Honest::prepare(address, &credentials.known)?;
     let new = credentials.new.split_off(credentials.new.len() - args.newcomers as usize);
     let before = Source::NATIVE.resident_kib(version.process);

@@ -81,39 +81,31 @@ fn transport_failure(error: &Error, calling: &Calling) -> (String, &'static str)
         Error::Io(error) => error,
         error => return (format!("cannot be reached: {error}"), OTHER_ADDRESS),
     };
-    match tls_error(error) {
-        Some(TlsError::InvalidMessage(_)) => {
-            return ("does not use TLS".to_owned(), "remove --tls-ca, SYNOD_TLS_CA and the context's tls_ca");
+    match (tls_error(error), error.kind()) {
+        (Some(TlsError::InvalidMessage(_)), _) => {
+            ("does not use TLS".to_owned(), "remove --tls-ca, SYNOD_TLS_CA and the context's tls_ca")
         }
         // Another CA of the same name has another key, so its signatures look forged.
-        Some(TlsError::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature)) => {
-            return (
-                "presented a certificate from an untrusted CA".to_owned(),
-                "pass this cluster's CA certificate (--tls-ca)",
-            );
+        (Some(TlsError::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature)), _) => {
+            ("presented a certificate from an untrusted CA".to_owned(), "pass this cluster's CA certificate (--tls-ca)")
         }
-        Some(error @ TlsError::InvalidCertificate(_)) => {
-            return (
-                format!("presented an invalid certificate ({error})"),
-                "use a name listed in the certificate (--connect), or renew the certificate",
-            );
-        }
-        _ => {}
-    }
-    match error.kind() {
-        ErrorKind::ConnectionRefused => {
+        (Some(error @ TlsError::InvalidCertificate(_)), _) => (
+            format!("presented an invalid certificate ({error})"),
+            "use a name listed in the certificate (--connect), or renew the certificate",
+        ),
+        (_, ErrorKind::ConnectionRefused) => {
             ("refused the connection".to_owned(), "start the node, or list more nodes (--connect)")
         }
         // The next two errors concern the file of a Unix socket.
-        ErrorKind::NotFound => (
+        (_, ErrorKind::NotFound) => (
             "does not exist".to_owned(),
             "check the path, and whether the node was started with --listen unix:PATH (--connect)",
         ),
-        ErrorKind::PermissionDenied => (
+        (_, ErrorKind::PermissionDenied) => (
             "cannot be opened by this user".to_owned(),
             "run as the node's user, or start the node with --unix-mode 660 to admit its group",
         ),
-        ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe if !is_tls => (
+        (_, ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe) if !is_tls => (
             "closed the connection without a response".to_owned(),
             "check the address (--connect), and whether it requires TLS (--tls-ca)",
         ),

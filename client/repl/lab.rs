@@ -250,6 +250,13 @@ impl Lab {
         line.filter(|typed| !typed.eq_ignore_ascii_case("q"))
     }
 
+    /// Asks for confirmation, and returns whether the user withholds it. Without a terminal, nothing is asked.
+    pub(super) fn declines(&mut self, question: &str) -> bool {
+        let is_interactive = self.can_prompt() && io::stdin().is_terminal() && io::stdout().is_terminal();
+        let is_yes = |answer: String| ["y", "yes"].contains(&answer.to_lowercase().as_str());
+        is_interactive && !self.ask(&format!("{question} [y/N] ")).is_some_and(is_yes)
+    }
+
     /// Reads byte by byte, so that the following lines are left for the shell's prompt.
     fn read_line(&self) -> Option<String> {
         let (stdin, mut line, mut byte) = (io::stdin(), Vec::new(), [0]);

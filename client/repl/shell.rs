@@ -10,7 +10,6 @@ mod terminal;
 mod tests;
 
 use std::collections::VecDeque;
-use std::fmt::Write as _;
 use std::io::{self, BufRead, BufReader, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -156,6 +155,18 @@ const MAX_HISTORY: usize = 1000;
 /// How many bytes of a script's line `history` keeps. Whole lines could fill a gigabyte.
 const MAX_HISTORY_LINE: usize = 4096;
 
+/// Sleeps; `false` if Ctrl-C came before the end. It waits in slices, because the thread that sleeps is also the one
+/// that must notice Ctrl-C.
+pub(super) fn pause(time: Duration, interrupted: &AtomicBool) -> bool {
+    const SLICE: Duration = Duration::from_millis(20);
+    let end = Instant::now() + time;
+    while !interrupted.load(Ordering::Relaxed) {
+        let Some(left) = end.checked_duration_since(Instant::now()) else { return true };
+        thread::sleep(left.min(SLICE));
+    }
+    false
+}
+
 /// The result of running a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
@@ -216,7 +227,9 @@ impl Session<'_> {
             Work::Say(text) => (text.clone(), Status::Done),
             Work::Help(text) => (with_ports(text, &self.executor.ports()), Status::Done),
             Work::History => (self.numbered_history(), Status::Done),
-            Work::Sleep(duration) => (String::new(), self.sleep(*duration)),
+            Work::Sleep(time) => {
+                (String::new(), if pause(*time, self.interrupted) { Status::Done } else { Status::Refused })
+            }
         };
         let status = self.executor.conclude(command, &text, status);
         self.step_after(status)
@@ -232,26 +245,7 @@ impl Session<'_> {
             None => error,
         };
         self.executor.report_usage(&error);
-        if self.executor.is_reader_gone() {
-            return Step::Leave;
-        }
-        Step::Ran(Some(Status::Usage))
-    }
-
-    /// Waits in slices, because the thread that sleeps is also the one that must notice Ctrl-C.
-    fn sleep(&self, duration: Duration) -> Status {
-        const SLICE: Duration = Duration::from_millis(20);
-        let started = Instant::now();
-        loop {
-            if self.is_interrupted() {
-                return Status::Refused;
-            }
-            let left = duration.saturating_sub(started.elapsed());
-            if left.is_zero() {
-                return Status::Done;
-            }
-            thread::sleep(left.min(SLICE));
-        }
+        self.step_after(Status::Usage)
     }
 
     fn is_interrupted(&self) -> bool {
@@ -279,12 +273,7 @@ impl Session<'_> {
     }
 
     fn numbered_history(&self) -> String {
-        let mut text = String::new();
-        for (index, line) in self.history.iter().enumerate() {
-            // Writing to a String cannot fail.
-            let _ = writeln!(text, "{:>5}  {line}", index + 1);
-        }
-        text
+        self.history.iter().enumerate().map(|(index, line)| format!("{:>5}  {line}\n", index + 1)).collect()
     }
 }
 

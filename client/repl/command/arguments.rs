@@ -376,10 +376,8 @@ impl<'a> Arguments<'a> {
     pub(super) fn number(&mut self, what: &str) -> Result<u64, UsageError> {
         let word = self.word(what)?;
         let digits = word.raw.bytes().all(|byte| byte.is_ascii_digit());
-        digits
-            .then(|| word.raw.parse().ok())
-            .flatten()
-            .ok_or_else(|| self.error(&format!("the {what} must be a number such as 3, not '{}'", shown(word.raw))))
+        let number = word.raw.parse::<u64>().ok().filter(|_| digits);
+        number.ok_or_else(|| self.error(&format!("the {what} must be a number such as 3, not '{}'", shown(word.raw))))
     }
 
     pub(super) fn seconds(&mut self) -> Result<Duration, UsageError> {

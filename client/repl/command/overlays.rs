@@ -42,6 +42,12 @@ fn parse_key_command(words: &mut Arguments<'_>, verb: &str) -> Result<Command, U
     Ok(command.beginning_a_run())
 }
 
+/// Parses the command of an overlay that has only the [`KEY_VERBS`].
+fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
+    let verb = words.keyword(&KEY_VERBS)?;
+    parse_key_command(words, verb)
+}
+
 fn optional_port(words: &mut Arguments<'_>) -> Result<Option<Port>, UsageError> {
     if words.is_at_end() { Ok(None) } else { words.port("port").map(Some) }
 }

@@ -10,7 +10,7 @@ pub(super) mod race;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use playback::{Playback, pause};
+use playback::Playback;
 use serde_json::json;
 use synod::control::race::{Case, MAX_ROUNDS, Observer, Played, Race, Rounds};
 use synod::protocol::paxos::methods::committed;
@@ -22,6 +22,7 @@ use crate::console::Console;
 use crate::repl::command::{
     Arguments, Command, Ended, Failed, Lab, Literal, Notation, Port, Status, Typed, UsageError, and, shown,
 };
+use crate::repl::shell::pause;
 use crate::value::typed;
 
 /// The longest time between two steps.

@@ -1,7 +1,5 @@
 //! `faults`: lists the active faults.
 
-use std::time::Duration;
-
 use serde_json::{Value as Json, json};
 use synod::api::{GateRow, LinkGroup, LinkRow};
 use synod::rpc::client::CallError;
@@ -69,6 +67,6 @@ fn faults(lab: &mut Lab, (): &()) -> Ended {
 }
 
 fn time(ms: u64) -> String {
-    let seconds = Duration::from_millis(ms).as_secs();
+    let seconds = ms / 1000;
     if seconds >= 120 { format!("{} minutes", seconds / 60) } else { format!("{seconds} seconds") }
 }

@@ -1,7 +1,5 @@
 //! `restart`: resets the Paxos instances, or wipes the nodes.
 
-use std::io::{self, IsTerminal};
-
 use synod::control::{self, Scope};
 
 use crate::repl::command::{Command, Definition, Ended, Failed, Lab, Port, Status, UsageError, and};
@@ -44,13 +42,10 @@ Examples:
 };
 
 fn wipe(lab: &mut Lab, &has_yes: &bool) -> Ended {
-    if !has_yes && lab.can_prompt() && io::stdin().is_terminal() && io::stdout().is_terminal() {
-        let answer = lab.ask("Delete all keys, files, boards and locks of this lab? [y/N] ").unwrap_or_default();
-        if !["y", "yes"].contains(&answer.to_lowercase().as_str()) {
-            return Err(Failed::refused(
-                "nothing was deleted; 'restart' without --all keeps keys, files, boards and locks",
-            ));
-        }
+    if !has_yes && lab.declines("Delete all keys, files, boards and locks of this lab?") {
+        return Err(Failed::refused(
+            "nothing was deleted; 'restart' without --all keeps keys, files, boards and locks",
+        ));
     }
     restart(lab, &Scope::All)
 }

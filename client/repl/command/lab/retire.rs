@@ -1,7 +1,5 @@
 //! `retire`: permanently frees the Paxos instances with a prefix.
 
-use std::io::{self, IsTerminal};
-
 use synod::api::Wrote;
 
 use crate::repl::command::services::{log_position, put_wrote};
@@ -35,11 +33,8 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
 
 fn retire(lab: &mut Lab, (prefix, has_yes): &(String, bool)) -> Ended {
     let shown = one_line(prefix);
-    if !has_yes && lab.can_prompt() && io::stdin().is_terminal() && io::stdout().is_terminal() {
-        let answer = lab.ask(&format!("Permanently delete all instances that begin with '{shown}'? [y/N] "));
-        if !["y", "yes"].contains(&answer.unwrap_or_default().to_lowercase().as_str()) {
-            return Err(Failed::refused("nothing was retired"));
-        }
+    if !has_yes && lab.declines(&format!("Permanently delete all instances that begin with '{shown}'?")) {
+        return Err(Failed::refused("nothing was retired"));
     }
     let done: Answered<Wrote> = lab.caller.write("retire", |options| (prefix, options))?;
     put_wrote(&mut lab.console, &done);

@@ -1,6 +1,6 @@
 //! `flood`: looks up keys by flooding an unstructured overlay.
 
-use super::{KEY_VERBS, complete, missing, parse_key_command};
+use super::{complete, missing, parse};
 use crate::repl::command::Definition;
 
 pub(crate) const COMMAND: Definition = Definition {
@@ -19,10 +19,7 @@ not found may still exist, too far away or on a node that is down.
 Examples:
   flood set song tune 8002
   flood get song 8004",
-    parse: |words| {
-        let verb = words.keyword(&KEY_VERBS)?;
-        parse_key_command(words, verb)
-    },
+    parse,
     complete,
     missing,
     ..Definition::COMMON

@@ -1,6 +1,6 @@
 //! `index`: looks up keys in a central index.
 
-use super::{KEY_VERBS, complete, missing, parse_key_command};
+use super::{complete, missing, parse};
 use crate::repl::command::Definition;
 
 pub(crate) const COMMAND: Definition = Definition {
@@ -21,10 +21,7 @@ Examples:
   index set song tune 8002
   index get song 8004
   index remove song",
-    parse: |words| {
-        let verb = words.keyword(&KEY_VERBS)?;
-        parse_key_command(words, verb)
-    },
+    parse,
     complete,
     missing,
     ..Definition::COMMON

@@ -2,19 +2,15 @@
 //! held while the shell waits for the user.
 
 use std::fmt;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use synod::control::race::Played;
 use synod::lab::diagram::{Picture, Scope, terminal};
 use synod::lab::steps::{self, Question};
 
 use crate::repl::command::{Lab, and};
+use crate::repl::shell::pause;
 use crate::screen;
-
-/// How often a pause checks for Ctrl-C.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How a race is shown; by default only its narration, at once.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -95,14 +91,4 @@ fn ask(lab: &mut Lab, question: &Question) -> Option<bool> {
     }
     lab.console.say("");
     Some(is_right)
-}
-
-/// Sleeps; `false` if Ctrl-C came before the end.
-pub(super) fn pause(time: Duration, interrupted: &AtomicBool) -> bool {
-    let end = Instant::now() + time;
-    while !interrupted.load(Ordering::Relaxed) {
-        let Some(left) = end.checked_duration_since(Instant::now()) else { return true };
-        thread::sleep(left.min(POLL_INTERVAL));
-    }
-    false
 }

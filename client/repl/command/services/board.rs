@@ -64,12 +64,10 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
         "post" => {
             let (text, port) = words.rest_and_node("text", Arguments::bare_text)?;
             let text = text.into_text();
-            let post = Command::new(
-                format!("board post {}{}", word_of(&text), on(port)),
-                (text, port),
-                |lab, (text, port)| change(lab, *port, "board.strong.post", "posted", |options| (text, options)),
-            );
-            post.beginning_a_run()
+            Command::new(format!("board post {}{}", word_of(&text), on(port)), (text, port), |lab, (text, port)| {
+                change(lab, *port, "board.strong.post", "posted", |options| (text, options))
+            })
+            .beginning_a_run()
         }
         "modify" => {
             let (id, (text, port)) = (words.number("post ID")?, words.rest_and_node("text", Arguments::bare_text)?);

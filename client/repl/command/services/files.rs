@@ -32,12 +32,11 @@ fn history(lab: &mut Lab, &since: &Option<u64>) -> Ended {
             None => lab.caller.ask("files.history", &())?.answer,
             Some(since) => lab.caller.read("files.history", |options| (since, options))?.answer,
         };
-        let last = part.lines.is_empty();
-        all.extend(part.lines);
-        since = Some(part.next);
-        if last {
+        if part.lines.is_empty() {
             break;
         }
+        all.extend(part.lines);
+        since = Some(part.next);
     }
     lab.console.put("history", json!(all));
     if all.is_empty() {
