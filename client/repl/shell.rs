@@ -159,9 +159,9 @@ const MAX_HISTORY_LINE: usize = 4096;
 /// that must notice Ctrl-C.
 pub(super) fn pause(time: Duration, interrupted: &AtomicBool) -> bool {
     const SLICE: Duration = Duration::from_millis(20);
-    let end = Instant::now() + time;
+    let started = Instant::now();
     while !interrupted.load(Ordering::Relaxed) {
-        let Some(left) = end.checked_duration_since(Instant::now()) else { return true };
+        let Some(left) = time.checked_sub(started.elapsed()) else { return true };
         thread::sleep(left.min(SLICE));
     }
     false

@@ -583,9 +583,9 @@ impl Scenario {
         let configuration = self.configuration(state.view);
         let intact = configuration.nodes().select(|node| !state.acceptors[node].is_recovering);
         let report = |node: NodeId| self.reported_vote(state.acceptors[node].votes);
-        let ballot = |node: NodeId| reported_vote(node).map(|reported| reported.ballot);
+        let ballot = |node: NodeId| report(node).map(|reported| reported.ballot);
         intact.iter().all(|highest| {
-            reported_vote(highest).is_some_and(|reported| reported.value == chosen)
+            report(highest).is_some_and(|reported| reported.value == chosen)
                 || !configuration.is_quorum(intact.select(|node| ballot(node) <= ballot(highest)))
         })
     }
