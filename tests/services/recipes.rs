@@ -23,7 +23,7 @@ use crate::support::{until, wait_for};
 use crate::teaching::histories::{check_history, record_failure};
 
 fn barrier(count: u64) -> LockOptions {
-    LockOptions { barrier: Some(count), ..LockOptions::default() }
+    LockOptions { together: Some(count), ..LockOptions::default() }
 }
 
 fn shared() -> LockOptions {
