@@ -111,14 +111,15 @@ use super::Out;
 use super::quorum::Members;
 use super::types::{Ballot, NodeId};
 
-/// The shortest silence that can start an election, in ticks. It exceeds the 140 to 220 ms for which overloaded
-/// machines stall. An idle coordinator's last heartbeat may precede its stall by one heartbeat interval.
+/// The shortest silence that can start an election, in ticks. Overloaded machines stall for 140 to 220 ms, and this
+/// timeout is longer. The silence of an idle coordinator may begin one heartbeat interval before its stall.
 pub const MIN_SILENCE_TICKS: u64 = 23;
 
 /// The highest latency that a node assumes after failed elections, in ticks.
 const MAX_BACKOFF_TICKS: u64 = 16;
 
-/// The textbook election's timeout beyond `silence_ticks`. A late *ok* would create a second coordinator.
+/// The textbook election waits this many ticks longer than `silence_ticks`, because an *ok* that arrived after the
+/// timeout would create a second coordinator.
 const TEXTBOOK_GRACE_TICKS: u64 = 50;
 
 /// The election's timeouts and pre-emption policy.
@@ -173,13 +174,13 @@ pub struct Bully {
     now: u64,
     /// This node's rank, from its log.
     rank: Rank,
-    /// Whether the log would let this node lead. If not, it does not become a candidate, because it would win
-    /// repeatedly without effect.
+    /// Whether the log would let this node lead. If not, the node does not become a candidate, because it would keep
+    /// winning elections without ever getting an epoch.
     may_lead: bool,
     peers: BTreeMap<NodeId, Peer>,
     phase: Phase,
-    /// The epoch that this node follows or coordinates; lower ones are ignored. It is reset when the node looks for a
-    /// coordinator again, because one bogus epoch must not make all later ones implausible.
+    /// The epoch that this node follows or coordinates; lower epochs are ignored. The field is reset whenever the node
+    /// looks for a coordinator again. Otherwise one bogus high epoch would make the node ignore all real ones.
     known: Option<Ballot>,
     /// The number of this node's last election. It starts at a random value, so that responses to an earlier
     /// incarnation do not count.
@@ -192,12 +193,12 @@ pub struct Bully {
     next_beat: u64,
     /// The time and content of the last broadcast heartbeat.
     last_beat: Option<(u64, Heartbeat)>,
-    /// The newest command version that this node knows. The election only carries it.
+    /// The newest command version that this node supports. The election sends it in heartbeats, but does not use it.
     version: u8,
     /// The log time that heartbeats carry.
     time: Option<LogTime>,
-    /// The earliest time at which this node may start a forced election to pre-empt the coordinator, or in response to
-    /// another forced election. An election that a client requests is not delayed.
+    /// The earliest time at which this node may start a forced election by itself, whether to pre-empt the coordinator
+    /// or in response to another forced election. An election that a client requests is not delayed.
     next_forced: u64,
     /// The state of the textbook Bully algorithm, which replaces the default election in textbook mode.
     textbook: Textbook,
@@ -333,8 +334,8 @@ impl Bully {
         std::mem::take(&mut self.victory)
     }
 
-    /// The log reports that a majority has promised this node's epoch: the node becomes coordinator, unless it has lost
-    /// its majority meanwhile.
+    /// Called when a majority has promised this node's epoch. The node becomes coordinator, unless it has lost its
+    /// connection to a majority meanwhile.
     pub fn established(&mut self, epoch: Ballot, out: &mut Out) {
         let higher = self.live_epoch().filter(|&live| live > epoch);
         if epoch.node != self.id || higher.is_some() || !self.is_eligible() {
@@ -346,16 +347,17 @@ impl Bully {
         }
         self.enter(Phase::Coordinating { epoch, alone_since: None });
         self.known = Some(epoch);
-        // After *I won*, the next heartbeat is enough to announce the epoch.
+        // In textbook mode no Coordinator message is sent: the peers have received *I won*, and the next heartbeat
+        // announces the epoch.
         if !self.is_textbook() {
             self.broadcast(&Message::Coordinator(Announcement { epoch }), out);
         }
         self.reevaluate(out);
     }
 
-    /// The log reports that a higher epoch was promised, or that this node's epoch cannot be won: the node steps down
-    /// and looks for a coordinator again. It sends no Resign, because the higher epoch's coordinator will soon contact
-    /// the nodes that promised it.
+    /// Called when the log reports that a higher epoch was promised, or that this node's epoch cannot be won. The node
+    /// steps down and looks for a coordinator again. It sends no Resign, because the coordinator of the higher epoch
+    /// will soon contact the nodes that promised that epoch.
     pub fn deposed(&mut self, epoch: Ballot, out: &mut Out) {
         if self.own_epoch().is_some_and(|own| own > epoch) || matches!(self.phase, Phase::Following { .. }) {
             return;
@@ -366,8 +368,9 @@ impl Bully {
         self.reevaluate(out);
     }
 
-    /// The transport reports that a peer's connections were closed, so its process has exited. If it was the
-    /// coordinator, the node suspects it at once, but first polls all peers and believes any that vouches for it.
+    /// Called when a peer's connections were closed, which means that its process has exited. If that peer was the
+    /// coordinator, this node suspects it at once. Before starting an election, the node polls all peers, and keeps the
+    /// coordinator if any peer vouches for it.
     pub fn disconnected(&mut self, peer: NodeId, out: &mut Out) {
         let Some(dead) = self.peers.get_mut(&peer) else { return };
         dead.record_exit(self.now);
@@ -434,7 +437,8 @@ impl Bully {
             (Role::Coordinator, _) | (_, Phase::Won { .. }) => State::Won,
             (Role::Idle, Phase::Looking { .. }) => State::Looking,
         };
-        // A textbook winner is known before it has replaced the previous epoch.
+        // In textbook mode the winner is known before it has its own epoch, so the stored epoch may still be the
+        // previous coordinator's.
         let is_current = |(leader, _): &(NodeId, Ballot)| self.elected().is_none_or(|elected| elected == *leader);
         let (leader, epoch) = self.coordinator().filter(is_current).unzip();
         Status { leader, epoch, eligible: self.is_eligible(), hears: self.connected_peers().collect(), state }
@@ -481,7 +485,8 @@ impl Bully {
         match self.phase {
             // A default election was running when the mode changed.
             Phase::Electing { .. } | Phase::Yielding { .. } => self.start_looking(false, 0, out),
-            // Delays the next request for an epoch in case this one is lost, so that two coordinators do not duel.
+            // If this epoch is lost, the node waits before it requests another one. Otherwise two coordinators would
+            // keep deposing each other.
             Phase::Won { .. } | Phase::Coordinating { .. } => {
                 self.next_forced = self.now.saturating_add(self.textbook_timeout_ticks());
             }
@@ -592,7 +597,7 @@ impl Bully {
         self.poll_peers(out);
     }
 
-    /// Stops following, yielding to and waiting for the nodes that are gone.
+    /// Stops following, yielding to or waiting for any node for which `is_gone` returns `true`.
     fn stop_relying_on(&mut self, is_gone: impl Fn(NodeId) -> bool, out: &mut Out) {
         match &mut self.phase {
             Phase::Electing { yielded, waiting, .. } => {
@@ -630,7 +635,8 @@ impl Bully {
         }
     }
 
-    /// Steps down after two heartbeat intervals without a majority, so that a quick reconnect is tolerated.
+    /// Makes a coordinator step down after two heartbeat intervals without a majority. The delay tolerates a quick
+    /// reconnect.
     fn check_majority(&mut self, epoch: Ballot, out: &mut Out) {
         let alone_since = match self.phase {
             Phase::Coordinating { alone_since, .. } if self.has_lost_majority() => alone_since.or(Some(self.now)),
@@ -723,8 +729,9 @@ impl Bully {
         }
     }
 
-    /// The members that must yield before this node can win without a timeout: all that it or a connected peer receives
-    /// from. A member that only a peer reaches may know a better candidate, and that news takes time to arrive.
+    /// The members that must yield before this node can win without a timeout. These are all members from which this
+    /// node, or a connected peer, receives messages. A member that only a peer can reach may know a better candidate,
+    /// and that information takes time to arrive.
     fn required_responders(&self) -> impl Iterator<Item = NodeId> {
         let is_reachable = move |member: NodeId| {
             self.peers[&member].is_alive(self.now, self.options.silence_ticks)
@@ -796,15 +803,17 @@ impl Bully {
         }
     }
 
-    /// Reacts to a candidate that this node cannot beat. Returns the Answer's `ok`: `None` if this node yields.
+    /// Reacts to a candidate that this node cannot beat. Returns the value for the Answer's `ok` field, which is `None`
+    /// if this node yields to the candidate.
     fn concede(&mut self, from: NodeId, rank: Rank, number: u64, out: &mut Out) -> Option<NodeId> {
         match self.phase {
             _ if self.defends_victory() => Some(self.id),
             Phase::Yielding { to, since, candidate } if to != from => {
                 let better = self.rank_of(to, candidate).is_none_or(|before| rank > before);
                 if !better || !self.are_connected(from, to) {
-                    // The two candidates may be unaware of each other. This node switches to the higher-ranked one only
-                    // if there is still time to stop the other.
+                    // This node has already yielded to another candidate, and the two may be unaware of each other. It
+                    // switches to the higher-ranked candidate only if there is still time to stop the first from
+                    // winning.
                     let in_time = self.now - since <= self.options.answer_ticks / 2;
                     let Some((_, running)) = candidate.filter(|_| better && in_time) else { return Some(to) };
                     out.send(to, Message::Answer(Answer { number: running, ok: Some(from), coordinator: None }));
@@ -813,7 +822,8 @@ impl Bully {
                 None
             }
             Phase::Looking { .. } | Phase::Electing { .. } | Phase::Yielding { .. } => {
-                // The candidate may still win, but one that repeatedly fails must not block all others.
+                // This node normally waits for the candidate to win. It does not wait for a candidate that has recently
+                // failed, which could otherwise block all elections.
                 if !self.is_failed_candidate(from) {
                     self.yield_to(from, Some((rank, number)));
                 }
@@ -828,7 +838,8 @@ impl Bully {
         candidate.map(|(rank, _)| rank).or_else(|| self.peers.get(&id)?.rank)
     }
 
-    /// Whether two peers report receiving from each other, so that each gets the other's Election.
+    /// Whether two peers both report that they receive each other's messages. If so, an Election from either one
+    /// reaches the other.
     fn are_connected(&self, one: NodeId, other: NodeId) -> bool {
         let hears = |this: NodeId, that| self.peers.get(&this).is_some_and(|peer| peer.hears.contains(&that));
         hears(one, other) && hears(other, one)
@@ -876,7 +887,8 @@ impl Bully {
         }
     }
 
-    /// A member that does not support this command version, or has not reported its version since it started.
+    /// Returns a member that does not support this command version. A member that has not reported its version yet
+    /// counts as not supporting it.
     pub(crate) fn older_than(&self, version: u8) -> Option<NodeId> {
         self.members.iter().find(|node| self.peers.get(node).map_or(self.version, |peer| peer.version) < version)
     }

@@ -102,7 +102,7 @@ impl Sender {
 /// The largest latency that extends timeouts, in ticks.
 const MAX_LATENCY_TICKS: u64 = 200;
 
-/// The furthest that a node advances its generation on one message.
+/// The maximum amount by which a single message may raise this node's generation.
 pub const MAX_GENERATION_LEAP: u64 = 1 << 20;
 
 /// The options of a node's protocols.
@@ -132,7 +132,7 @@ pub struct Host {
     registered: Protocols,
     recovery: Recovery,
 
-    // The state of the private modules that the module documentation lists.
+    // The state of the host's private submodules, which the module documentation lists.
     bootstrap: bootstrap::Bootstrap,
     cluster_identity: identity::ClusterIdentity,
     contacts: contacts::Contacts,
@@ -161,9 +161,9 @@ impl Clock {
 type Screening = Result<(), &'static str>;
 
 impl Host {
-    /// Starts from the node's persistent state. `contacts` are the nodes in its start options, without itself if it
-    /// joins; they serve as the initial members until it knows them. The seed determines the lengths of pauses and a
-    /// new cluster's ID.
+    /// Starts a host from the node's persistent state. `contacts` are the nodes in the start options; a joining node is
+    /// not among them. The contacts serve as the initial members until the node learns the real ones. The seed
+    /// determines the lengths of pauses and the ID of a new cluster.
     #[must_use]
     pub fn new(
         id: NodeId,
@@ -173,7 +173,8 @@ impl Host {
         seed: u64,
     ) -> Self {
         let contacts = contacts.into();
-        // A lab shows the textbook's messages and every acceptor's state.
+        // A lab node uses neither the fast ballot nor the archive, so that students see the textbook's messages and
+        // every acceptor's state.
         options.paxos.fast &= !options.lab;
         options.paxos.archive &= !options.lab;
         let cluster_identity = identity::ClusterIdentity::new(&durable.recovery.cluster, &contacts, seed);
@@ -277,7 +278,7 @@ impl Host {
         if self.decides() || self.paxos.running() > 0 || self.paxos.waiting().next().is_some() {
             self.paxos.on_tick(out);
         } else {
-            // A node that joins copies every learned value before it is an acceptor.
+            // A joining node copies every learned value before it becomes an acceptor, so it must shrink its cache too.
             self.paxos.free_space(out);
         }
         self.strong.iter_mut().for_each(|strong| strong.on_tick(out));
@@ -344,7 +345,7 @@ impl Host {
         self.check_invariants();
     }
 
-    /// Returns this node's state of an instance for a client, and saves it first.
+    /// Returns this node's state of an instance for a client. A decision that is not durable yet is saved first.
     pub fn tell(&mut self, instance: &Instance, out: &mut Out) -> Option<InstanceState> {
         self.paxos.tell(instance, out)
     }
@@ -363,7 +364,7 @@ impl Host {
         self.paxos.set_latencies(|peer| Some(of(peer)?.min(self.clock.latency_ticks)));
     }
 
-    /// Sets the number of batches synced so far.
+    /// Sets the number of write batches that this node has synced to disk so far.
     pub const fn set_progress(&mut self, batches: u64) {
         self.recovery.set_progress(batches);
     }
@@ -416,14 +417,14 @@ impl Host {
         self.acceptors().contains(self.id)
     }
 
-    /// Whether this node is an acceptor or may be about to become one, so that a client's call should wait.
+    /// Whether this node is an acceptor, or may soon become one. If so, a client's call should wait instead of failing.
     fn may_decide(&self) -> bool {
         let is_designated = |strong: &Strong| strong.is_member() && strong.acceptors_follow();
         self.decides()
             || self.strong.as_ref().is_some_and(|strong| self.state() != State::Voting || is_designated(strong))
     }
 
-    /// The identity that this node's messages carry beside the generation.
+    /// The identity that this node attaches to each message, in addition to its generation.
     #[must_use]
     pub const fn identity(&self) -> &Arc<Identity> {
         self.recovery.identity()
@@ -468,7 +469,7 @@ impl Host {
         P::of_mut(&mut self.registered)
     }
 
-    /// The number of changes in the registry's protocols that clients can wait for.
+    /// The total number of state changes in the registered protocols. Waiting clients use it to notice a change.
     #[must_use]
     pub fn changes(&self) -> u64 {
         self.registered.each().map(Steps::changes).sum()
@@ -483,7 +484,8 @@ fn fork_rng(rng: &mut Pcg64Mcg) -> Pcg64Mcg {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
 impl Host {
-    /// Only the members of a protocol take part in it. The log and the election check their senders themselves.
+    /// Rejects a message whose sender is not a member of the message's protocol. The log and the election check their
+    /// senders themselves.
     fn check_membership(&self, from: NodeId, message: &Message) -> Screening {
         let (initial, has_log) = (self.members(), self.strong.is_some());
         let is_member = match message {

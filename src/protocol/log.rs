@@ -99,9 +99,9 @@ pub struct Options {
     pub batch_bytes: usize,
     /// The maximum number of Accepts in flight to one follower.
     pub window: u32,
-    /// Whether the leader sends entries at once only to as many followers as it needs for a majority. It batches
-    /// entries for the others and sends them every fifth tick, or at once when a follower of the quorum is late. So a
-    /// write costs less, and a majority still has it.
+    /// Whether the leader sends new entries at once to only as many followers as a majority needs. The other followers
+    /// get the entries in batches: every fifth tick, or at once if a follower of the quorum is late. This makes a write
+    /// cheaper, and a majority still stores it.
     pub thrifty: bool,
     /// How long a candidate waits for promises, and for each chunk of the adopted log, in ticks.
     pub campaign_ticks: u64,
@@ -131,11 +131,12 @@ impl Default for Options {
     }
 }
 
-/// By how many rounds an epoch may exceed the highest one that an acceptor knows; as for single-decree Paxos.
+/// The maximum number of rounds by which an epoch may exceed the highest epoch that an acceptor knows. Single-decree
+/// Paxos has the same limit.
 pub const MAX_ROUND_LEAP: u64 = super::types::MAX_ROUND_LEAP;
 
-/// How often the commit index is persisted, in ticks. After a crash the next leader sends it again; a node that starts
-/// alone has the persisted value at once.
+/// How often the commit index is saved, in ticks. It need not be current, because the next leader sends it again after
+/// a crash. The saved index lets a node that starts alone apply its entries at once.
 const SAVE_COMMIT_TICKS: u64 = 50;
 
 /// A learner considers its leader lost after this many intervals of `Options::idle_ticks` without a message.
@@ -148,12 +149,12 @@ pub enum Notice {
     Established(Ballot),
     /// This node stepped down: another node has promised a higher epoch, or the campaign failed.
     Deposed(Option<Ballot>),
-    /// This node no longer leads, and has discarded the entries that it had neither saved nor sent. No log will have
-    /// them.
+    /// This node no longer leads, and has discarded the entries that it had neither saved nor sent. These entries will
+    /// never appear in any log.
     Discarded {
         /// The epoch that it led.
         epoch: Ballot,
-        /// The last slot that it has not discarded.
+        /// The last slot that the node has kept.
         after: u64,
     },
     /// The read with this number may be answered once all entries up to the slot are applied.
@@ -215,7 +216,7 @@ pub struct Log {
     first_entry: Command,
     /// The addresses of nodes that this node must reach in addition to the members.
     contacts: BTreeMap<NodeId, Arc<str>>,
-    /// Addresses that override the members' addresses stored in the log.
+    /// Addresses to use instead of the members' addresses that are stored in the log.
     overrides: BTreeMap<NodeId, Arc<str>>,
     durable: DurableState,
     role: Role,
@@ -426,8 +427,8 @@ impl Log {
         compacted
     }
 
-    /// The last slot that is on this node's disk or being written. Only a leader has entries beyond it, which it has
-    /// not sent yet.
+    /// The last slot that is on this node's disk, or is being written to it. Only a leader has later entries, and it
+    /// has not sent those to any follower yet.
     #[doc(hidden)]
     #[must_use]
     pub fn handed_out(&self) -> u64 {
@@ -445,13 +446,13 @@ impl Log {
         }
     }
 
-    /// The commit index of `saved`, the part of this log that is on disk after a failed save.
+    /// Returns the commit index that is valid for `saved`, which is the state left on disk after a failed save.
     pub(crate) fn committed_in(&self, saved: &DurableState) -> u64 {
         let DurableState { entries, committed, .. } = &self.durable;
         let mut slot = saved.length().min(*committed);
-        // A membership change is committed by its second entry, which a leader that is the only new member chooses by
-        // its own vote. If that vote was not saved, the change must count as uncommitted again; otherwise no leader
-        // would append the second entry.
+        // A membership change is committed only with its second entry. A leader that is the only new member commits
+        // that entry by its own vote. If the entry was not saved, the change must count as uncommitted again. Otherwise
+        // no leader would append the second entry again.
         if let Some((lost, second)) = entries.members(slot, *committed)
             && entries.get(lost).is_some_and(|entry| entry.epoch.node == self.id)
             && let Some((change, _)) = entries.members(saved.committed, slot).filter(|(_, last)| *last == second)
@@ -551,7 +552,7 @@ impl Log {
 
     /// The peer set with addresses, if it has changed since the last call.
     pub fn take_correspondents(&mut self) -> Option<BTreeMap<NodeId, Arc<str>>> {
-        // A commit may complete a removal.
+        // When a membership change commits, a removed node may drop out of the peer set.
         let changing = self.durable.is_changing();
         let settled = std::mem::replace(&mut self.was_changing, changing) && !changing;
         if !std::mem::take(&mut self.peers_changed) && !settled {
@@ -568,7 +569,7 @@ impl Log {
     #[must_use]
     pub fn correspondents(&self) -> BTreeMap<NodeId, Arc<str>> {
         let mut all = self.membership.addresses().clone();
-        // A former member may return at another address.
+        // These addresses override the stored ones, because a former member may rejoin at a different address.
         all.extend(self.newcomer().into_iter().chain(self.overrides.clone()));
         let mut add = |node: NodeId, address: &Arc<str>| _ = all.entry(node).or_insert_with(|| address.clone());
         if let Some((_, before)) = self.pending_change() {
@@ -620,8 +621,8 @@ impl Log {
             assert_eq!(leading.epoch.node, self.id, "leads an epoch that it does not own");
         }
         assert_eq!(self.membership, *self.membership_at(entries.length()), "the membership does not match the log");
-        // At most one change follows the committed membership. Only a leader that has committed in its epoch can check
-        // this.
+        // At most one membership change may be uncommitted. The check needs a current commit index, so it runs only on
+        // a leader that has committed an entry of its own epoch.
         if matches!(&self.role, Role::Leader(leading) if *committed >= leading.start()) {
             let settled = self.membership_at(*committed).members();
             let both = settled.len() + self.members().iter().filter(|member| !settled.contains(*member)).count();
@@ -642,13 +643,15 @@ impl Log {
             && self.durable.snapshot.as_ref().is_none_or(|old| old.slot < slot)
     }
 
-    /// A snapshot includes the membership, because it replaces the entries that define it.
+    /// Builds the snapshot at `slot`. It must include the membership, because compaction discards the membership
+    /// entries.
     fn snapshot_at(&self, slot: u64, hash: u64, state: Services) -> Snapshot {
         let members = self.durable.members_at(slot).cloned().filter(|_| !mutant!(SnapshotForgetsMembers));
         Snapshot { slot, hash, state, members }
     }
 
-    /// Compaction discards only entries that the snapshot at `slot` covers, and keeps a tail for lagging followers.
+    /// The last slot to discard after a snapshot at `slot`. Compaction discards only entries that the snapshot covers,
+    /// and keeps a tail for lagging followers.
     fn compaction_point(&self, slot: u64) -> u64 {
         if !mutant!(CompactsAll) { slot.saturating_sub(self.options.tail) } else { self.durable.length() }
     }

@@ -102,7 +102,7 @@ use super::types::{Ballot, Instance, NodeId};
 pub struct Paxos {
     id: NodeId,
     acceptors: Configuration,
-    /// The union of the acceptor sets, of which there are two during a handoff.
+    /// All acceptors. During a handoff this is the union of the old and the new acceptor set.
     members: Members,
     options: Options,
     rng: Pcg64Mcg,
@@ -110,9 +110,9 @@ pub struct Paxos {
     now_ticks: u64,
     /// The acceptor and learner state of each instance in memory. It equals the persisted records.
     instances: BTreeMap<Instance, InstanceState>,
-    /// The running proposers, at most one per instance; each exists while a client waits for it.
+    /// The running proposers, at most one per instance. A proposer exists only while a client waits for its result.
     proposers: BTreeMap<Instance, Proposer>,
-    /// The state of everything that is not in the paper.
+    /// The state of the extensions: the features that "Paxos Made Simple" does not describe.
     ext: Extensions,
 }
 

@@ -117,7 +117,7 @@ const BLANK_TICKS: u64 = 5;
 const RETRY_TICKS: u64 = 20;
 /// How long an empty node without contacts listens for former peers before it bootstraps, in ticks.
 const LISTEN_TICKS: u64 = 100;
-/// How often a node reports its progress to another one, in ticks.
+/// How often a node reports its number of synced batches to a peer, in ticks.
 const PROGRESS_TICKS: u64 = 100;
 
 /// The circumstances of a process's start.
@@ -176,11 +176,11 @@ pub enum Disposition {
 struct PendingInquiry {
     /// The members whose responses are complete.
     done: BTreeSet<NodeId>,
-    /// For each queried node, the last name received and the tick of the last request.
+    /// For each queried node, the last key name that it has sent, and the tick of the last request to it.
     pending: BTreeMap<NodeId, (Option<Arc<str>>, u64)>,
     /// The nodes that have responded without any state.
     abstained: BTreeSet<NodeId>,
-    /// The states of their logs.
+    /// The log state that each responding node has reported.
     logs: BTreeMap<NodeId, message::Log>,
     /// The nodes whose responses may be incomplete.
     salvaged: BTreeSet<NodeId>,
@@ -214,15 +214,15 @@ pub struct Recovery {
     identity: Arc<Identity>,
     rng: Pcg64Mcg,
     now_ticks: u64,
-    /// The nodes that have reported, to this boot, that they are empty too.
+    /// The nodes that have reported, since this process started, that they are empty too.
     blank: BTreeSet<NodeId>,
-    /// The nodes that have reported, to this incarnation, that the cluster has never been used.
+    /// The nodes that have reported, during this node's current incarnation, that the cluster has never been used.
     unused: BTreeSet<NodeId>,
     inquiries: BTreeMap<Part, PendingInquiry>,
-    /// The parts of the state that this node requests although it has not lost them: those that it copies from the
-    /// previous acceptors, and a log that it cannot repair.
+    /// The parts of the state that this node requests although it has not lost them. This covers state that it copies
+    /// from the previous acceptors, and a log that it cannot repair.
     copying: BTreeSet<Part>,
-    /// The learned values to request from each peer with an inquiry about Paxos instances.
+    /// For each peer, the request for learned values that goes with the next inquiry about Paxos instances.
     page_requests: BTreeMap<NodeId, learner::Ask>,
     /// The measured latency, in ticks.
     latency_ticks: u64,
@@ -312,7 +312,8 @@ impl Recovery {
         self.save(Record::Cluster(Box::new(stored)), out);
     }
 
-    /// Enters a generation. The generation's record has the same effect on the disk.
+    /// Updates the in-memory state for a new generation. Nothing is saved here, because the generation's record makes
+    /// the same change on disk.
     pub(super) fn enter(&mut self, generation: u64) {
         self.durable.cluster.enter(generation);
         self.update_identity();
@@ -326,7 +327,7 @@ impl Recovery {
 
     // Incoming identities.
 
-    /// Whether messages with this identity count, as far as known.
+    /// Whether messages with this identity are valid, as far as this node knows: they must not come from a stale boot.
     #[must_use]
     pub fn counts(&self, from: NodeId, identity: &Identity) -> bool {
         let known = identity.incarnations.get(&self.id);
@@ -355,7 +356,8 @@ impl Recovery {
         self.carries_progress.get(&peer) == Some(&false)
     }
 
-    /// Discards an empty node's records of the cluster of another generation, whose nodes may have the same IDs.
+    /// On an empty node, discards all records about the cluster of another generation. The nodes of the new generation
+    /// may reuse the same IDs.
     pub(super) fn reset_cluster(&mut self, out: &mut Out) {
         for node in self.durable.heard.keys().copied().collect::<Vec<_>>() {
             self.save(Record::Hear { node, heard: PeerState::default() }, out);
@@ -375,8 +377,8 @@ impl Recovery {
                     return Disposition::Reminded;
                 }
             } else if node != from && self.is_new_incarnation(node, incarnation) {
-                // Keeps the node's last known start, from which its next boot must descend, unless it has lost all
-                // state.
+                // Keeps the peer's last known start, because the peer's next boot must descend from that start. If the
+                // peer has lost all its state, the start is discarded.
                 let known = self.peer(node);
                 let has_lost_all = BootId::has_lost_all_between(known.life.incarnation, incarnation);
                 let mut peer = if has_lost_all { PeerState::default() } else { known };
@@ -416,7 +418,7 @@ impl Recovery {
         boot_id.incarnation > known.life.incarnation
     }
 
-    /// Handles a rollback or wipe: a peer has seen a later state of this node.
+    /// Handles the discovery that this node was rolled back or wiped: a peer has seen a later state of this node.
     fn on_rollback(&mut self, highest: u64, from: NodeId, out: &mut Out) {
         error!(
             "{from} has seen a later state of this node: this node's disk was rolled back or wiped; recovering from \
@@ -450,8 +452,8 @@ impl Recovery {
         let Some(peer) = self.durable.heard.get_mut(&from) else { return };
         if batches > peer.progress {
             peer.progress = batches;
-            // Not synced: a sync would raise this node's own count of batches, which its peers would have to save in
-            // turn.
+            // This record is not synced. A sync would raise this node's own batch count, each peer would then sync that
+            // new count, and the syncs would never stop.
             out.note(AnyRecord::Recovery(Record::Hear { node: from, heard: *peer }));
         }
     }
@@ -480,8 +482,8 @@ impl Recovery {
         true
     }
 
-    /// Bootstraps if all other members are empty, since this node then cannot have lost anything. Returns whether it
-    /// did.
+    /// Bootstraps if all other members are empty, because the cluster then has no data that this node could have lost.
+    /// Returns whether it bootstrapped.
     fn bootstrap_if_all_are_empty(&mut self, members: &Members, out: &mut Out) -> bool {
         let all = members.contains(self.id) && members.others(self.id).all(|other| self.blank.contains(&other));
         let bootstraps = self.is_blank() && all && self.has_listened(members);
@@ -558,8 +560,8 @@ impl Recovery {
     pub(super) fn inquire(&mut self, part: Part, to: NodeId, out: &mut Out) {
         let now = self.now_ticks;
         let inquiry = self.inquiries.entry(part).or_default();
-        // The log grows meanwhile, and its members change. So this node repeats the inquiry even to members that have
-        // responded.
+        // An inquiry about the log is repeated even to members that have already responded, because the log may grow
+        // and its membership may change during recovery.
         if part != Part::Log && inquiry.done.contains(&to) {
             return;
         }
@@ -588,7 +590,7 @@ impl Recovery {
         };
     }
 
-    /// Copies the Paxos instances of the acceptors although the node has lost nothing.
+    /// Starts copying the Paxos instances from the acceptors, although this node has not lost its own.
     pub(super) fn copy_instances(&mut self) {
         self.copying.insert(Part::Single);
     }
@@ -601,8 +603,8 @@ impl Recovery {
         self.copying.extend(Part::ALL.into_iter().filter(|part| copies && part.is_founders()));
     }
 
-    /// Ends the copying of each intact part for which the responses intersect every majority of the previous acceptors.
-    /// Returns whether this node has all their state.
+    /// Stops copying each intact part of the state once the responding nodes intersect every majority of the previous
+    /// acceptors. Returns whether all parts are copied.
     pub(super) fn finish_copying(&mut self, previous: &Members) -> bool {
         let Self { id, copying, inquiries, durable, .. } = self;
         copying.retain(|part| {
@@ -628,7 +630,7 @@ impl Recovery {
             let about = |inquiry: &PendingInquiry| inquiry.done.contains(&node) || inquiry.abstained.contains(&node);
             self.durable.forgotten.iter().all(|part| self.inquiries.get(part).is_some_and(about))
         };
-        // A node known only through peers has no address, so it cannot be queried.
+        // Skips nodes that this node knows only through its peers. It has no address for them, so it cannot query them.
         let callers = self.durable.heard.iter().filter(|(_, peer)| peer.is_first_hand()).map(|(node, _)| *node);
         let mut known = initial.others(self.id).chain(contacts.others(self.id)).chain(callers);
         initial.others(self.id).next().is_some()
@@ -656,7 +658,7 @@ impl Recovery {
             inquiry.salvaged.remove(&from);
         }
         let next = match page {
-            // The node may be able to send the part later.
+            // The peer has sent no content. It is not marked as done, because it may be able to send this part later.
             None => {
                 inquiry.abstained.insert(from);
                 return;
@@ -756,8 +758,8 @@ pub(crate) fn set_contains(set: &mut BTreeSet<NodeId>, node: NodeId, contains: b
     _ = if contains { set.insert(node) } else { set.remove(&node) };
 }
 
-/// Whether `boot_id` validly follows `newest`, the node's last known boot ID, in which it had synced `progress`
-/// batches.
+/// Whether `boot_id` is a valid successor of `newest`, the peer's last known boot ID. `progress` is the number of
+/// batches that the peer had synced in boot `newest`.
 const fn is_newer(boot_id: BootId, newest: BootId, progress: u64) -> bool {
     boot_id.accounts_for(newest)
         && (boot_id.incarnation > newest.incarnation
@@ -785,8 +787,8 @@ impl Recovery {
         (self.is_blank() || self.durable.forgotten.contains(&part)) && !mutant!(ForgottenVotes)
     }
 
-    /// Discards a peer's responses after it has lost its state, which included its record of this node's incarnation.
-    /// The peer is queried again.
+    /// Discards a peer's responses after that peer has lost its state, and queries it again. The responses no longer
+    /// count, because the peer has also lost its record of this node's incarnation.
     pub fn renewed(&mut self, node: NodeId) {
         if mutant!(EarlierAnswersCount) {
             return;
@@ -806,7 +808,8 @@ impl Recovery {
         incarnation > self.peer(node).life.incarnation && !mutant!(IncarnationsUntold)
     }
 
-    /// A node that is behind the boot ID that a peer has seen must recover all parts.
+    /// If a peer has seen a later boot ID of this node than the node's own, the node has lost state and must recover
+    /// all parts.
     fn recover_if_behind(&mut self, is_behind: bool, seen: BootId, from: NodeId, out: &mut Out) {
         if is_behind && !mutant!(GoneBackUntold) {
             self.on_rollback(seen.incarnation, from, out);
@@ -819,12 +822,13 @@ impl Recovery {
     }
 }
 
-/// A message counts only if its boot ID is the newest known one, or newer.
+/// Whether a message must be ignored, because its boot ID is neither the newest known one nor a valid successor.
 fn is_stale(boot_id: BootId, newest: BootId, progress: u64) -> bool {
     !is_newer(boot_id, newest, progress) && !mutant!(EarlierLifeHeard)
 }
 
-/// The number of other members that must respond: N − m + 1, which intersects every majority.
+/// The number of other members that must respond. With N members and majorities of size m it is N − m + 1, so that the
+/// responders intersect every majority.
 #[must_use]
 pub fn needed(members: &Members) -> usize {
     members.blocking() - usize::from(mutant!(AsksOneTooFew))

@@ -75,7 +75,7 @@ macro_rules! registry {
             $($(#[$about])* pub $module: <$Name as Protocol>::Memory,)*
         }
 
-        /// The options of each protocol; a node does not run those without.
+        /// The options of each protocol. A node runs only the protocols whose options are set.
         #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
         pub struct Options {
             $($(#[$about])* pub $module: Option<<$Name as Protocol>::Options>,)*
@@ -189,12 +189,12 @@ macro_rules! registry {
         }
 
         impl Record {
-            /// Writes its rows.
+            /// Writes this record's rows to the database.
             #[doc(hidden)] pub fn write<W: Writer>(&self, writer: &mut W) -> Result<(), W::Error> {
                 match self { $(Self::$Name(record) => <$Name as Protocol>::Memory::write(record, writer),)* }
             }
 
-            /// The approximate size of its values in bytes, if they can be large.
+            /// The approximate size of this record's values in bytes, if they can be large.
             #[doc(hidden)] pub fn weight(&self) -> usize {
                 match self { $(Self::$Name(record) => <$Name as Protocol>::Memory::weight(record),)* }
             }
@@ -205,7 +205,8 @@ macro_rules! registry {
         }
 
         impl Protocols {
-            /// Starts the protocols that the node runs. `seeded` maps each one's `IS_SEEDED_FIRST` to its generator.
+            /// Starts the protocols that the node runs. `seeded` is called with each protocol's `IS_SEEDED_FIRST`, and
+            /// returns that protocol's random generator.
             pub(super) fn new(
                 start: Start<'_>,
                 options: &Options,
@@ -235,7 +236,7 @@ macro_rules! registry {
                 self.each_mut().filter(move |protocol| protocol.part() == Some(part))
             }
 
-            /// The part of the persistent state that the protocol of a message keeps.
+            /// The part of the persistent state that belongs to this message's protocol.
             pub(super) fn part_of(&self, message: &Message) -> Option<Part> {
                 match message { $(Message::$Name(_) => self.$module.as_ref().and_then(Recoverable::part),)* }
             }
@@ -301,17 +302,17 @@ macro_rules! registry {
                 match self { $(Self::$Name(message) => wire::write(message, serializer),)* }
             }
 
-            /// The approximate size of its values in bytes, if they can be large.
+            /// The approximate size of this message's values in bytes, if they can be large.
             pub(super) fn weight(&self) -> usize {
                 match self { $(Self::$Name(message) => <$Name as Protocol>::weight(message),)* }
             }
 
-            /// The values that are passed on without being read.
+            /// The client values in this message that the node passes on without parsing them.
             pub(crate) fn values(&self) -> Vec<&Value> {
                 match self { $(Self::$Name(message) => <$Name as Protocol>::values(message),)* }
             }
 
-            /// Whether it is periodic maintenance, which no client's call causes.
+            /// Whether this message is periodic maintenance, rather than the result of a client's call.
             pub(crate) fn is_upkeep(&self) -> bool {
                 match self { $(Self::$Name(message) => <$Name as Protocol>::is_upkeep(message),)* }
             }
@@ -354,7 +355,7 @@ pub fn tables() -> impl Iterator<Item = &'static Table> {
     TABLES.iter().copied().flatten()
 }
 
-/// The number of these tables.
+/// The total number of tables of all protocols.
 #[doc(hidden)]
 pub const TABLE_COUNT: usize = {
     let (mut at, mut count) = (0, 0);

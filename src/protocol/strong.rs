@@ -76,10 +76,11 @@ use crate::service::command::{Action, Command as ServiceCommand, V6, VERSION, ve
 use crate::service::reply::{Notice, Position, Reply};
 use crate::service::{Services, txn};
 
-/// How many state changes bulk entries may make per tick. (One example is the expiry of a session with many keys.)
-/// Further entries wait for the next tick, so that heartbeats continue.
+/// The maximum number of state changes per tick that bulk entries may make, such as the expiry of a session with many
+/// keys. Further entries wait for the next tick, so that applying them does not delay heartbeats.
 const BULK_CHANGES: usize = 1000;
-/// An entry that makes at least this many state changes counts against [`BULK_CHANGES`]. No transaction does.
+/// An entry that makes at least this many state changes counts against [`BULK_CHANGES`]. The threshold is above the
+/// size of the largest transaction.
 const BULK_THRESHOLD: usize = txn::MOST + 1;
 /// The state's hash is recorded every this many log indexes, to detect divergence between nodes.
 const HASH_INTERVAL: u64 = 64;
@@ -129,7 +130,8 @@ pub struct Strong {
     joining: Option<Origin>,
     /// The last node added, and the slot of its entry.
     added: Option<(NodeId, Ballot, u64)>,
-    /// The caller that waits for the added node to confirm its membership, the entry's position, and the starting tick.
+    /// A caller that waits for a newly added node to confirm its membership. Also holds the position of the membership
+    /// entry, and the tick at which the wait began.
     unconfirmed: Option<(Origin, Position, u64)>,
     /// The leadership transfer that a client has requested here.
     transfer: Option<PendingTransfer>,
@@ -139,7 +141,7 @@ pub struct Strong {
     deadlines: Deadlines,
     master: ConfigMaster,
     changes: Vec<Notice>,
-    /// The remainder of [`BULK_CHANGES`] in this tick.
+    /// How many of the [`BULK_CHANGES`] are still allowed in this tick.
     bulk_left: usize,
     /// Which entries [`Strong::take_changes`] has reported.
     reported: Reported,
@@ -150,18 +152,18 @@ pub struct Strong {
     is_too_old: bool,
     /// Whether this node's state differs from that of a majority.
     is_diverged: bool,
-    /// Recent log indexes with the state's hash there, the newest first.
+    /// Recent log indexes, newest first, each with the hash of the state at that index.
     hashes: VecDeque<(u64, u64)>,
 }
 
 /// The slots whose changes were reported to waiting clients.
 #[derive(Debug, Clone, Copy, Default)]
 struct Reported {
-    /// The last slot that was installed by a snapshot, whose changes were not reported.
+    /// The slot of the last installed snapshot. The changes that a snapshot covers are never reported.
     snapshot: u64,
     /// The last slot of the latest report.
     through: u64,
-    /// The reported changes up to this slot did not affect the waiting call that the driver is checking.
+    /// The driver is checking one waiting call. The reported changes up to this slot did not affect that call.
     quiet: u64,
 }
 
@@ -201,7 +203,7 @@ impl Strong {
             deadlines: Deadlines::default(),
             master: ConfigMaster::default(),
             changes: Vec::new(),
-            // The entries on disk are applied at once.
+            // At startup there is no limit, so that all committed entries on disk are applied at once.
             bulk_left: usize::MAX,
             reported: Reported::default(),
             compaction: Compaction::default(),
@@ -246,7 +248,7 @@ impl Strong {
         self.now_ticks += 1;
         self.bulk_left = BULK_CHANGES;
         self.clock.on_tick();
-        // Heartbeats carry the time only while something can expire.
+        // Heartbeats carry the log time only while some session, lock or key can expire.
         self.bully.set_time(self.clock.shared_bound().filter(|_| self.services.can_expire()));
         self.backup.on_tick(self.now_ticks);
         self.disk.yield_if_full(&self.log, self.now_ticks);
@@ -341,13 +343,13 @@ impl Strong {
         self.log.override_addresses(overrides);
     }
 
-    /// Sets whether this node's state differs from that of a majority. It then does not lead, because its results would
-    /// reach clients.
+    /// Sets whether this node's state differs from the state of a majority. A diverged node does not lead, because
+    /// clients would then get results from its wrong state.
     pub(super) const fn set_diverged(&mut self, is_diverged: bool) {
         self.is_diverged = is_diverged;
     }
 
-    /// The applied index and some earlier ones, each with the state's hash there.
+    /// The applied log index and some earlier indexes, each with the hash of the state at that index.
     pub(super) fn state_hashes(&self) -> impl Iterator<Item = (u64, u64)> {
         [(self.applied, self.services.state_hash())].into_iter().chain(self.hashes.iter().copied())
     }
@@ -377,7 +379,7 @@ impl Strong {
         self.log.members().contains(node) || self.log.leaving() == Some(node) || learns()
     }
 
-    /// Whether this node is a member, by its log.
+    /// Whether this node is a member, according to its own log.
     #[must_use]
     pub fn is_member(&self) -> bool {
         self.log.members().contains(self.id)
@@ -398,7 +400,8 @@ impl Strong {
         self.disk.yields(&self.log, self.now_ticks) || self.is_too_old || self.is_diverged
     }
 
-    /// Passes results between the election, the log and the services until there are no more.
+    /// Passes events between the election, the log and the services, and repeats until none of them produces a new
+    /// event.
     pub(super) fn settle(&mut self, out: &mut Out) {
         loop {
             self.update_election_members(out);
@@ -413,8 +416,8 @@ impl Strong {
             }
             if victory {
                 self.claim_epoch(out);
-                // A single node gets its epoch at once; the election must learn that before the coordinator check
-                // below.
+                // In a single-node cluster the campaign succeeds at once. Loops again, so that the election learns of
+                // the new epoch before the coordinator check below.
                 continue;
             }
             if self.log.leads().is_some_and(|epoch| self.bully.coordinator() != Some((self.id, epoch))) {
@@ -443,9 +446,10 @@ impl Strong {
         match notice {
             LogNotice::Established(epoch) => {
                 debug!("{} is leader in epoch {epoch}", self.id);
-                // The campaign may have fetched a snapshot, which has the log time and the cluster's version.
+                // The campaign may have fetched a snapshot. It is applied now, because the new leader needs its log
+                // time and cluster version.
                 self.apply_snapshot(out);
-                // Starts this epoch's clock.
+                // Called for its side effect: the first call starts the log time of the new epoch.
                 self.time_ms();
                 (self.expiring, self.master.pending) = (None, 0);
                 self.reset_deadlines();
@@ -637,7 +641,8 @@ impl Strong {
 
     // Snapshots and backups.
 
-    /// Takes the snapshot that is due. No other one becomes due before this one is written or abandoned.
+    /// Takes the snapshot that is due to be written. No further snapshot becomes due until this one is written or
+    /// abandoned.
     pub const fn take_due(&mut self) -> Option<Due> {
         self.compaction.take_due()
     }
@@ -677,7 +682,8 @@ impl Strong {
         self.log.hand_over(None)
     }
 
-    /// Whether all connected nodes follow another leader, and no forwarded call waits here.
+    /// Whether this node may shut down after a leadership transfer: all connected nodes follow another leader, and no
+    /// forwarded call is still waiting here.
     #[doc(hidden)]
     #[must_use]
     pub fn is_relieved(&self) -> bool {
@@ -686,7 +692,8 @@ impl Strong {
         is_replaced && self.slots.is_empty() && self.log_reads.is_empty()
     }
 
-    /// Whether `node` leads, and this node has promised no later epoch, whose leader is about to be announced.
+    /// Whether `node` is the current leader. `false` if this node has promised a later epoch, because a new leader is
+    /// then about to be announced.
     fn is_led_by(&self, node: NodeId) -> bool {
         self.leader().is_some_and(|(leader, epoch)| leader == node && Some(epoch) >= self.log.durable().promised)
     }
@@ -700,7 +707,7 @@ impl Strong {
 
     // Observers.
 
-    /// The changes since the last call that clients may wait for.
+    /// Returns the state changes since the last call, so that the driver can wake the clients that wait for them.
     pub fn take_changes(&mut self) -> std::vec::Drain<'_, Notice> {
         self.reported.through = self.applied;
         self.changes.drain(..)
@@ -823,8 +830,8 @@ impl Strong {
         }
     }
 
-    /// Notifies the election that this node was deposed. Calls stay pending, even if their entries were truncated
-    /// here, because another node may still commit them.
+    /// Notifies the election that this node was deposed. Pending calls are kept, even if their entries were truncated
+    /// here, because another node may still commit those entries.
     fn report_deposed(&mut self, epoch: Ballot, out: &mut Out) {
         if mutant!(EarlierEntryTakenBack) {
             self.return_unsent_calls(epoch, self.log.durable().length(), out);
@@ -847,8 +854,9 @@ impl Strong {
         }
     }
 
-    /// The slot to which a watch that last checked `seen` may advance, skipping changes that did not affect it. It
-    /// stays at `seen` if a snapshot was installed since, because the changes in a snapshot are not reported.
+    /// A watch has checked all changes up to the slot `seen`. Returns the slot to which it may advance, because the
+    /// changes in between did not affect it. Returns `seen` if a snapshot was installed since, because the changes in a
+    /// snapshot are not reported.
     pub(crate) fn unchanged_through(&self, seen: u64) -> u64 {
         if seen >= self.reported.snapshot && !mutant!(QuietWatchFallsBehind) {
             seen.max(self.reported.quiet)

@@ -47,7 +47,7 @@ pub enum Message {
 }
 
 impl Message {
-    /// Whether only lab nodes accept it.
+    /// Whether only lab nodes accept this message.
     pub(crate) const fn is_for_lab(&self) -> bool {
         matches!(self, Self::Textbook(_))
     }
@@ -74,9 +74,9 @@ pub struct Election {
 pub struct Answer {
     /// The number of the election.
     pub number: u64,
-    /// The textbook's "ok": the node that takes over, because it has a higher rank or has already won. It is the
-    /// sender, or a node that the sender yields to. `None` means that the sender yields to the candidate, which need
-    /// not wait for it.
+    /// The textbook's "ok": names the node that takes over the election, because that node has a higher rank or has
+    /// already won. This is either the sender, or a node to which the sender has yielded. `None` means that the sender
+    /// yields to the candidate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ok: Option<NodeId>,
     /// The epoch of a live coordinator, either the sender or directly connected to it: no election is needed.
@@ -91,12 +91,12 @@ pub struct Announcement {
     pub epoch: Ballot,
 }
 
-/// The sender is alive, and reports its view of the cluster.
+/// A heartbeat: it shows that the sender is alive, and reports the sender's view of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Heartbeat {
     /// The sender's rank.
     pub rank: Rank,
-    /// The epoch that it follows, or coordinates.
+    /// The epoch that the sender follows or coordinates.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub coordinator: Option<Ballot>,
     /// Whether the sender receives from that coordinator directly, and so vouches for it. Vouching is not transitive.
@@ -110,7 +110,8 @@ pub struct Heartbeat {
     /// The newest version of [commands](crate::service::command) that the sender supports. Earlier releases omit it.
     #[serde(default)]
     pub version: u8,
-    /// The sender's lower bound on log time, while something can expire. The election only carries it.
+    /// The sender's lower bound on log time, sent only while something can expire. The election passes it on, but does
+    /// not use it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time: Option<LogTime>,
 }
@@ -125,7 +126,7 @@ pub struct LogTime {
 }
 
 impl Message {
-    /// The log time that it carries.
+    /// The log time that this message carries.
     pub(crate) const fn log_time(&self) -> Option<LogTime> {
         if let Self::Heartbeat(beat) = self { beat.time } else { None }
     }

@@ -5,35 +5,37 @@ use std::collections::BTreeSet;
 use super::message::{Heartbeat, Rank};
 use crate::types::{Ballot, NodeId};
 
-/// How long after a peer's exit its in-flight messages may still arrive; they are dropped.
+/// After a peer's process has exited, its messages are dropped for this many ticks, because they may have been sent
+/// before the exit.
 const IN_FLIGHT_TICKS: u64 = 2;
 
 /// A peer's state as this node knows it.
 #[derive(Debug, Clone, Default, Hash)]
 pub(super) struct Peer {
-    /// When its last message arrived.
+    /// When the peer's last message arrived.
     last_message_at: Option<u64>,
-    /// When its last heartbeat arrived.
+    /// When the peer's last heartbeat arrived.
     beat: Option<u64>,
-    /// The nodes that it receives from, according to its last heartbeat.
+    /// The nodes from which the peer receives messages, according to its last heartbeat.
     pub(super) hears: BTreeSet<NodeId>,
     /// Whether its last heartbeat lists this node in `hears`.
     receives_from_us: bool,
-    /// Whether it reported being connected to a majority in both directions.
+    /// Whether the peer has reported that it is connected to a majority in both directions.
     pub(super) eligible: bool,
     /// The rank in its last heartbeat.
     pub(super) rank: Option<Rank>,
-    /// The epoch in which it claims to coordinate, and the time of its last claim.
+    /// The epoch in which the peer claims to be coordinator, and the time of its last claim.
     claim: Option<(Ballot, u64)>,
-    /// The epoch of the coordinator that this peer vouches for, which means that it receives from it directly.
+    /// The epoch of the coordinator that this peer vouches for. A peer vouches for a coordinator if it receives that
+    /// coordinator's messages directly.
     pub(super) vouches: Option<Ballot>,
-    /// The last epoch that it resigned; late claims and vouches for this one are ignored.
+    /// The last epoch from which the peer has resigned. Late messages that claim or vouch for this epoch are ignored.
     pub(super) resigned: Option<Ballot>,
-    /// The newest command version that it supports.
+    /// The newest command version that the peer supports.
     pub(super) version: u8,
-    /// Whether it has sent a heartbeat since this node's last poll.
+    /// Whether the peer has sent a heartbeat since this node's last poll.
     pub(super) fresh: bool,
-    /// Whether its process has exited with no message since, so that no election waits for it.
+    /// Whether the peer's process has exited, and no message has arrived since. Elections do not wait for such a peer.
     pub(super) dead: bool,
     /// Until this tick, this node does not yield to the peer, because the peer's last candidacy produced no
     /// coordinator.
@@ -56,8 +58,9 @@ impl Peer {
         match beat.coordinator {
             Some(epoch) if epoch.node == from => self.claim = Some((epoch, now)),
             Some(epoch) if epoch.node != me && beat.hears_coordinator => self.vouches = Some(epoch),
-            // The peer follows indirectly, or not at all. Its own claim is not cancelled, but expires or is resigned: a
-            // late heartbeat from before its victory must not unseat it.
+            // The peer follows a coordinator only indirectly, or follows none. Any claim of its own to be coordinator
+            // is kept until it expires or the peer resigns, because this may be a late heartbeat from before the peer's
+            // victory.
             _ => {}
         }
     }
@@ -97,7 +100,8 @@ impl Peer {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
 impl Peer {
-    /// Records a message from the peer. `false` if it may predate the peer's exit, and so must not revive it.
+    /// Records a message from the peer. Returns `false` if the message may have been sent before the peer exited; it
+    /// then does not show that the peer is alive.
     pub(super) fn record_message(&mut self, now: u64) -> bool {
         if now < self.dropped_until && !mutant!(LastWordsCount) {
             return false;

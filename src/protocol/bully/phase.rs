@@ -32,7 +32,7 @@ pub(super) enum Phase {
     Yielding {
         since: u64,
         to: NodeId,
-        /// The rank and the election number of that node, if it sent an Election.
+        /// The rank and the election number of the node yielded to, if that node has sent an Election.
         candidate: Option<(Rank, u64)>,
     },
     /// The node has won, and waits for its epoch.
@@ -46,7 +46,7 @@ pub(super) enum Phase {
     Coordinating {
         /// The epoch, which this node owns.
         epoch: Ballot,
-        /// Since when it has had no majority.
+        /// The tick since which the coordinator has not been connected to a majority.
         alone_since: Option<u64>,
     },
 }

@@ -16,9 +16,9 @@ pub(super) fn silence_timeout(options: &Options) -> u64 {
 impl Bully {
     // Validation.
 
-    /// The reason to ignore a message that no correct node can have sent. A node may only send its own rank and
-    /// announce its own epoch, and a round must not be so high that it exhausts the rounds or makes all later epochs
-    /// look stale.
+    /// Returns the reason to ignore a message that no correct node can have sent. A node may send only its own rank,
+    /// and announce only its own epoch. An implausibly high round is rejected too, because it could use up the round
+    /// numbers or make all later epochs look stale.
     pub(super) fn why_implausible(&self, from: NodeId, message: &Message) -> Option<&'static str> {
         let (rank, announced, reported) = match message {
             Message::Election(election) => (Some(election.rank), None, None),
@@ -69,8 +69,8 @@ impl Bully {
 
     // Step 3: following a coordinator.
 
-    /// Whether an epoch is below the one that this node follows, or below its log's, which a majority has promised.
-    /// Such an epoch is ignored, however recently its coordinator announced it.
+    /// Whether an epoch is lower than the epoch that this node follows, or lower than the epoch of its log. A majority
+    /// has promised the higher epoch, so the lower one is ignored, however recently its coordinator announced it.
     pub(super) fn is_superseded(&self, epoch: Ballot) -> bool {
         let least = self.known.max(self.rank.epoch.filter(|_| !mutant!(FollowsBelowItsLog)));
         Some(epoch) < least && !mutant!(OldEpochBelieved)
@@ -85,7 +85,8 @@ impl Bully {
     /// Whether to switch to the highest live epoch. A coordinator gives way only to a higher one.
     pub(super) fn should_follow(&self, live: Ballot) -> bool {
         match self.phase {
-            // A forced election continues unless there is a new coordinator, and a winner's epoch may already be promised.
+            // A forced candidate or a winner switches only to a new coordinator. A forced election is meant to replace
+            // the old one, and a winner's own epoch may already be promised.
             Phase::Electing { forced: true, .. } | Phase::Won { .. } => Some(live) > self.known,
             Phase::Coordinating { epoch, .. } => live > epoch || mutant!(OldEpochBelieved),
             Phase::Following { epoch } => live != epoch,
@@ -106,8 +107,9 @@ impl Bully {
         }
     }
 
-    /// Whether the heartbeat poll is complete: all connected peers have responded, or a majority after the timeout.
-    /// Then no peer reports a live coordinator, or this node would already be following it.
+    /// Whether the heartbeat poll has ended without any peer vouching for a coordinator. The poll ends when all
+    /// connected peers have responded, or a majority after the timeout. If a peer had vouched, this node would already
+    /// be following that coordinator.
     pub(super) fn no_peer_vouches(&self) -> bool {
         let linked: Vec<NodeId> = self.connected_peers().collect();
         let fresh = || linked.iter().copied().filter(|peer| self.peers[peer].fresh);
@@ -115,15 +117,15 @@ impl Bully {
         (self.form_majority(fresh()) && (late || fresh().count() == linked.len())) || mutant!(StandsUnasked)
     }
 
-    /// A deposed coordinator gives its successor a full silence timeout, because that node is silent while it saves its
-    /// log.
+    /// How long a deposed coordinator waits for its successor. It waits a full silence timeout, because the successor
+    /// sends nothing while it saves its log.
     pub(super) fn successor_grace_ticks(&self, epoch: Ballot) -> u64 {
         let has_successor = self.own_epoch().is_some() && epoch.node != self.id;
         if has_successor && !mutant!(StandsAgainstSuccessor) { self.options.silence_ticks } else { 0 }
     }
 
-    /// A restarted coordinator that is still followed resigns, and stays out of the resulting election. Otherwise a node
-    /// in a crash loop would be elected repeatedly.
+    /// If peers still follow an epoch that this node coordinated before its restart, the node resigns that epoch and
+    /// stays out of the resulting election. Otherwise a node in a crash loop would be elected repeatedly.
     pub(super) fn resign_after_restart(&mut self, beat: &Heartbeat, out: &mut Out) {
         if let Some(epoch) = beat.coordinator.filter(|epoch| epoch.node == self.id)
             && let Phase::Looking { not_before, .. } = &mut self.phase
@@ -154,9 +156,9 @@ impl Bully {
         matches!(self.phase, Phase::Won { .. }) && !mutant!(WinnerStandsBack)
     }
 
-    /// The current coordinator, if it outranks the candidate and this node has recently lost a forced election itself.
-    /// This node then refers the candidate to it instead of running again, which would cost more than c·n² messages
-    /// when all nodes force elections at once.
+    /// Returns the current coordinator, if that coordinator outranks the candidate and this node has recently lost a
+    /// forced election itself. This node then refers the candidate to the coordinator, instead of becoming a candidate
+    /// again. Otherwise, if all n nodes forced elections at once, the number of messages would exceed O(n²).
     pub(super) fn stronger_coordinator(&self, candidate: Rank) -> Option<NodeId> {
         let Phase::Following { epoch } = self.phase else { return None };
         let outranks = self.rank_of(epoch.node, None).is_some_and(|rank| rank > candidate);
@@ -171,7 +173,8 @@ impl Bully {
 
     /// Whether this node may challenge a connected coordinator of lower rank, which needs [`Options::preempt`].
     pub(super) fn may_preempt(&self, epoch: Ballot) -> bool {
-        // A heartbeat from before the epoch does not show the coordinator's rank in it.
+        // Uses the coordinator's rank only if it is from the current epoch. A heartbeat sent before the epoch began
+        // shows an outdated rank.
         let is_lower = |rank: Rank| rank.epoch == self.rank.epoch && rank < self.rank;
         let is_beatable =
             |peer: &Peer| peer.is_connected(self.now, self.options.silence_ticks) && peer.rank.is_some_and(is_lower);
@@ -207,7 +210,8 @@ impl Bully {
         }
     }
 
-    /// If no Coordinator message follows a yield, the node returns to step 4, and distrusts that candidate for a while.
+    /// Called when this node has yielded to a candidate, but no Coordinator message followed. The node returns to step
+    /// 4, and does not yield to that candidate again for a while.
     pub(super) fn stop_yielding(&mut self, candidate: NodeId, out: &mut Out) {
         if let Some(peer) = self.peers.get_mut(&candidate) {
             peer.failed_until = self.now + 2 * self.options.coordinator_ticks;
@@ -219,7 +223,8 @@ impl Bully {
 
     // Membership changes.
 
-    /// Whether to accept a non-member as a peer: only if its log is newer, and may therefore list it as a member.
+    /// Whether to accept a non-member as a peer. Its log must be newer than the local log, because it may then be a
+    /// member that this node does not know yet.
     pub(super) fn is_new_caller(&self, from: NodeId, message: &Message) -> bool {
         let rank = match message {
             Message::Heartbeat(Heartbeat { rank, .. }) | Message::Election(Election { rank, .. }) => rank,
@@ -236,8 +241,9 @@ impl Bully {
         self.callers.contains(&from) && beat.rank.log_end() <= self.rank.log_end() && !mutant!(AnyCallerHeard)
     }
 
-    /// Whether a heartbeat needs a direct response, because its sender gets no broadcasts from this node. Either the
-    /// sender is a non-member, or this node is one and the sender's log is at least as up to date.
+    /// Whether a heartbeat needs a direct response, because its sender gets no broadcasts from this node. That is the
+    /// case if the sender is a non-member. It is also the case if this node is a non-member, and the sender's log is at
+    /// least as up to date.
     pub(super) fn needs_response(&self, from: NodeId, rank: Rank) -> bool {
         let is_needed = self.is_non_member() && rank.log_end() >= self.rank.log_end();
         self.callers.contains(&from) || (is_needed && !mutant!(NewcomerIsMute))

@@ -28,16 +28,18 @@ use crate::Out;
 use crate::quorum::Members;
 use crate::types::NodeId;
 
-/// How far one message may raise the number of mode switches, so that the number cannot be exhausted.
+/// The maximum amount by which one message may raise the count of mode switches. The limit keeps a forged message from
+/// exhausting the count.
 const MAX_SWITCH_LEAP: u64 = 1 << 20;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
-    /// The mode is off, or this node could not lead the log. To the others it looks crashed.
+    /// The node takes no part, because textbook mode is off or the node could not lead the log. To its peers it appears
+    /// to have crashed.
     Idle,
-    /// It has sent *election*, and waits for an *ok*.
+    /// The node has sent *election*, and waits for an *ok*.
     Candidate,
-    /// It has received an *ok*, and waits for *I won*.
+    /// The node has received an *ok*, and waits for *I won*.
     DroppedOut,
     Follower(NodeId),
     Coordinator,
@@ -86,7 +88,7 @@ impl Textbook {
             return;
         }
         match (message.kind, self.role) {
-            // Step 2.
+            // Step 2 of the textbook algorithm: an *election* message arrives from a lower ID.
             (Kind::Election, _) if from < self.id => {
                 self.elect(members, out);
                 self.sent.ok += self.send(Kind::Ok, [from], out);
@@ -101,7 +103,8 @@ impl Textbook {
             (Kind::Alive, Role::Follower(coordinator)) if from == coordinator && message.choice == Some(from) => {
                 self.waited_ticks = 0;
             }
-            // Before the timeout, this node's *I won* may still be in flight.
+            // A conflicting *alive* counts only after the timeout, because this node's *I won* may still be in flight
+            // until then.
             (Kind::Alive, Role::Coordinator)
                 if self.waited_ticks >= timeout_ticks && message.choice.is_some_and(|choice| choice < self.id) =>
             {
@@ -114,7 +117,7 @@ impl Textbook {
     pub(super) fn on_tick(&mut self, members: &Members, timeout_ticks: u64, out: &mut Out) {
         self.waited_ticks += 1;
         match self.role {
-            // Step 3.
+            // Step 3 of the textbook algorithm: no *ok* has arrived in time, so the candidate wins.
             Role::Candidate if self.waited_ticks >= timeout_ticks => {
                 self.enter(Role::Coordinator);
                 self.sent.won += self.send(Kind::Won, members.iter().filter(|&node| node < self.id), out);
@@ -168,7 +171,7 @@ impl Textbook {
         (self.role, self.waited_ticks) = (role, 0);
     }
 
-    /// Returns the number of messages sent.
+    /// Sends a message of this kind to each receiver, and returns the number of messages sent.
     fn send(&self, kind: Kind, receivers: impl IntoIterator<Item = NodeId>, out: &mut Out) -> u64 {
         let choice = match self.role {
             Role::Candidate | Role::Coordinator => Some(self.id),

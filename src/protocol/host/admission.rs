@@ -22,26 +22,26 @@ use crate::types::NodeId;
 
 /// How long after its last message a process counts as running, in ticks.
 const RUNNING_TICKS: u64 = 100;
-/// After how long without a response to probes an address counts as silent, in ticks.
+/// An address counts as silent once probes to it have had no response for this many ticks.
 const SILENT_TICKS: u64 = 30;
 /// How long a peer must have refused this node before that is reported, in ticks.
 const REFUSED_TICKS: u64 = 200;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Admission {
-    /// The tick of the last message of each peer's recorded process.
+    /// For each peer, the tick of the last message from the process whose boot ID this node has recorded.
     last_message_ticks: BTreeMap<NodeId, u64>,
-    /// The callers to probe for at the next tick.
+    /// The unverified callers. The next tick sends a probe to the member address of each one.
     unknown: BTreeMap<NodeId, BootId>,
-    /// The tick of the first probe to each address since the last message from there.
+    /// For each peer, the tick of the first probe that was sent after the peer's last message.
     probed_ticks: BTreeMap<NodeId, u64>,
-    /// The callers that a probe has found at their member's address.
+    /// The verified callers: a probe to the address of the caller's node ID reached the caller itself.
     confirmed: BTreeMap<NodeId, BootId>,
-    /// The callers for which a probe has found a different process at their member's address.
+    /// The duplicate callers: a probe to the address of the caller's node ID reached a different process.
     duplicates: BTreeMap<NodeId, BootId>,
-    /// The ticks of each peer's first and last refusal of this node.
+    /// For each peer that has refused this node, the ticks of its first and its last refusal.
     refusals: BTreeMap<NodeId, (u64, u64)>,
-    /// The peer that has found another process with this node's ID.
+    /// The peer that has reported that another process already runs with this node's ID.
     rejected_by: Option<NodeId>,
 }
 
@@ -72,7 +72,8 @@ impl Admission {
 }
 
 impl Host {
-    /// Handles a message that has arrived as a call. Unlike a response, it may come from any process.
+    /// Handles a message that arrived as an incoming call. Any process can make a call, whereas a response always comes
+    /// from a member's address.
     #[doc(hidden)]
     pub fn on_call(&mut self, sender: Sender, message: Message, out: &mut Out) {
         let (from, is_probe) = (sender.from, matches!(message, Message::Recovery(Recovery::Probe { .. })));
@@ -87,7 +88,8 @@ impl Host {
         out.ignore(from, "the sender has not responded at the address of its node ID");
     }
 
-    /// The peer that has found another process at the address of this node's ID. This process must then exit.
+    /// The peer that has reported that another process runs at the address of this node's ID. If there is one, this
+    /// process must exit.
     #[doc(hidden)]
     #[must_use]
     pub const fn rejected_by(&self) -> Option<NodeId> {
@@ -105,7 +107,7 @@ impl Host {
         let has_moved =
             continues && self.admission.is_silent(from, self.clock) && !self.admission.is_running(from, self.clock);
         let is_harmless = match (self.cluster().id, caller.cluster.id) {
-            // A node of another cluster is ignored anyway.
+            // A caller from another cluster is harmless, because the cluster check rejects its messages anyway.
             (Some(ours), Some(theirs)) => ours != theirs || has_moved || !known.is_first_hand(),
             (None, Some(_)) => true,
             (None, None) => has_moved || continues && !known.is_first_hand(),
@@ -119,8 +121,8 @@ impl Host {
             && self.reachable().contains(node)
     }
 
-    /// Handles the message if it belongs to the admission protocol, and returns whether it does. The sender's identity
-    /// is not saved.
+    /// Handles a message of the admission protocol, without saving the sender's identity. Returns `false` for any other
+    /// message.
     pub(super) fn on_admission(&mut self, sender: &Sender, message: &Message, out: &mut Out) -> bool {
         let (from, Some(theirs), Message::Recovery(admission)) = (sender.from, &sender.identity, message) else {
             return false;
@@ -130,8 +132,8 @@ impl Host {
         }
         match *admission {
             Recovery::Probe { life, is_listed } => {
-                // For an empty node, a probe may be the only evidence of its former cluster before it bootstraps a new
-                // one.
+                // An empty node starts recovery if the probe comes from its former cluster. The probe may be the only
+                // sign of that cluster before the node would bootstrap a new one.
                 if self.state() == State::Empty
                     && sender.generation == Some(self.generation())
                     && self.is_former_peer(from, &theirs.cluster, message)
@@ -140,7 +142,7 @@ impl Host {
                 }
                 out.send(from, Recovery::Present { life, serves: self.has_quorum(), is_listed })
             }
-            // Ignores a response from the member's address that is not currently in use.
+            // The member has two addresses. Ignores a response from the address that this node is not using at present.
             Recovery::Present { is_listed, .. } if is_listed != self.contacts.uses_listed(from) => {}
             Recovery::Present { life, serves, .. } if life.is_same_process(self.identity().life) => {
                 self.on_contact(from, theirs, serves);
@@ -164,8 +166,8 @@ impl Host {
         true
     }
 
-    /// Sends the pending probes. They wait for a tick, because a message sent during a call becomes that call's
-    /// response.
+    /// Sends the pending probes. Probes are delayed until a tick, because the transport would turn a message sent while
+    /// handling a call into that call's response.
     pub(super) fn tick_admission(&mut self, out: &mut Out) {
         for (node, life) in std::mem::take(&mut self.admission.unknown) {
             self.admission.probed_ticks.entry(node).or_insert(self.clock.now_ticks);

@@ -10,7 +10,7 @@ use crate::recovery::state::Part;
 use crate::registry::Recoverable;
 use crate::types::NodeId;
 
-/// How long an empty node tries to bootstrap after its peers have, in ticks.
+/// How long an empty node keeps trying to bootstrap after its peers have bootstrapped, in ticks.
 const BOOTSTRAP_TICKS: u64 = 300;
 
 #[derive(Debug, Clone, Default)]
@@ -31,15 +31,16 @@ impl Bootstrap {
 
 impl Host {
     /// Whether a message shows that this empty node has missed the bootstrap and must recover. A bootstrap needs all
-    /// contacts, a recovery only some; so the node also recovers once enough peers to readmit it have been running for
-    /// `BOOTSTRAP_TICKS`.
+    /// contacts, but a recovery needs only some. So the node also switches to recovery once enough peers to readmit it
+    /// bootstrapped more than `BOOTSTRAP_TICKS` ago.
     pub(super) fn has_missed_bootstrap(&mut self, from: NodeId, theirs: &Cluster, message: &Message) -> bool {
         self.is_former_peer(from, theirs, message)
             || self.bootstrap.count_bootstrapped(from, theirs, self.clock.now_ticks) >= self.members().blocking()
     }
 
-    /// Whether a message to this empty node comes from an existing cluster whose members differ from its contacts.
-    /// Earlier releases name no cluster, but only a member sends election or log messages.
+    /// Whether this empty node has received a message from an existing cluster whose members differ from the node's
+    /// contacts. Earlier releases send no cluster identity. Their election and log messages count as evidence, because
+    /// only members send those.
     pub(super) fn is_former_peer(&self, from: NodeId, theirs: &Cluster, message: &Message) -> bool {
         let listed = self.contacts.members();
         let is_former = match &theirs.initial {
@@ -64,13 +65,14 @@ impl Host {
         }
     }
 
-    /// The initial members that this node has, or with which it would bootstrap.
+    /// The cluster's initial members, if this node knows them. Otherwise the members with which this node would
+    /// bootstrap.
     pub(super) fn proposed_members(&self) -> Option<Arc<Membership>> {
         (self.cluster().initial.is_some() || self.members().contains(self.id))
             .then(|| Arc::new(self.cluster_identity.initial_members().clone()))
     }
 
-    /// Whether another node's initial members are this node's.
+    /// Whether another node reports the same initial members as this node has.
     pub(super) fn agrees_on(&self, initial: Option<&Membership>) -> bool {
         initial.is_some_and(|initial| initial.members() == self.members())
     }
@@ -84,7 +86,8 @@ impl Host {
             || self.registered.each().any(Recoverable::has_voted)
     }
 
-    /// Whether this node has never held client data, and knows of no such data and of no membership change.
+    /// Whether the cluster looks unused to this node: the node has never held client data, and knows of no client data
+    /// or membership change elsewhere.
     pub(super) fn is_unused(&self) -> bool {
         let durable = self.recovery.durable();
         !durable.cluster.is_used
@@ -102,8 +105,8 @@ impl Host {
             && self.is_unused()
     }
 
-    /// Records a caller that is not an initial member, even if its message is ignored. It may hold the last copy of the
-    /// data, so a bootstrap needs its confirmation too.
+    /// Records a caller that is not an initial member, even if its message is ignored. That caller may hold the last
+    /// copy of the data, so it too must confirm that the cluster is unused before a bootstrap.
     pub(super) fn record_caller(&mut self, sender: &Sender, message: &Message, out: &mut Out) {
         let (from, Some(identity)) = (sender.from, &sender.identity) else { return };
         let is_outsider = from != self.id && !self.members().contains(from);

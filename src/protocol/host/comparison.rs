@@ -54,17 +54,20 @@ impl Host {
         self.on_verdict(from, verdict);
     }
 
-    /// `None` if this node has no digest at the same log index.
+    /// Whether a peer's digests match this node's log and state. `None` if this node has no digest for the same log
+    /// index.
     fn has_same_log(&self, theirs: &Digests) -> Option<bool> {
         let strong = self.comparable_log()?;
         let chains = strong.log().durable().entries.hash_at(theirs.applied).zip(theirs.chain);
-        // Epochs never decrease along a log, which reveals a fork even after the entries are compacted.
+        // Epochs never decrease along a log. So a peer with a higher epoch at an earlier slot has a forked log, even if
+        // the entries are compacted.
         let is_forked = theirs.epoch > strong.services().applied().epoch
             || chains.is_some_and(|(own, other)| own.cast_signed() != other);
         if theirs.applied <= strong.applied() && is_forked {
             return Some(false);
         }
-        // Another version may hash the same state differently.
+        // Compares state hashes only with a peer of the same version, because another version may hash the same state
+        // differently.
         theirs.states.iter().take(2).filter(|_| theirs.version == VERSION).find_map(|(slot, hash)| {
             strong.state_hashes().find(|(own, _)| own == slot).map(|(_, own)| own.cast_signed() == *hash)
         })
@@ -72,7 +75,8 @@ impl Host {
 
     fn has_same_values(&self, theirs: &Digests) -> Option<bool> {
         if theirs.restarts != self.identity().restarts {
-            // Lab nodes follow each other's restarts. In production the difference is permanent.
+            // Different restart counts are temporary in a lab, whose nodes follow each other's restarts. In production
+            // they are permanent, and count as divergence.
             return (!self.options.lab && !self.paxos.is_recovering()).then_some(false);
         }
         self.paxos.digest_of_values(theirs.names).map(|own| own.cast_signed() == theirs.values)

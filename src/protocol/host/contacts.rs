@@ -15,10 +15,11 @@ use crate::quorum::Members;
 use crate::recovery::{Identity, Message as Recovery, set_contains};
 use crate::types::NodeId;
 
-/// The probe intervals, in ticks: for a contact with two addresses, and for one that does not respond.
+/// The interval between probes to a contact with two addresses, in ticks. `SILENT_TICKS` is the interval for a contact
+/// that does not respond.
 const ROUTE_TICKS: u64 = 25;
 const SILENT_TICKS: u64 = 100;
-/// How long an address is tried, and how long it is kept after a response, in ticks.
+/// How long the node tries one of a member's addresses, and how long it keeps that address after a response, in ticks.
 const TRY_TICKS: u64 = 150;
 const KEEP_TICKS: u64 = 1000;
 
@@ -43,7 +44,7 @@ struct Route {
     logged: Arc<str>,
     uses_listed: bool,
     has_responded: bool,
-    /// Whether the member may be up, so that the other address is worth trying soon.
+    /// Whether the member may be running. If so, the node soon tries the member's other address.
     is_urgent: bool,
     until_ticks: u64,
 }
@@ -76,8 +77,8 @@ impl Contacts {
         !std::mem::take(&mut self.referred).is_empty()
     }
 
-    /// The addresses of the initial members, the referred nodes, the acceptors and the contacts. A later source takes
-    /// precedence, except that an empty address of an acceptor or a contact replaces none.
+    /// Merges the addresses of the initial members, the referred nodes, the acceptors and the contacts. A later source
+    /// in this list overrides an earlier one. An empty address of an acceptor or a contact overrides nothing.
     pub(super) fn addresses(&self, initial: &Membership, acceptors: [Option<Membership>; 2]) -> Addresses {
         let mut all = initial.addresses().clone();
         all.extend(self.referred.clone());
@@ -109,7 +110,7 @@ impl Contacts {
         self.routes.get(&peer).is_some_and(|route| route.uses_listed && !route.has_responded)
     }
 
-    /// The members that respond at another address than the log's, with that address.
+    /// The members that respond at an address different from the one in the log, each with the address that works.
     pub(super) fn moved(&self) -> impl Iterator<Item = (NodeId, &str)> {
         let moved = self.routes.iter().filter(|(_, route)| route.uses_listed && route.has_responded);
         moved.map(|(node, route)| (*node, &*route.listed))
@@ -136,13 +137,13 @@ impl Host {
 
     /// All nodes whose address this one has.
     pub(super) fn reachable(&self) -> Members {
-        // Simulated nodes need no address.
+        // In the simulation all addresses are empty, so there a node counts as reachable without an address.
         let needs_address = self.contacts.listed.addresses().values().any(|address| !address.is_empty());
         let known = self.addresses().into_iter().flatten().filter(|(_, address)| !needs_address || !address.is_empty());
         Members::new(known.map(|(node, _)| node)).unwrap_or_else(|| self.members().clone())
     }
 
-    /// The members known to have no other node in their start options; none in a cluster of one.
+    /// The members that are known to list no other node in their start options. Empty in a single-node cluster.
     #[must_use]
     pub fn members_without_contacts(&self) -> Vec<NodeId> {
         let members = self.current_members();
@@ -174,7 +175,7 @@ impl Host {
         !self.contacts.is_trying(to) || matches!(message, Message::Recovery(Recovery::Probe { .. }))
     }
 
-    /// A contact has responded to a probe.
+    /// Handles a contact's response to a probe.
     pub(super) fn on_contact(&mut self, from: NodeId, theirs: &Identity, serves: bool) {
         let is_replaced = self.contacts.is_trying(from)
             && theirs.cluster.id.is_some()
@@ -186,12 +187,13 @@ impl Host {
         }
     }
 
-    /// Finds the members whose address in the start options differs from the log's, and passes those start-option
-    /// addresses that are in use to the log.
+    /// Finds the members whose address in the start options differs from their address in the log. If this node is
+    /// using the address from the start options, it passes that address to the log as an override.
     pub(super) fn update_routes(&mut self) {
         let Some(strong) = &mut self.strong else { return };
         let Contacts { listed, referred, routes, .. } = &mut self.contacts;
-        // The log of a recovering node is out of date, but its peers report the addresses in theirs.
+        // A recovering node's own log is out of date, so it also uses the addresses that its peers report from their
+        // logs.
         let own = strong.log().membership().addresses();
         let mut overrides = referred.clone();
         overrides.retain(|node, address| {
@@ -224,7 +226,7 @@ impl Host {
         }
         self.contacts.alternate_routes(self.id, self.clock);
         self.update_routes();
-        // Passes the addresses to the transport before the probes.
+        // The transport must get the updated addresses before the probes below are sent.
         self.strong.iter_mut().for_each(|strong| strong.settle(out));
         let Contacts { routes, rivals, .. } = &self.contacts;
         for node in self.contacts.members().others(self.id) {

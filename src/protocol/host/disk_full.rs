@@ -9,7 +9,8 @@ use crate::paxos::Outcome;
 use crate::recovery::state::{Part, Record as RecoveryRecord};
 use crate::{Event, Out, Record, strong};
 
-/// The disk's status. The host keeps it, because a lab's restart replaces the protocols that act on it.
+/// The disk's status. It is kept in the host, because a lab restart recreates the protocols and would otherwise lose
+/// it.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Disk {
     is_low: bool,
@@ -32,8 +33,8 @@ impl Host {
     /// the disk as low; waiting clients get the known results. Nothing in `out` needs a save. Returns the highest log
     /// index whose entry may be on this disk or on another node.
     pub fn on_disk_full(&mut self, mut durable: Durable, out: &mut Out) -> u64 {
-        // The commit index is saved only periodically. Entries that are on disk stay committed, so local reads go
-        // back only if the failed save replaced entries or installed a snapshot.
+        // The commit index is saved only periodically, so this copies the current one into the reloaded state. Local
+        // reads then return older data only if the failed save replaced entries or installed a snapshot.
         if let Some(log) = self.log() {
             durable.log.committed = log.committed_in(&durable.log);
         }
@@ -52,8 +53,9 @@ impl Host {
 }
 
 impl Done {
-    /// The result that replaces this one if the save that it depends on failed on a full disk. Log entries up to
-    /// `reached` may be on some disk. `host` is the node after [`Host::on_disk_full`].
+    /// Returns the result to report instead of `self`, after the save that `self` depends on has failed on a full disk.
+    /// Log entries up to the slot `reached` may be on some node's disk. `host` is the node after
+    /// [`Host::on_disk_full`].
     #[must_use]
     pub fn withheld(self, host: &Host, reached: u64) -> Self {
         let alone =
@@ -77,8 +79,8 @@ impl Done {
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
-/// Restarts the log's recovery after a failed save, because the length that the log must reach was only in memory. The
-/// node has not voted in this incarnation, so it needs no new incarnation, which it could not save anyway.
+/// Restarts the log's recovery after a failed save. The recovery's target length was only in memory, and is now lost.
+/// The node keeps its incarnation: it has not voted in this one, and could not save a new one anyway.
 fn resume_log_recovery(durable: &mut Durable) {
     if durable.has_lost_log() && !mutant!(FullDiskEndsRepair) {
         durable.apply(&Record::Recovery(RecoveryRecord::Forget { parts: [Part::Log].into() }));

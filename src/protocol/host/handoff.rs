@@ -13,7 +13,7 @@ const REPORT_TICKS: u64 = 3;
 /// The volatile state of the handoff; the recovery protocol tracks the copying.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Handoff {
-    /// The number of the last view whose acceptors' addresses were passed to the log.
+    /// The number of the last view for which this node has passed the acceptors' addresses to the log.
     pub(super) assignment: u64,
 }
 
@@ -33,7 +33,8 @@ impl Host {
             let merged = self.cluster().merged(&Cluster { id, initial: None, view: assigned.view() });
             merged.into_iter().for_each(|merged| self.save_cluster(merged, out));
         } else if assigned.number() != self.handoff.assignment {
-            // This node already knows the view from a message, which carried no addresses.
+            // This node learned the view earlier from a message, which carried no addresses. The applied log has them
+            // now.
             self.configure_log();
         }
     }
@@ -53,8 +54,8 @@ impl Host {
         Ok(())
     }
 
-    /// Reports to the leader once this new acceptor has copied the previous acceptors' state. After the handoff it
-    /// copies the instances again, from the current acceptors, before it uses the fast ballot.
+    /// On a new acceptor, reports to the leader once the previous acceptors' state is copied. After the handoff the
+    /// node copies the instances once more, from the current acceptors; only then may it use the fast ballot.
     pub(super) fn tick_handoff(&mut self, out: &mut Out) {
         if self.paxos.needs_copy() && self.recovery.finish_copying(&self.paxos.acceptors().members) {
             self.paxos.mark_copied();

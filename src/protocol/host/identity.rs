@@ -35,7 +35,7 @@ impl ClusterIdentity {
         self.initial_members = contacts.clone();
     }
 
-    /// Rejects a message from another cluster, and keeps its sender for the status.
+    /// Rejects a message from another cluster, and records the sender so that the node's status can show it.
     fn reject(&mut self, from: NodeId, theirs: &Cluster) -> Screening {
         self.foreign = Some((from, theirs.clone()));
         Err("the sender belongs to another cluster")
@@ -100,9 +100,10 @@ impl Host {
         self.check_view(from, theirs, message, out)
     }
 
-    /// Checks a message between a node with a cluster ID and one without. A new cluster has no ID before its first
-    /// commit, and may reuse the node IDs of an established one, so only known boot IDs count. A voting node without a
-    /// cluster ID queries an unknown peer, and adopts the peer's ID if the peer accepts its boot ID.
+    /// Checks a message when only one of the sender and this node has a cluster ID. A new cluster has no ID before its
+    /// first commit, and may reuse the node IDs of an established cluster. So the node trusts only boot IDs that it
+    /// already knows. A voting node without a cluster ID queries an unknown peer, and adopts the peer's cluster ID if
+    /// the peer accepts this node's boot ID.
     fn check_unidentified(&mut self, sender: &Sender, message: &Message, out: &mut Out) -> Screening {
         let (from, Some(theirs)) = (sender.from, &sender.identity) else { return Ok(()) };
         let (durable, life) = (self.recovery.durable(), self.identity().life);
@@ -111,10 +112,12 @@ impl Host {
             || theirs.incarnations.get(&self.id).is_some_and(|known| *known > life.incarnation);
         let is_foreign = match (self.cluster().id, theirs.cluster.id) {
             (Some(_), None) => reports_rollback && !self.recovery.is_current(from, theirs.life),
-            // The members of a restored cluster have all exchanged messages before it gets an ID.
+            // The members of a restored cluster all exchange messages before the cluster gets its ID. So an unknown
+            // sender with an ID belongs to another cluster.
             (None, Some(_)) if self.is_restoring() => !durable.heard.contains_key(&from),
             (None, Some(_)) if !is_known && durable.is_founded && durable.forgotten.is_empty() => match message {
-                // A node in its first boot has no earlier state. A later boot may have been rolled back.
+                // A node in its first boot cannot have been rolled back, so the rollback notice comes from another
+                // cluster. In a later boot the notice may be true.
                 _ if reports_rollback => life.start == 1,
                 Message::Recovery(Recovery::Memory { life: accepted, .. }) if *accepted == Some(life) => false,
                 _ => {
@@ -127,8 +130,8 @@ impl Host {
         if is_foreign { self.cluster_identity.reject(from, &theirs.cluster) } else { Ok(()) }
     }
 
-    /// Whether `theirs` is a different cluster than this node's. Without IDs the initial members distinguish clusters,
-    /// as long as they are still this node's configuration.
+    /// Whether `theirs` is a different cluster than this node's. If cluster IDs are missing, the initial members are
+    /// compared instead, but only while they are still this node's current members.
     pub(super) fn is_foreign(&self, theirs: &Cluster) -> bool {
         let ours = self.cluster();
         if let Some((own, other)) = ours.id.zip(theirs.id) {
@@ -139,16 +142,16 @@ impl Host {
         differs && self.log().is_none_or(|log| log.durable().members_at(u64::MAX).is_none())
     }
 
-    /// Whether `theirs` results from a forced recovery of this node's cluster that included this node's state. That
-    /// holds for every member, but a learner may have entries that the recovery dropped.
+    /// Whether `theirs` was created by a forced recovery of this node's cluster, and that recovery included this node's
+    /// state. A forced recovery includes every member. A learner, however, may have entries that the recovery dropped.
     fn has_taken_part_in(&self, theirs: &Cluster) -> bool {
         theirs.succeeds(self.cluster())
             && theirs.view_number() >= self.cluster().view_number()
             && self.strong.as_ref().is_none_or(|strong| strong.is_member() || !strong.log().durable().votes())
     }
 
-    /// Whether `theirs` replaces this node's cluster ID. A lab that is wiped while its ID spreads may choose a second
-    /// one; the ID of the later generation wins.
+    /// Whether `theirs` replaces this node's cluster ID. If a lab is wiped before all nodes know its ID, it may choose
+    /// a second ID. The ID of the later generation then wins.
     fn is_replaced_by(&self, theirs: &Cluster) -> bool {
         self.cluster().id.zip(theirs.id).is_some_and(|(own, other)| own.generation < other.generation)
             || theirs.succeeds(self.cluster())
@@ -202,7 +205,8 @@ impl Host {
         self.paxos.set_acceptors(acceptors, self.cluster().view_number(), out);
     }
 
-    /// Passes the applied limits on instances to Paxos, and whether the cluster has had a leader.
+    /// Updates Paxos with the current limits (instance count and bytes), and with whether the cluster is still
+    /// bootstrapping.
     pub(super) fn update_paxos(&mut self) {
         self.paxos.set_bootstrapping(self.log().is_some_and(|log| log.durable().accepted.is_none()));
         self.strong.iter().for_each(|strong| self.paxos.set_byte_limit(strong.services().instance_byte_limit()));
@@ -210,7 +214,7 @@ impl Host {
         self.paxos.set_instance_limit(limit.map(|limit| usize::try_from(limit).unwrap_or(usize::MAX)));
     }
 
-    /// Passes the cluster's identity to the log, and the addresses that it must keep beside those of its members.
+    /// Passes the cluster's identity to the log, along with the addresses of non-members that this node must reach.
     pub(super) fn configure_log(&mut self) {
         let ClusterIdentity { initial_members, candidate_id, .. } = &self.cluster_identity;
         let (cluster, generation) = (&self.recovery.durable().cluster.cluster, self.generation());
@@ -226,7 +230,7 @@ impl Host {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
 impl Host {
-    /// Votes of two clusters never mix.
+    /// Rejects a message from another cluster, so that votes of two clusters are never counted together.
     fn check_cluster_id(&mut self, from: NodeId, theirs: &Cluster) -> Screening {
         if self.is_foreign(theirs) && !mutant!(ClustersMix) {
             self.cluster_identity.reject(from, theirs)
@@ -235,7 +239,8 @@ impl Host {
         }
     }
 
-    /// In production, votes of two clusters must not mix even while one has no ID yet, so only known boot IDs count.
+    /// Whether only peers with a known boot ID are trusted. A production node needs this to keep two clusters' votes
+    /// apart while one cluster has no ID yet.
     fn requires_known_boot_id(&self) -> bool {
         !self.options.lab && !mutant!(ClustersMix)
     }

@@ -9,7 +9,7 @@ use crate::types::NodeId;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Problem {
-    /// Its kind: one of the constants of this type, or a name of a later version.
+    /// The kind of problem: one of this type's constants, or a name that a later version has added.
     pub name: String,
     /// A human-readable description.
     pub what: String,
@@ -24,14 +24,15 @@ impl Problem {
     pub const LOG_DIVERGED: &str = "log_diverged";
     /// A Paxos instance has another value on the peers.
     pub const INSTANCES_DIVERGED: &str = "instances_diverged";
-    /// Contacts serve another cluster.
+    /// Some contacts in the start options belong to a different cluster than this node.
     pub const RIVAL_CLUSTER: &str = "rival_cluster";
     /// The peers do not reach this process at the address that they have for its ID.
     pub const NOT_ADMITTED: &str = "not_admitted";
     /// A member responds at another address than the one in the replicated log.
     pub const STALE_ADDRESS: &str = "stale_address";
 
-    /// `None` if `peers` is empty. `describe` receives their IDs, separated by commas.
+    /// Creates a problem that concerns `peers`; `None` if there are none. `describe` receives the peers' IDs, separated
+    /// by commas.
     fn if_any(name: &str, peers: Vec<NodeId>, refuses: bool, describe: impl FnOnce(String) -> String) -> Option<Self> {
         let list = (!peers.is_empty()).then(|| peers.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", "))?;
         let what = describe(list) + if refuses { ", and does not serve that data" } else { "" };
@@ -40,7 +41,7 @@ impl Problem {
 }
 
 impl Host {
-    /// Runs the checks against operators' mistakes. The driver of a whole node calls this after each tick.
+    /// Runs the checks that detect operators' mistakes. The driver of a complete node calls this after each tick.
     #[doc(hidden)]
     pub fn supervise(&mut self, out: &mut Out) {
         // Runs first, because it may change the addresses to probe.
@@ -56,7 +57,8 @@ impl Host {
     #[must_use]
     pub fn problems(&self) -> Vec<Problem> {
         let (id, Some(strong)) = (self.id, &self.strong) else { return Vec::new() };
-        // After a membership change, a contact that is no member may have been removed, and its machine reused.
+        // After a membership change, only members count as rivals. A contact that is not a member may have been
+        // removed, and its machine reused for another cluster.
         let has_changed = strong.log().durable().members_at(u64::MAX).is_some();
         let is_relevant = |node: &NodeId| !has_changed || strong.log().members().contains(*node);
         let rivals: Vec<NodeId> = self.contacts.rivals.iter().copied().filter(is_relevant).collect();
@@ -70,7 +72,8 @@ impl Host {
                  correct --id, or run 'members update {id} HOST:PORT'"
             )
         });
-        // Only the leader reports this: one node's options are enough, and those of several may differ.
+        // Only the leader reports a stale address. One report is enough, and the start options of different nodes may
+        // contradict each other.
         let moved = self.contacts.moved().filter(|_| strong.log().leads().is_some()).map(|(node, address)| {
             Problem::if_any(Problem::STALE_ADDRESS, vec![node], false, |node| {
                 format!("node {id} lists member {node} at {address}, but the replicated log has another address")
@@ -79,7 +82,8 @@ impl Host {
         [self.log_divergence(), self.instance_divergence(), rival, refused].into_iter().chain(moved).flatten().collect()
     }
 
-    /// A node refuses calls once the members that disagree with it intersect every majority.
+    /// Reports that this node's log differs from its peers' logs. The node refuses calls once too few agreeing members
+    /// remain for a majority.
     fn log_divergence(&self) -> Option<Problem> {
         let members = self.strong.as_ref()?.log().members();
         let peers: Vec<NodeId> = members.iter().filter(|node| self.disagreements.log.contains(node)).collect();
@@ -89,7 +93,8 @@ impl Host {
         })
     }
 
-    /// A lab node keeps serving, because two chosen values are the result of its user's experiment.
+    /// Reports that a Paxos instance has a different value on the peers. A lab node keeps serving, because its user may
+    /// have caused this on purpose.
     fn instance_divergence(&self) -> Option<Problem> {
         let members = &self.acceptors().members;
         let differs =

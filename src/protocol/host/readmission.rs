@@ -17,8 +17,8 @@ use crate::recovery::state::Part;
 use crate::recovery::{Disposition, Message as Recovery, Status};
 use crate::types::{Instance, NodeId};
 
-/// How long a sole member listens after a start, in ticks. If its directory was rolled back to a time when it was
-/// alone, the present members call it within a few heartbeats.
+/// How long a cluster's only member waits for former peers after it starts, in ticks. Its directory may have been
+/// rolled back to a time when it was alone. In that case the current members call it within a few heartbeats.
 pub(super) const LISTEN_TICKS: u64 = 30;
 
 /// The volatile state of a readmission; the recovery protocol keeps the lost parts and the responses.
@@ -31,7 +31,8 @@ pub(super) struct Readmission {
 }
 
 impl Readmission {
-    /// Whether this node must not vote with this part of its state yet, because it still listens for former peers.
+    /// Whether this node is still waiting for former peers after its start, and so must not vote with this part of its
+    /// state yet.
     pub(super) fn is_listening(&self, part: Part) -> bool {
         self.listening_ticks > 0 && (part == Part::Log || part.is_founders())
     }
@@ -126,7 +127,7 @@ impl Host {
     /// Records the sender's boot ID, and rejects its message if either node has lost state that the other has seen.
     pub(super) fn check_boot_id(&mut self, sender: &Sender, message: &Message, out: &mut Out) -> Screening {
         let (from, Some(identity)) = (sender.from, &sender.identity) else { return Ok(()) };
-        // A rollback notice is valid even if its sender has lost state itself. Otherwise two nodes that have both lost
+        // Accepts a rollback notice even if its sender has lost state itself. Otherwise two nodes that have both lost
         // state would exchange rollback notices forever.
         let is_notice = matches!(message, Message::Recovery(message) if message.is_rollback_notice());
         if from == self.id || is_notice && !self.recovery.counts(from, identity) {
@@ -156,7 +157,7 @@ impl Host {
         }
     }
 
-    /// This node has just found out that it has lost all its state.
+    /// Handles the discovery that this node has lost all its state.
     fn on_state_loss(&mut self, out: &mut Out) {
         self.update_recovering();
         let losses = self.losses();
@@ -197,7 +198,8 @@ impl Host {
             Some(log) if is_salvaged => Some(Page::Log(Box::new(log.salvage()))),
             _ => sends_page.then(|| self.page(part, after.as_deref(), learned.is_some())).flatten(),
         };
-        // A new acceptor may lack the addresses of the initial members, too.
+        // Responses about instances carry a referral too, because a new acceptor may lack the addresses of the initial
+        // members.
         let referral = matches!(part, Part::Log | Part::Single).then(|| {
             let members = self.log().and_then(|log| log.durable().members_at(u64::MAX).cloned());
             Box::new(Referral { members, initial: self.proposed_members(), is_unused: self.is_unused() })
@@ -251,7 +253,8 @@ impl Host {
         }
         if response.part == Part::Log && self.is_repair_stuck() {
             self.strong.iter_mut().for_each(|strong| strong.found_responsive(from));
-            // Earlier releases send no referral, and respond although they have gaps themselves.
+            // Ignores a response from an earlier release, which has no referral. Such a peer responds even if its own
+            // log has gaps.
             if response.referral.is_none() {
                 return;
             }
@@ -372,8 +375,8 @@ impl Host {
         }
     }
 
-    /// Voids the votes of nodes with a new incarnation, even if the message that reports it is ignored: the incarnation
-    /// is saved, so no later message reports it as new.
+    /// Voids the earlier votes of nodes that have a new incarnation. This must happen even if the reporting message is
+    /// ignored: the incarnation is already saved, so no later message would report it as new.
     fn void_earlier_incarnations(&mut self, renewed: Vec<NodeId>, disposition: Disposition) {
         if disposition == Disposition::Counts || !mutant!(LossInIgnoredMessageUntold) {
             renewed.into_iter().for_each(|node| self.void_votes(node));
@@ -392,13 +395,14 @@ impl Host {
         self.registered.each_mut().for_each(|protocol| protocol.renewed(node));
     }
 
-    /// A node sends only state that it has not lost. The eventual board is exempt: it has no votes, and its own
-    /// protocol tracks which peers are complete.
+    /// Whether this part of the state is intact, so that the node may send it to a recovering peer. The eventual board
+    /// always counts as intact: it has no votes, and its own protocol tracks which peers are complete.
     fn is_intact(&self, part: Part) -> bool {
         part == Part::Board || !self.recovery.is_lost(part) || mutant!(ForgetfulTells)
     }
 
-    /// A page of instances reports every promise and acceptance, except in learned instances that are sent separately.
+    /// Builds a page with the promises and acceptances of the instances. Decided instances are left out if their values
+    /// are sent separately.
     fn instance_page(&self, after: Option<&str>, omits_learned: bool) -> Page {
         let first = after.map_or(Unbounded, Excluded);
         let weight = |_: &Instance, state: &InstanceState| state.weight();
@@ -413,13 +417,15 @@ impl Host {
         Page::Single { rows, more }
     }
 
-    /// A page of instances comes with the retired prefixes, whose instances the sender may have deleted.
+    /// The retired prefixes to send with a page of instances. The receiver needs them, because this node may have
+    /// deleted their instances.
     fn retired_prefixes_for(&self, page: Option<&Page>) -> Vec<Instance> {
         let has_instances = matches!(page, Some(Page::Single { .. })) && !mutant!(RecoveryOmitsRetirements);
         if has_instances { self.paxos.retired().iter().cloned().collect() } else { Vec::new() }
     }
 
-    /// Merges a peer's instances. The copied archive replaces promises and acceptances, so it must be as durable.
+    /// Merges a peer's instances. Also syncs the archive: the copied values replace promises and acceptances, so they
+    /// must be equally durable.
     fn inherit_instances(&mut self, rows: &[(Instance, InstanceState)], out: &mut Out) {
         rows.iter().for_each(|(instance, known)| self.paxos.inherit(instance, known, out));
         if !mutant!(CopiedArchiveUnsynced) {
@@ -427,8 +433,8 @@ impl Host {
         }
     }
 
-    /// The nodes that form the quorums for a part of the state. For the log they are the members in the most up-to-date
-    /// response (both sets, if joint), not this node's contacts.
+    /// The nodes that form the quorums for a part of the state. For the log, these are the members named in the most
+    /// up-to-date response, not this node's contacts. A joint configuration has both member sets.
     fn configuration_of(&self, part: Part) -> Configuration {
         if part.is_founders() {
             return self.acceptors().clone();
@@ -446,7 +452,8 @@ impl Host {
     }
 }
 
-/// The page of open instances completes a response, so it must follow all learned values.
+/// The page of open instances marks a response as complete. So it may be sent only after all learned values have been
+/// sent.
 fn may_send_open_instances(learned: Option<&learner::Answer>) -> bool {
     learned.is_none_or(|learned| !learned.more) || mutant!(RecoversWithoutArchive)
 }

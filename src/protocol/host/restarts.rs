@@ -16,12 +16,12 @@ use crate::{Event, Message, Out, Record};
 #[derive(Debug, Clone)]
 pub(super) struct Restarts {
     generation: u64,
-    /// Whether the node adopted its generation from a peer, and has had no restart request since.
+    /// Whether the node adopted its generation from a peer, and has received no restart request since.
     followed_generation: bool,
     /// Whether the node adopted its last Paxos restart from a peer, and has had no restart request since. Not saved: at
     /// worst the node counts one extra restart.
     followed_restart: bool,
-    /// A peer's later generation, which this node may not adopt.
+    /// A later generation that a peer has reported, but that this node is not allowed to adopt.
     later_generation: Option<u64>,
 }
 
@@ -41,8 +41,8 @@ impl Host {
         self.restarts.generation
     }
 
-    /// A later generation of its peers, if this node has no data yet and may not follow them. A node with data belongs
-    /// to another cluster.
+    /// The later generation that peers have reported, if this node is not allowed to adopt it. `None` if this node has
+    /// data, because it then belongs to a different cluster than those peers.
     #[must_use]
     pub fn later_generation(&self) -> Option<u64> {
         let has_log = self.log().is_some_and(|log| log.durable().length() > 0);
@@ -51,7 +51,8 @@ impl Host {
 
     /// Discards all state, and moves to a new generation. The lab's `restart --all`.
     pub fn restart(&mut self, out: &mut Out) {
-        // A promised epoch binds like an acceptance: discarding it within the generation would break the promise.
+        // A node that has promised a log epoch does not count as empty. If it discarded the promise and stayed in its
+        // generation, it could break that promise.
         let is_empty = self.paxos.instance_count() == 0
             && self.log().is_none_or(|log| log.durable().promised.is_none())
             && self.registered.each().all(|protocol| protocol.is_blank());
@@ -84,13 +85,15 @@ impl Host {
         Ok(())
     }
 
-    /// Whether this node follows a sender's restarts. A production member that was started as a lab node by mistake
-    /// must not. Earlier releases report neither their progress nor their mode.
+    /// Whether the sender and this node are both lab nodes, so that this node follows the sender's restarts. A
+    /// production member that was started as a lab node by mistake thus does not follow its peers. Earlier releases
+    /// report neither their progress nor their mode, so they count as lab nodes.
     fn shares_lab_with(&self, sender: Option<&Identity>) -> bool {
         self.is_lab() && sender.is_none_or(|sender| sender.is_lab || sender.progress.is_none())
     }
 
-    /// An empty production node adopts the generation of a restored cluster, unless its start options have named one.
+    /// Lets an empty production node adopt the generation of a restored cluster, unless the node's start options name a
+    /// generation.
     pub(super) fn follow_restore(&mut self, sender: &Sender, generation: u64, out: &mut Out) {
         if self.generation() == 1
             && (2..=MAX_GENERATION_LEAP).contains(&generation)
@@ -115,7 +118,7 @@ impl Host {
         (self.restarts.generation, self.restarts.followed_generation) = (generation, followed);
         if let (Some(strong), Some(options)) = (&mut self.strong, self.options.strong) {
             strong.abandon(out);
-            // A restart discards the log, but does not make lost state count as intact.
+            // A restart discards the log, but keeps `proven`: a node that had lost state must still recover.
             let log = DurableState { proven: strong.log().durable().proven, ..DurableState::default() };
             let initial = self.cluster_identity.initial_members().clone();
             *strong = Strong::new(self.id, initial, options, log, fork_rng(&mut self.rng));
@@ -132,7 +135,8 @@ impl Host {
             out.notify(Event::Correspondents { addresses });
         }
         out.save(Record::Generation { generation, followed });
-        // Must come after the generation's record, which empties the disk.
+        // The protocols save their records after the generation record, because that record erases all earlier state on
+        // disk.
         self.registered.follow(&earlier, out);
         out.notify(Event::Restarted { generation });
     }
@@ -174,11 +178,13 @@ impl Host {
         self.identity().restarts.into()
     }
 
-    /// Follows a sender that has counted more restarts or resets, and rejects messages about instances with another count.
+    /// Adopts the sender's count of restarts and resets if it is higher. Rejects a message about instances if the two
+    /// counts differ.
     pub(super) fn check_restart_count(&mut self, sender: &Sender, message: &Message, out: &mut Out) -> Screening {
         let (from, Some(sender)) = (sender.from, &sender.identity) else { return Ok(()) };
         let (theirs, ours) = (RestartCount::from(sender.restarts), self.restart_count());
-        // A production cluster may have begun as a lab. A node without instances loses nothing by following it.
+        // A production cluster may have begun as a lab, and so have a non-zero count. A recovering node without
+        // instances adopts that count, because it has nothing to lose.
         let follows = self.shares_lab_with(Some(sender))
             || self.recovery.is_lost(Part::Single) && self.paxos.instance_count() == 0;
         if follows && theirs.is_ahead_of(ours, MAX_GENERATION_LEAP) {

@@ -24,13 +24,14 @@ pub(super) enum State {
     Empty,
     /// The node may have lost promises or acceptances.
     Recovering,
-    /// The log's promise and extent are intact, but some entries are corrupt.
+    /// The log's promise and length are intact, but some entries are corrupt.
     Repairing,
     Voting,
 }
 
 impl Host {
-    /// Derived on demand, because the recovery and the log persist the underlying facts.
+    /// The node's current state. It is computed from the persistent state of the recovery protocol and the log, and is
+    /// not stored itself.
     pub(super) fn state(&self) -> State {
         match self.log() {
             Some(log) if log.votes() => State::Voting,

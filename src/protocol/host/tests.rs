@@ -88,7 +88,7 @@ pub(crate) fn message_from_later_generation_is_followed_and_earlier_dropped() {
         (3, 0, prepare(5, 2), (3, false, elsewhere.clone())),
         (3, 4, prepare(5, 2), (4, true, promise(None))),
         (3, 9, prepare(5, 2), (9, true, promise(None))),
-        // `Elsewhere` gets no response, or two nodes would continue forever.
+        // `Elsewhere` gets no response. Otherwise two nodes would send it back and forth forever.
         (3, 2, Message::Elsewhere, (3, false, None)),
         (3, 3, Message::Elsewhere, (3, false, None)),
         (3, 4, Message::Elsewhere, (4, true, None)),
@@ -180,8 +180,8 @@ fn restart_after_an_epoch_promise_advances_the_generation() {
     assert_eq!(host.generation(), 5);
 }
 
-/// A restart empties the board, but its change number keeps growing, also on disk. A node that has kept only this
-/// number from an earlier generation is empty, and counts as restarted.
+/// A restart empties the board, but the board's change number keeps growing, in memory and on disk. A node that holds
+/// nothing but this number from an earlier generation counts as empty and already restarted.
 #[test]
 fn restart_empties_the_board_and_advances_its_change_number() {
     let options = Options { lab: true, registry: registry::Options::all(), ..Options::default() };
@@ -210,7 +210,7 @@ fn restart_empties_the_board_and_advances_its_change_number() {
     assert_eq!(step(&mut host, &|host, out| host.restart(out)), (4, 4));
 }
 
-/// The node may be new or may have lost its disk; in either case it has not just joined.
+/// An empty node may be new, or may have lost its disk. In neither case may its refusal claim that it has just joined.
 #[test]
 fn empty_node_reports_why_it_refuses_posts() {
     let options = Options { registry: registry::Options::all(), ..Options::default() };
@@ -260,8 +260,8 @@ fn restart_fails_each_waiting_call_once() {
     assert_eq!(responses, 1);
 }
 
-/// One forged message must not use up the generations: later restarts could not take a new one, and earlier messages
-/// would have an effect after them.
+/// One forged message must not raise the generation to its maximum. Later restarts could then not advance the
+/// generation, so messages from before a restart would still take effect after it.
 #[test]
 fn forged_maximum_generation_is_ignored() {
     let mut host = host(1, disk_in(3, false, true));
@@ -286,8 +286,8 @@ pub(crate) fn production_node_stays_in_its_generation() {
     }
 }
 
-/// A promise of the log is as binding as one of single-decree Paxos: if the node discarded it within the generation in
-/// which others have received it, it could promise twice.
+/// A restart must advance the generation if the node has promised a log epoch, just as for a Paxos promise. Peers in
+/// the current generation rely on that promise, and the node could otherwise make a conflicting one.
 #[test]
 fn restart_with_a_stored_epoch_promise_advances_the_generation() {
     let mut durable = disk_in(4, true, false);

@@ -17,7 +17,7 @@ use crate::types::{Ballot, NodeId};
 #[derive(Debug, Clone, Hash)]
 pub(super) struct PromisedLog {
     pub(super) holds: Holding,
-    /// The last membership in it; `None` for the initial members.
+    /// The last membership in the promised log; `None` for the initial members.
     pub(super) members: Option<Arc<Membership>>,
     /// The previous membership, if the configuration is joint.
     pub(super) previous: Option<Arc<Membership>>,
@@ -245,8 +245,8 @@ impl Campaign {
         self.epoch == epoch || mutant!(LatePromiseOfEpochCounts)
     }
 
-    /// A non-voting promise never replaces a voting one: it was sent before the node recovered, and describes an
-    /// incomplete log.
+    /// Whether a promise must be ignored, because it is non-voting and the same node has already sent a voting promise.
+    /// The non-voting one was sent before the node recovered, and describes an incomplete log.
     fn is_superseded(&self, from: NodeId, votes: bool) -> bool {
         !votes && self.promised.contains(from) && !mutant!(LatePromiseReplacesVote)
     }
@@ -270,9 +270,9 @@ impl Log {
         Configuration { members, previous: previous.map(|previous| previous.members().clone()) }
     }
 
-    /// A new leader keeps its own commit index; the other adopted entries are committed with the epoch's first entry.
-    /// It ignores the commit indexes in promises: a sender that was repaired with a snapshot of a later epoch may have
-    /// committed different entries.
+    /// A new leader keeps its own commit index; the remaining adopted entries are committed with the epoch's first
+    /// entry. The leader ignores the commit indexes in promises. A sender may have repaired its log with a snapshot of
+    /// a later epoch, so its commit index may refer to different entries.
     fn initial_commit_index(&self, logs: &BTreeMap<NodeId, PromisedLog>, adopted: Holding) -> u64 {
         let reported = logs.values().map(|log| log.holds.committed.min(adopted.length));
         if !mutant!(CommitsAsPromisesTell) { self.durable.committed } else { reported.max().unwrap_or(0) }

@@ -23,8 +23,8 @@ pub enum Command {
     Identify(ClusterId),
 }
 
-/// [`Command::Identify`] is encoded as a service command that starts with these bytes. No release has a command of version 0, so
-/// earlier ones skip it.
+/// [`Command::Identify`] is encoded as a service command that starts with these bytes. The bytes denote command version
+/// 0, which no release uses, so earlier releases skip the entry.
 const IDENTIFY: &[u8; 16] = b"\0\0\0\0\0\0\0\0\0cluster";
 
 fn encode_id(id: ClusterId) -> Vec<u8> {
@@ -52,7 +52,7 @@ impl Command {
 /// One entry of the log.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Entry {
-    /// The epoch whose leader appended it. Epoch and slot together identify the entry.
+    /// The epoch of the leader that appended this entry. Epoch and slot together identify the entry.
     pub epoch: Ballot,
     /// The content.
     pub command: Command,
@@ -61,7 +61,7 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// Creates the entry that follows one with this hash.
+    /// Creates an entry. `previous` is the chain hash of the entry before it.
     #[must_use]
     pub fn after(previous: u64, epoch: Ballot, command: Command) -> Self {
         let hash = chain_hash(previous, epoch, &command);
@@ -98,7 +98,8 @@ fn chain_hash(previous: u64, epoch: Ballot, command: &Command) -> u64 {
     hasher.digest()
 }
 
-/// Entries that a snapshot has replaced. Freeing up to a million of them is slow, so no client should wait for it.
+/// Entries that a snapshot has replaced. Freeing up to a million entries is slow, so the caller should drop them where
+/// no client waits.
 pub type Compacted = VecDeque<Entry>;
 
 /// A contiguous range of entries; a snapshot replaces those before it. Slots count from 1.
@@ -196,7 +197,8 @@ impl Entries {
         if count == 0 {
             return Compacted::default();
         }
-        // Allocates the old capacity: few entries remain, but the log will soon grow to its former length.
+        // Allocates the old capacity again. Few entries remain now, but the log will soon grow back to its former
+        // length.
         let mut rest = VecDeque::with_capacity(self.entries.len());
         rest.extend(self.entries.drain(count..));
         let gone = std::mem::replace(&mut self.entries, rest);
@@ -253,7 +255,8 @@ pub fn encode(entries: &[Entry]) -> Vec<u8> {
         let encoded;
         let (length, content): (u32, &[u8]) = match command {
             Command::Noop => (u32::MAX, &[]),
-            // Commands arrive in request bodies, whose limit is far below 4 GiB.
+            // The length fits into 32 bits, because commands arrive in request bodies, which are limited to far less
+            // than 4 GiB.
             Command::Service(content) => (u32::try_from(content.len()).unwrap_or(MEMBERS - 1), content),
             Command::Members(members) => {
                 encoded = members.encode();

@@ -38,19 +38,19 @@ pub(super) enum Purpose {
     },
 }
 
-/// A running fetch. The log does not change before everything has arrived.
+/// A running fetch. The local log stays unchanged until all requested data has arrived.
 #[derive(Debug, Clone, Hash)]
 pub(super) struct Fetching {
     /// The epoch whose log is fetched; `None` for a repair, which accepts entries from any log.
     epoch: Option<Ballot>,
     from: NodeId,
     pub(super) purpose: Purpose,
-    /// The slot up to which both logs agree: the fetched entries follow it, unless a snapshot replaces everything
-    /// before them.
+    /// The last slot up to which the local log and the source's log agree. The fetched entries follow this slot, unless
+    /// the source sends a snapshot first.
     agreed: u64,
     /// The chain hash at the slot `agreed`.
     agreed_hash: u64,
-    /// Whether this fetch reuses the data of an interrupted one, which the new source has not confirmed yet.
+    /// Whether this fetch reuses data from an interrupted fetch, and the new source has not confirmed that data yet.
     is_resumed: bool,
     snapshot: Option<Snapshot>,
     part: Option<PartialSnapshot>,
@@ -96,8 +96,8 @@ pub(super) struct SnapshotSender {
 
 /// The reason to give up on a source that has no further entries.
 const LACKS_ENTRIES: &str = "the source lacks the requested entries";
-/// A repair allows a silent source one retransmission per this many snapshot bytes received. The more has arrived, the
-/// costlier it is to switch to another source, which may have to start from scratch.
+/// During a repair, a silent source gets one retransmission for each `BYTES_PER_RESEND` snapshot bytes received.
+/// Switching to another source may restart the transfer, so the more has arrived, the longer the node waits.
 const BYTES_PER_RESEND: u64 = 1 << 20;
 /// How many full chunks are received between two writes to disk.
 const CHUNKS_PER_WRITE: usize = 32;
@@ -129,8 +129,9 @@ impl Fetching {
         }
     }
 
-    /// Reuses the data of an earlier fetch, from any source. At least one entry remains to be fetched: if it continues
-    /// the hash chain, everything before it belongs to this source's log too.
+    /// Reuses the data of an earlier fetch, even one from another source. At least one entry is left to fetch from the
+    /// new source. If that entry continues the hash chain, it proves that the reused data belongs to the new source's
+    /// log too.
     fn resume(&mut self, earlier: Self, last_gap: Option<&Gap>) {
         if earlier.snapshot.is_some() {
             self.extend_to_last_gap(last_gap);
@@ -160,7 +161,7 @@ impl Fetching {
         self.snapshot.is_some() || self.part.is_some() || !self.entries.is_empty()
     }
 
-    /// Whether a snapshot at `slot` would cover more entries than the log that this fetch restores.
+    /// Whether a snapshot at `slot` would extend beyond the end of the log that this fetch is restoring.
     fn exceeds_restore_goal(&self, slot: u64) -> bool {
         matches!(self.purpose, Purpose::Restore { .. }) && slot > self.goal
     }
@@ -209,7 +210,8 @@ impl Fetching {
         let after = snapshot.as_ref()?.slot;
         let known = usize::try_from(through - last.through).ok()?;
         let here = known.checked_sub(1).map_or(Some(last.hash), |at| last.rest.get(at).map(|entry| entry.hash));
-        // Keeps the local entries after the fetched ones only if the hashes match. Otherwise they can never be chosen.
+        // The local entries after the fetched range are kept only if they continue its hash chain. If they do not, they
+        // can never be chosen.
         if here == Some(hash) {
             entries.extend(last.rest.iter().skip(known).cloned());
         }
@@ -265,8 +267,9 @@ impl Fetching {
     ) -> Result<bool, &'static str> {
         // A snapshot that covers more than the log to restore is rejected below.
         let is_late = self.exceeds_restore_goal(slot);
-        // Only a new chunk, or a newer snapshot, triggers the next request: if every duplicate did, the number of
-        // messages would grow without bound. A new source may have an older snapshot than the last one.
+        // Only a new chunk or a newer snapshot triggers the next request. If duplicates did too, the number of messages
+        // would grow without bound. After a change of source, an older snapshot is accepted as well, because the new
+        // source may have no newer one.
         self.part.take_if(|part| self.is_resumed && (part.slot, part.hash) != (slot, hash));
         let (held, begun) = self.part.as_ref().map_or((0, 0), |part| (part.slot, part.length));
         if slot < held || (slot == held && offset != begun) {
@@ -281,7 +284,7 @@ impl Fetching {
         let new = || PartialSnapshot { slot, hash, length: 0, taken: 0, resends: 0, next: Vec::new(), state };
         let part = self.part.insert(part.unwrap_or_else(new));
         if offset != part.length {
-            // The next request is for the first chunk of this snapshot.
+            // This chunk is from the middle of a new snapshot, so the node requests that snapshot from its beginning.
             return Ok(true);
         }
         (part.length, part.resends) = (end, 0);
@@ -357,8 +360,9 @@ impl Log {
         out.send(fetching.from, Message::Fetch { epoch, after, offset, rows });
     }
 
-    /// A copy of the snapshot rows received so far, with the slot and hash, if enough have arrived since the last copy.
-    /// Another thread writes them during the transfer, so that little is left to write when the snapshot is installed.
+    /// Returns a copy of the snapshot rows received so far, with the snapshot's slot and hash. `None` until enough new
+    /// rows have arrived since the last call. Another thread writes the rows during the transfer, so that little is
+    /// left to write when the snapshot is installed.
     pub(crate) fn take_received_rows(&mut self) -> Option<(u64, u64, Services)> {
         let many = self.options.batch_bytes.saturating_mul(CHUNKS_PER_WRITE) as u64;
         let part = self.fetching.as_mut()?.part.as_mut()?;
@@ -483,7 +487,7 @@ impl Log {
             Ok(true) => fetching.is_resumed = false,
             Ok(false) => return,
             Err(LACKS_ENTRIES) if matches!(fetching.purpose, Purpose::Fill { .. }) => {
-                // The rest of the gap may be on another node.
+                // This source has no further entries, but another node may have the rest of the gap.
                 self.suspend_fetch();
                 self.mark_lacking(from);
                 return out.ignore(from, LACKS_ENTRIES);
@@ -508,7 +512,8 @@ impl Log {
 
     pub(super) fn give_up_fetching(&mut self) {
         match self.fetching.take() {
-            // The data from an earlier source may be wrong, so this source gets another try.
+            // The mismatch may come from data that an earlier source sent, so the repair tries this source again
+            // without that data.
             Some(Fetching { epoch: None, is_resumed: true, from, .. }) => self.retry_source(from),
             Some(Fetching { purpose: Purpose::Adopt, .. }) => self.step_down(None),
             Some(Fetching { purpose: Purpose::Follow, .. }) | None => {}
@@ -553,8 +558,8 @@ impl Log {
         }
     }
 
-    /// Resends an overdue Fetch as a response to the leader's message. This is the only way to reach a leader that
-    /// joined after the last local entry, because the local log lacks its address.
+    /// Resends an overdue Fetch as the response to a message from the leader. If the leader joined the cluster after
+    /// the last local entry, the local log lacks its address, so only a response can reach it.
     pub(super) fn resend_overdue_fetch(&mut self, from: NodeId, out: &mut Out) {
         let late = self.overdue_source() == Some(from) && !mutant!(FetchesByAddress);
         if late && !self.correspondents().contains_key(&from) {

@@ -16,8 +16,8 @@ impl Log {
         }
     }
 
-    /// Promises an epoch, unless it is already promised. Returns `false` if the epoch is implausible, or if the rule
-    /// `allows` rejects it against the current promise.
+    /// Promises an epoch, unless it is already promised. Returns `false` if the epoch is implausible, or if `allows`
+    /// returns `false` for this epoch and the current promise.
     fn promise(&mut self, from: NodeId, epoch: Ballot, allows: impl Fn(Ballot, Ballot) -> bool, out: &mut Out) -> bool {
         if !self.is_plausible(from, epoch, out) {
             return false;
@@ -93,7 +93,8 @@ impl Log {
             return out.ignore(from, "this node is recovering and may have lost accepted entries");
         }
         if self.fills_gaps() {
-            // This node fetches only the missing entries; it has the later ones.
+            // This node is still filling gaps in its log, and already has the entries after them. It accepts nothing
+            // from the leader meanwhile.
             return out.send(from, Message::Accepted { epoch, length: None });
         }
         self.resend_overdue_fetch(from, out);
@@ -162,11 +163,11 @@ impl Log {
     ) -> Option<u64> {
         let began = began?;
         let length = self.durable.length();
-        // An entry of this epoch comes from its leader, and so do all entries before it. A node with a corrupt disk may
-        // have them without a record of having accepted the epoch.
+        // If the last local entry is of this epoch, the whole local log came from this epoch's leader. This check is
+        // needed because a corrupt disk may have lost the record that the node accepted the epoch.
         let has_begun = self.durable.entries.get(length).is_some_and(|last| last.epoch == epoch);
-        // This node may have replaced corrupt entries by a snapshot of a later epoch. All of these are chosen, and a
-        // leader whose commit index is at least as high has the same ones.
+        // This node may have replaced corrupt entries by a snapshot of a later epoch. A snapshot covers only chosen
+        // entries, so a leader whose commit index reaches the snapshot has the same entries.
         let is_all_chosen = length > 0 && self.durable.entries.base() == length && committed >= length;
         let agreed = if has_begun || is_all_chosen {
             length
@@ -233,7 +234,8 @@ fn may_confirm(epoch: Ballot, promised: Ballot) -> bool {
     epoch == promised || mutant!(ConfirmsDeposed)
 }
 
-/// Synchronisation is atomic: the entries must reach the epoch's `start`.
+/// Whether entries up to `through` reach the epoch's `start` slot. A follower installs the epoch's initial log either
+/// completely or not at all.
 pub(super) fn covers_initial_log(through: u64, start: u64) -> bool {
     through >= start || mutant!(SynchronisesInPart)
 }
@@ -251,7 +253,8 @@ impl Log {
         self.repair.recovering && !mutant!(ForgottenVotes)
     }
 
-    /// Log matching: the leader's hash before the new entries equals the local one, unless that is compacted.
+    /// Log matching: the leader's hash at the slot before the new entries must equal the local hash. The check is
+    /// skipped if that slot is compacted locally.
     fn matches_chain(&self, after: u64, hash: u64) -> bool {
         self.durable.entries.hash_at(after).is_none_or(|ours| ours == hash) || mutant!(ChainUnchecked)
     }

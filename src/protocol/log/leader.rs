@@ -35,10 +35,11 @@ pub(super) const LAZY_SEND_TICKS: u64 = 5;
 /// How long a leadership transfer waits for the successor to catch up, in ticks.
 const CATCH_UP_TICKS: u64 = 100;
 
-/// How long a leadership transfer then waits for the successor's campaign, in ticks.
+/// How long a leadership transfer waits for the successor's campaign once the successor has caught up, in ticks.
 const CAMPAIGN_TICKS: u64 = 10;
 
-/// The successor's lag at which the leader starts to hold back new entries.
+/// During a leadership transfer, the leader holds back new entries once the successor lags by no more than this many
+/// entries.
 const TRANSFER_LAG_ENTRIES: u64 = 256;
 
 /// The first step of a membership change.
@@ -60,7 +61,7 @@ pub enum Begun {
 pub(super) struct JoiningNode {
     pub(super) node: NodeId,
     pub(super) address: Arc<str>,
-    /// The slot up to which it must have the log to become a member.
+    /// The node must have the log up to this slot before it becomes a member.
     pub(super) goal: u64,
     contact_ticks: u64,
     /// Whether it joins as a learner. A learner counts as joining until the entry that adds it is applied.
@@ -121,15 +122,15 @@ pub(super) struct Follower {
     sent: u64,
     in_flight: u32,
     sent_ticks: u64,
-    /// Since when messages have been in flight without any growth of its log.
+    /// The tick since which messages have been in flight to the follower without its log growing.
     waiting_since: u64,
     sent_committed: u64,
-    /// Whether it belongs to the quorum that gets entries at once. The leader batches entries for the other followers
-    /// and sends them every fifth tick.
+    /// Whether the follower belongs to the quorum that gets new entries at once. The other followers get entries in
+    /// batches, every fifth tick.
     in_quorum: bool,
     /// Whether a client waits for this follower to learn the commit index.
     needs_commit: bool,
-    /// Whether its process has ended, and no message has arrived since.
+    /// Whether the follower's process has exited, and no message has arrived from it since.
     is_down: bool,
 }
 
@@ -165,8 +166,9 @@ impl Leading {
         }
     }
 
-    /// Selects the followers that get entries at once; a thrifty leader selects just enough for a majority with itself.
-    /// A follower whose response is late is replaced, and does not return just because it responds again.
+    /// Selects the followers that get new entries at once. A thrifty leader selects just enough followers to form a
+    /// majority with itself. A follower that responds late is replaced, and stays out of the quorum even after it
+    /// responds again.
     fn select_quorum(&mut self, members: &Members, now: u64, limit: usize) {
         let voters = self.followers.iter().filter(|(node, _)| members.contains(**node));
         let candidates = voters.filter(|(_, follower)| follower.matched.is_some());
@@ -179,7 +181,8 @@ impl Leading {
         }
     }
 
-    /// The followers to contact first when a majority is needed; empty, meaning all, if the quorum is incomplete.
+    /// The followers to contact first when a majority is needed. If the quorum has too few followers, the result is
+    /// empty, which means that all must be contacted.
     fn preferred_quorum(&self, limit: usize) -> Vec<NodeId> {
         let quorum = self.followers.iter().filter(|(_, follower)| follower.in_quorum);
         let nodes: Vec<NodeId> = quorum.map(|(&node, _)| node).collect();
@@ -247,8 +250,8 @@ impl Log {
         Some((epoch, self.durable.length()))
     }
 
-    /// Begins a read from the state at the commit index; a [`Notice`] reports when the leader is confirmed and the read
-    /// may be answered. `false` if this node does not lead.
+    /// Begins a linearizable read. A [`Notice`] reports when a majority has confirmed the leadership, and gives the
+    /// read index. Returns `false` if this node does not lead.
     pub fn read(&mut self, read: u64) -> bool {
         let Role::Leader(leading) = &mut self.role else { return false };
         leading.queue_read(read);
@@ -258,7 +261,8 @@ impl Log {
     pub(super) fn flush_leading(&mut self, out: &mut Out) {
         let holds_back = self.holds_back_entries(out);
         let Role::Leader(leading) = &mut self.role else { return };
-        // A batch grows until the previous one is committed, because the syncs on every node are the main cost.
+        // New entries wait until the previous batch is committed. Larger batches mean fewer disk syncs, which are the
+        // main cost of a write.
         let (entries, committed) = (&self.durable.entries, self.durable.committed);
         // A membership change is committed only with its second entry, so that entry must not wait for the commit.
         let completes_change =
@@ -300,7 +304,7 @@ impl Log {
                 None if follower.in_flight == 0 && follower.sent_ticks < now => {
                     let agreed = follower.holding.agrees_through(began.accepted, began.length);
                     let pages = entries.page(agreed, self.options.batch_entries, self.options.batch_bytes).len() as u64;
-                    // A follower fetches what does not fit into one message.
+                    // If the missing entries do not fit into one message, the follower fetches them itself.
                     let whole = agreed >= entries.base() && covers_initial_log(agreed + pages, began.start);
                     follower.sent = if whole {
                         accept(agreed, self.options.batch_entries, Some(*began))
@@ -336,7 +340,7 @@ impl Log {
         if !leading.is_for_epoch(epoch) {
             return;
         }
-        // No follower can have an entry that was never sent.
+        // Ignores a response that reports more entries than this leader has sent, because no follower can have them.
         if length.is_some_and(|length| length > leading.flushed) {
             return out.ignore(from, "Accepted covers entries that were never sent");
         }
@@ -466,7 +470,8 @@ impl Log {
             &mut **leading;
         let (length, hash) = (*length, self.durable.entries.hash_at(*length).unwrap_or(0));
         for (&to, follower) in followers.iter_mut() {
-            // The timeout runs from the oldest message in flight: under load the newest one is always recent.
+            // The timeout counts from the oldest message in flight. Under load the newest message is always recent, so
+            // counting from it would never detect a loss.
             if follower.in_flight > 0 && follower.waiting_since + options.resend_ticks <= now {
                 follower.in_flight = 0;
                 follower.sent = follower.matched.unwrap_or(follower.sent);
@@ -520,7 +525,8 @@ impl Log {
             Change::Add { node, address } | Change::Learn { node, address } => {
                 let (node, address) = (*node, address.clone());
                 let learns = matches!(change, Change::Learn { .. });
-                // The node may have been a member before; what the leader knew of it then is out of date.
+                // Discards any old record of this node. It may have been a member before, and that record is out of
+                // date.
                 leading.followers.remove(&node);
                 leading.removed.retain(|removed| removed.node != node);
                 let (goal, contact_ticks, is_ready) = (length, now, false);
@@ -661,15 +667,15 @@ impl Log {
         self.mark_peers_changed();
     }
 
-    /// The node that the uncommitted membership change removes. A new leader must notify it of its removal.
+    /// The node that the uncommitted membership change removes. A new leader must notify that node of its removal.
     pub(super) fn pending_removal(&self) -> Option<Removed> {
         let ((slot, before), node) = (self.pending_change()?, self.leaving()?);
         let address = before.addresses().get(&node)?.clone();
         (node != self.id).then_some(Removed { node, address, slot, since_ticks: None })
     }
 
-    /// Whether a new member has received the entry in `slot`, which added it. A learner must also know that the entry
-    /// is committed. `None` if this node does not lead.
+    /// Whether a new member has received the entry in `slot` that added it to the cluster. For a learner, the result is
+    /// `true` only once it also knows that the entry is committed. `None` if this node does not lead.
     #[must_use]
     pub fn is_aware(&self, node: NodeId, slot: u64) -> Option<bool> {
         let Role::Leader(leading) = &self.role else { return None };
@@ -719,7 +725,7 @@ impl Log {
         true
     }
 
-    /// The leader transfers leadership to this node.
+    /// Handles Lead, with which the current leader transfers leadership to this node.
     pub(super) fn on_lead(&mut self, from: NodeId, epoch: Ballot, out: &mut Out) {
         if !self.is_led_by(from, epoch) {
             return out.ignore(from, "the sender is not this node's leader");
@@ -856,7 +862,8 @@ impl Leading {
         committed >= self.began.start || mutant!(ReadsBeforeEpochCommits)
     }
 
-    /// Queues a read for the next batch. It must not join the batch being confirmed, whose Confirm predates the read.
+    /// Queues a read for the next batch. The read must not join the batch that is being confirmed, because that batch's
+    /// Confirm was sent before the read began.
     fn queue_read(&mut self, read: u64) {
         let waits = !self.is_confirming() || !mutant!(ReadJoinsRunningRound);
         if waits { self.waiting_reads.push(read) } else { self.round.reads.push(read) }
@@ -872,7 +879,8 @@ impl Leading {
         self.matched(node) >= Some(goal) || mutant!(AdmitsTooEarly)
     }
 
-    /// The successor campaigns only once it has all flushed entries, and these are committed.
+    /// The successor may campaign only once it has all entries that the leader has flushed, and all these entries are
+    /// committed.
     fn may_hand_over(&self, matched: u64, committed: u64) -> bool {
         (matched >= self.flushed && committed >= self.flushed) || mutant!(LeadsTooEarly)
     }

@@ -71,13 +71,13 @@ pub use crate::compat::in_log_members::*;
 use crate::quorum::Members;
 use crate::types::NodeId;
 
-/// The maximum number of members; every write waits for a majority.
+/// The maximum number of members. It is limited because every write waits for a majority of them.
 pub const MAX_MEMBERS: usize = 64;
 /// The maximum length of an address, in bytes.
 pub const MAX_ADDRESS: usize = 255;
 
-/// The members and their addresses, which clones share. Addresses are empty where they are not needed, as in the
-/// simulation.
+/// The members and their addresses. Clones share the same data. The addresses are empty where none are needed, as in
+/// the simulation.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Membership {
     members: Members,
@@ -123,7 +123,8 @@ impl Change {
     }
 }
 
-/// The wire format of a [`Change`]. Without an address it is a removal; with one, an addition unless a flag is set.
+/// The wire format of a [`Change`]. A change without an address is a removal. A change with an address is an addition,
+/// unless a flag marks it as another kind.
 #[derive(Serialize, Deserialize)]
 struct Changed {
     node: NodeId,
@@ -170,7 +171,7 @@ pub enum ChangeRefusal {
     Last,
     /// There are already [`MAX_MEMBERS`].
     Full,
-    /// Another change is not committed yet, or a new leader does not know yet whether one is.
+    /// Another change is not committed yet, or the leader is new and cannot rule that out yet.
     Busy,
     /// The joining node did not respond, or stopped responding before it had caught up.
     Silent,
@@ -240,7 +241,7 @@ impl Membership {
         let mut bytes = Vec::with_capacity(self.encoded_len());
         for (node, address) in &*self.addresses {
             bytes.extend_from_slice(&node.number().to_le_bytes());
-            // `new` has checked the length.
+            // The length fits into a byte, because `new` rejects longer addresses.
             bytes.push(u8::try_from(address.len()).unwrap_or(u8::MAX));
             bytes.extend_from_slice(address.as_bytes());
         }

@@ -55,7 +55,8 @@ pub enum Message {
     },
     #[serde(rename = "log.fetch")]
     Fetch {
-        /// The epoch that both nodes have promised; `None` if any log will do: see `log::repair`.
+        /// The epoch that both nodes have promised. `None` during a repair, which accepts entries from any log: see
+        /// `log::repair`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         epoch: Option<Ballot>,
         /// The last slot that the sender has.
@@ -90,9 +91,9 @@ pub struct Holding {
 }
 
 impl Holding {
-    /// The last slot up to which this log certainly matches a log with this `accepted` epoch and `length` that contains
-    /// all chosen entries. Within one epoch, the shorter log is a prefix of the longer; otherwise only committed
-    /// entries are sure to match.
+    /// The last slot up to which this log certainly matches another log. The other log has the given `accepted` epoch
+    /// and `length`, and contains all chosen entries. If both logs have the same epoch, the shorter is a prefix of the
+    /// longer. Otherwise only the committed entries are sure to match.
     pub(super) const fn agrees_through(&self, accepted: Option<Ballot>, length: u64) -> u64 {
         let same = match (self.accepted, accepted) {
             (Some(one), Some(other)) => one.round == other.round && one.node.number() == other.node.number(),
@@ -183,8 +184,8 @@ impl Message {
 
     /// See [`crate::Message::repeats`].
     pub(crate) fn retransmits(&self, earlier: &Self) -> bool {
-        /// The smallest Accept that can count as a retransmission. Smaller ones are cheap to resend, and update the
-        /// commit index.
+        /// Only an Accept of at least this many bytes counts as a retransmission. Smaller Accepts are always sent,
+        /// because they are cheap and carry a newer commit index.
         const LARGE_BYTES: usize = 64 << 10;
         let position = |message: &Self| match *message {
             Self::Accept { epoch, began, after, .. } if message.weight() >= LARGE_BYTES => Some((epoch, began, after)),

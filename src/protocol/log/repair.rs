@@ -27,7 +27,7 @@ use crate::Out;
 use crate::recovery::message;
 use crate::types::{Ballot, NodeId};
 
-/// The delay before requesting entries again that no other node had, in ticks.
+/// How long the repair waits before it tries again after no peer had the missing entries, in ticks.
 const RETRY_TICKS: u64 = 300;
 
 /// The volatile state of a repair.
@@ -44,9 +44,9 @@ pub(super) struct Repair {
     last_source: Option<NodeId>,
     /// The tick at which the repair ran out of sources to try.
     exhausted_ticks: Option<u64>,
-    /// For how long the repair has had no source.
+    /// The number of ticks for which the repair has had no node to fetch from.
     stuck_ticks: u64,
-    /// The last slot of the gap that was logged as unrepairable, so that it is logged only once.
+    /// The last slot of the gap that was last reported as unrepairable. It prevents logging the same gap twice.
     logged_unrepairable: Option<u64>,
     /// The epoch whose leader lacks entries that are committed on this node.
     conflicting_epoch: Option<Ballot>,
@@ -117,7 +117,8 @@ impl Log {
     /// Describes this log to a recovering peer; `None` if this log is incomplete itself.
     pub(crate) fn tell(&self) -> Option<message::Log> {
         let DurableState { promised, accepted, committed, .. } = self.durable;
-        // A leader may discard entries that it has not flushed, and the recovering node would wait for them forever.
+        // Reports only flushed entries. A leader may still discard the others, and the recovering node would then wait
+        // for them forever.
         let length = self.handed_out();
         let (hash, (members, previous)) = (self.durable.entries.hash_at(length)?, self.memberships_at(length));
         let holds = Holding { accepted, length, committed };
@@ -196,15 +197,15 @@ impl Log {
         self.has_only_gaps() && exhausted_ticks.is_none() && self.sources().iter().any(may_have)
     }
 
-    /// Whether no known node and no leader is filling a gap in the log. While that lasts, this is true only during
-    /// every third retransmission timeout: a lost request can then be resent first, and the node gives up the gap only
-    /// on recent responses.
+    /// Whether the log has a gap that neither a known node nor a leader is filling. Even then, the result is `true`
+    /// only during every third retransmission timeout. The pauses give time to resend a lost request, and ensure that
+    /// the node gives up the gap only on the basis of recent responses.
     pub(crate) fn is_repair_stuck(&self) -> bool {
         let timeouts = self.repair.stuck_ticks / self.options.resend_ticks.max(1);
         self.has_only_gaps() && timeouts % 3 == 2
     }
 
-    /// Lets the repair try `node` again after a timeout, because it has responded.
+    /// Makes `node` a candidate source for the repair again. The node had timed out, but has now responded.
     pub(crate) fn found_responsive(&mut self, node: NodeId) {
         self.repair.silent.remove(&node);
         if !self.repair.lacking.contains(&node) && self.sources().contains(&node) {
@@ -212,7 +213,8 @@ impl Log {
         }
     }
 
-    /// The possible sources of missing entries: all nodes with an address, because the gaps may hide the membership.
+    /// The nodes that may have the missing entries. These are all nodes with a known address, because the membership
+    /// entries may themselves lie in a gap.
     fn sources(&self) -> Vec<NodeId> {
         self.correspondents().into_keys().filter(|node| *node != self.id).collect()
     }
@@ -226,7 +228,8 @@ impl Log {
         if self.repair.recovering || self.fetching.is_some() || !matches!(self.role, Role::Follower) {
             return;
         }
-        // A node that lacked the entries may have obtained them since. A silent node must not delay this retry.
+        // After a delay, retries the nodes that lacked the entries, because they may have obtained them since. The
+        // retry does not wait for silent nodes.
         let waited = self.repair.exhausted_ticks.map_or(self.repair.stuck_ticks, |since| now.saturating_sub(since));
         if waited >= self.retry_ticks() {
             (self.repair.exhausted_ticks, self.repair.lacking) = (None, BTreeSet::new());
@@ -283,7 +286,8 @@ impl Log {
     pub(super) fn mark_lacking(&mut self, from: NodeId) {
         let again = self.repair.goal.as_mut().filter(|goal| !goal.from_committed && !self.durable.proven);
         match again {
-            // The entries after the commit index on this node may belong to another log.
+            // This node's uncommitted entries may differ from the source's log, so the next attempt fetches from the
+            // commit index on.
             Some(goal) => goal.from_committed = true,
             None => _ = self.repair.lacking.insert(from),
         }
@@ -381,7 +385,8 @@ impl Log {
         }
     }
 
-    /// Only a complete log is reported to a recovering node: a gap may hide its configuration.
+    /// A node reports its log to a recovering peer only if the log is complete, because a gap may contain a membership
+    /// change.
     fn may_report(&self) -> bool {
         self.durable.votes() || (mutant!(AnswersDespiteGaps) && self.durable.proven)
     }

@@ -15,7 +15,7 @@ pub struct Snapshot {
     pub slot: u64,
     /// The hash of the chain up to that slot.
     pub hash: u64,
-    /// A copy of the state, which shares structure with the current one.
+    /// A copy of the services' state. It shares unchanged data with the current state.
     pub state: Services,
     /// The membership at that slot; `None` for the initial members.
     pub members: Option<Arc<Membership>>,
@@ -126,7 +126,7 @@ pub struct DurableState {
 pub struct Gap {
     /// Its last slot.
     pub through: u64,
-    /// The hash of the chain up to that slot, by which replacements are verified.
+    /// The chain hash at the gap's last slot. Fetched replacement entries must lead to this hash.
     pub hash: u64,
     /// The intact entries after it, up to the next gap.
     pub rest: Vec<Entry>,
@@ -217,8 +217,8 @@ impl DurableState {
         self.entries.length()
     }
 
-    /// The membership at a slot not before the snapshot's: the last one in the log up to there, or else the snapshot's;
-    /// `None` for the initial members.
+    /// The membership in effect at `slot`, which must not precede the snapshot. This is the last membership entry up to
+    /// `slot`, or else the snapshot's membership. `None` stands for the initial members.
     #[must_use]
     pub fn members_at(&self, slot: u64) -> Option<&Arc<Membership>> {
         let covered = self.snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);

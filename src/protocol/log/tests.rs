@@ -80,8 +80,8 @@ fn late_fetch_keeps_acknowledged_entries() {
     let epoch = Ballot { round: 1, node: node(1) };
     let all = recovering::chain(epoch, 4);
     let mut log = follower(&all);
-    // The leader has compacted the entries after slot 1, and the follower fetches them; but then they arrive in an
-    // Accept.
+    // The leader has compacted the entries after slot 1, so the follower starts to fetch them. Before the fetch
+    // completes, the same entries arrive in an Accept.
     deliver_accept(&mut log, Some(Beginning { accepted: None, length: 0, start: 1 }), 3, all[2].hash, &[]);
     assert!(log.is_fetching());
     deliver_accept(&mut log, None, 1, all[0].hash, &all[1..]);
@@ -148,7 +148,8 @@ fn take_ready_reads(log: &mut Log) -> Vec<u64> {
     reads.collect()
 }
 
-/// The candidate's one entry of epoch 1 must win over a peer's five entries without an accepted epoch.
+/// The candidate has one entry and has accepted epoch 1. Its log must win over a peer's log that has five entries but
+/// no accepted epoch.
 #[test]
 pub(crate) fn the_log_of_the_highest_epoch_is_adopted() {
     let first = Ballot { round: 1, node: node(1) };

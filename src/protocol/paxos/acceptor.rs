@@ -74,7 +74,8 @@ impl InstanceState {
         self.accepted_ballot() == Some(ballot) && !self.is_inherited && !mutant!(SavesAcceptanceAgain)
     }
 
-    /// Why no correct proposer can have made this proposal: a ballot has one value, and a chosen value is final (P2b).
+    /// Returns the reason to ignore a proposal that no correct proposer can have made. A ballot has only one value, and
+    /// a chosen value is final (P2b).
     fn conflict(&self, ballot: Ballot, value: &Value) -> Option<&'static str> {
         let differs = |(_, known): &(Ballot, Value)| known != value;
         if self.decided.as_ref().is_some_and(differs) {

@@ -14,9 +14,9 @@ use crate::types::{Ballot, Instance, NodeId, RequestId, Value};
 #[derive(Debug, Clone, Default)]
 pub(super) struct Clients {
     pub(super) waiters: VecDeque<Waiter>,
-    /// The values that an Accept or an Offer has carried, each with the last such ballot.
+    /// Each value that was sent in an Accept or an Offer, with the last ballot in which it was sent.
     pub(super) sent: BTreeMap<Value, Ballot>,
-    /// The higher ballot, if the last failure was a rejection.
+    /// The higher ballot that the rejection named, if the last attempt failed because it was rejected.
     pub(super) rejected_by: Option<Ballot>,
     /// The members that had not responded at the last timeout.
     pub(super) silent: Vec<NodeId>,
@@ -24,7 +24,7 @@ pub(super) struct Clients {
 
 #[derive(Debug, Clone, Hash)]
 pub(super) struct Waiter {
-    /// `None` if the node runs the proposer for itself, to resolve the instance.
+    /// The client's request. `None` if the node itself started the proposer, to find out whether a value is chosen.
     pub(super) request: Option<RequestId>,
     pub(super) value: Value,
     pub(super) deadline_ticks: u64,
@@ -42,7 +42,8 @@ impl Paxos {
         }
     }
 
-    /// Aborts the proposers of the instances with a prefix. A client whose value has not been sent gets `definite`.
+    /// Aborts the proposers of all instances whose names begin with `prefix`. A client whose value has not been sent
+    /// yet gets the outcome `definite`.
     pub(super) fn abort_proposers(&mut self, prefix: &str, definite: &Outcome, out: &mut Out) {
         for (_, proposer) in self.proposers.extract_if(.., |instance, _| instance.as_str().starts_with(prefix)) {
             for Waiter { request, value, .. } in proposer.clients.waiters {
@@ -75,7 +76,8 @@ impl Proposer {
         waiters.retain(|waiter| waiter.deadline_ticks > now);
     }
 
-    /// The members that have not responded to the running ballot, or else to the last one that timed out.
+    /// The members that have not responded to the running ballot. Between ballots, returns the members that had not
+    /// responded at the last timeout.
     pub(super) fn unresponsive(&self, members: &Members) -> Vec<NodeId> {
         match &self.phase {
             Phase::Preparing { promised, .. } => promised.missing(members),
@@ -99,7 +101,7 @@ impl Clients {
         self.waiters.iter().any(|waiter| waiter.deadline_ticks <= now)
     }
 
-    /// Uses up one immediate retry of an impatient client; `false` if none is left.
+    /// Uses up one of the retries without a backoff that a client has requested. Returns `false` if none is left.
     pub(super) fn skip_backoff(&mut self) -> bool {
         self.waiters.iter_mut().find(|waiter| waiter.impatient > 0).map(|waiter| waiter.impatient -= 1).is_some()
     }
@@ -108,7 +110,7 @@ impl Clients {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
 impl Clients {
-    /// A value may be chosen from the moment an Accept or an Offer carries it.
+    /// Records that an Accept or an Offer has carried this value. From then on the value may be chosen.
     pub(super) fn record_sent(&mut self, ballot: Ballot, value: &Value) {
         if !mutant!(OfferForgotten) {
             self.sent.insert(value.clone(), ballot);

@@ -64,26 +64,28 @@ pub(super) struct Extensions {
     pub(super) sequence: archive::Sequence,
     /// Whether every record of the archive is durable.
     is_archive_synced: bool,
-    /// The decided instances whose record may not be durable yet. It is synced before a client sees the decision.
+    /// The decided instances whose decision record may not be durable yet. The node syncs the record before it shows
+    /// the decision to a client.
     unsynced: BTreeSet<Instance>,
 
-    /// The peers that support batches, and whether each supports Chosen.
+    /// The peers that support batches. The flag is whether the peer also supports the Chosen message.
     batching: BTreeMap<NodeId, bool>,
     /// The requests that wait for the next flush, by receiver.
     outbox: BTreeMap<NodeId, Vec<Message>>,
 
     catch_up: catch_up::CatchUp,
-    /// The instances with an accepted but no learned value, and the tick of the last Prepare or acceptance.
+    /// The open instances, in which this node has accepted a value but learned none. Each maps to the tick of its last
+    /// Prepare or acceptance.
     open: BTreeMap<Instance, u64>,
     /// The accepted ballot that each node has reported in an open instance.
     accepted_by: BTreeMap<Instance, BTreeMap<NodeId, Ballot>>,
 
     /// The acceptors' view number; 0 while they are the initial members.
     view: u64,
-    /// Whether this node has copied the instances of a majority in this view.
+    /// Whether this node has copied the instances from a majority of the acceptors since the current view began.
     has_copied: bool,
     is_bootstrapping: bool,
-    /// Members that were late in a fast ballot, and have sent nothing since.
+    /// The members that did not vote in time in a fast ballot, and have sent no message since.
     silent: BTreeSet<NodeId>,
     /// Whether this node may have lost promises and acceptances; it then neither votes nor proposes.
     recovering: bool,
@@ -103,7 +105,7 @@ pub(super) struct Extensions {
 }
 
 impl Extensions {
-    /// Takes the extensions' part of the durable state.
+    /// Creates the extensions, and moves the fields that belong to them out of `durable`.
     pub(super) fn new(options: &Options, durable: &mut Durable, rng: &mut Pcg64Mcg) -> Self {
         if !options.archive {
             durable.load_archive();
@@ -167,7 +169,8 @@ impl Paxos {
         self.free_space(out);
     }
 
-    /// Deletes some retired instances, and shrinks the cache. A node that is not an acceptor does only this at a tick.
+    /// Deletes some retired instances, and shrinks the cache. On a node that is not an acceptor, this is the only Paxos
+    /// work per tick.
     pub(crate) fn free_space(&mut self, out: &mut Out) {
         self.delete_retired(out);
         self.evict(archive::CACHE_BYTES);
@@ -197,7 +200,8 @@ impl Paxos {
         None
     }
 
-    /// Records an acceptance in an undecided instance, which this node must resolve if no Commit follows.
+    /// Marks an undecided instance as open after this node has accepted a value. If no Commit follows, the node must
+    /// find out itself whether the value is chosen.
     pub(super) fn mark_open(&mut self, instance: &Instance) {
         self.ext.open.insert(instance.clone(), self.now_ticks);
     }
@@ -229,12 +233,14 @@ impl Paxos {
         promised.map_or(0, |promised| promised.round).saturating_add(MAX_ROUND_LEAP)
     }
 
-    /// The reason to ignore a Commit: it exceeds the limit, or contradicts this node's acceptance.
+    /// Returns the reason to ignore a Commit, if any: the instance limit is reached, or this node has accepted a
+    /// different value in the same ballot.
     pub(super) fn check_commit(&self, instance: &Instance, ballot: Ballot, value: &Value) -> Option<&'static str> {
         if !self.may_learn(instance) {
             return Some("instance limit reached");
         }
-        // A classic ballot has one value, whereas any proposer may offer its own in the fast ballot.
+        // Different values conflict only in a classic ballot. In the fast ballot, each proposer may offer its own
+        // value.
         let (accepted_in, accepted) = self.instances.get(instance)?.accepted.as_ref()?;
         (!fast_ballot::is_fast(ballot) && *accepted_in == ballot && accepted != value)
             .then_some("a different value was already accepted in this ballot")
@@ -254,12 +260,12 @@ impl Paxos {
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
-/// Proposers use disjoint sets of ballots. A guest of the lab may use any.
+/// A node may use only its own ballots, so that proposers never share one. A guest of the lab may use any ballot.
 fn may_use(proposer: NodeId, ballot: Ballot) -> bool {
     proposer == ballot.node || proposer == NodeId::GUEST || mutant!(AnyonesBallot)
 }
 
-/// No single message may exhaust the rounds.
+/// Rejects a ballot whose round is too high, so that a single message cannot use up all round numbers.
 fn is_plausible(ballot: Ballot, max_round: u64) -> bool {
     ballot.round <= max_round || mutant!(BallotsLeap)
 }

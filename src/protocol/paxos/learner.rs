@@ -39,7 +39,7 @@ impl Paxos {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
 impl Paxos {
-    /// A node learns each decision once, and none in a retired instance.
+    /// Whether to learn a value: the instance must be neither retired nor already decided on this node.
     fn should_learn(&self, instance: &Instance) -> bool {
         !self.is_retired(instance) && (!self.is_learned(instance) || mutant!(DecidesAgain))
     }

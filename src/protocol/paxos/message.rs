@@ -37,7 +37,7 @@ pub enum Message {
 }
 
 impl Message {
-    /// The size of its values, in bytes.
+    /// The total size of the values in this message, in bytes.
     pub(crate) fn weight(&self) -> usize {
         match self {
             Self::Batch(batch) => batch.0.iter().map(Self::weight).sum(),
@@ -91,19 +91,20 @@ pub struct Ask {
     pub life: Option<u64>,
     /// The number of the last decision that the sender has read from this peer.
     pub after: u64,
-    /// The digest of the peer's instances up to `after`. Earlier releases omit this field and those after `open`.
+    /// The digest of the peer's instances up to `after`. Earlier releases omit this field, and all fields declared
+    /// after `open`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after_digest: Option<u64>,
     /// The number of decisions that the sender has learned.
     pub count: u64,
-    /// The digest of their instances' names.
+    /// The digest of the names of the instances that the sender has learned.
     pub digest: u64,
     /// The sender's open instances.
     pub open: Vec<Instance>,
     /// Counts and digests of shorter prefixes of the sender's sequence, longest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub prefixes: Vec<(u64, u64)>,
-    /// The sender's incarnation, if it archives.
+    /// The sender's incarnation, which the response repeats. Set only if the sender has an archive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nonce: Option<u64>,
     /// Whether the sender supports batches.
@@ -122,14 +123,15 @@ pub struct Answer {
     pub life: u64,
     /// The number of the last decision on this page.
     pub upto: u64,
-    /// The digest of the peer's instances up to `upto`. Earlier releases omit this field and those after `accepted`.
+    /// The digest of the peer's instances up to `upto`. Earlier releases omit this field, and all fields declared after
+    /// `accepted`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upto_digest: Option<u64>,
     /// Whether more pages follow.
     pub more: bool,
-    /// The decisions on this page, and those of the sender's open instances.
+    /// The decisions on this page, plus any decisions for the open instances that the request named.
     pub decided: Vec<Known>,
-    /// The peer's acceptances in the sender's open instances.
+    /// The peer's acceptances in the open instances that the request named.
     pub accepted: Vec<Known>,
     /// The nonce of the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -142,7 +142,7 @@ fn retired_fault(instance: &Instance, outcome: &str) -> Fault {
 }
 
 fn propose_result(me: NodeId, instance: Instance, wanted: &Value, outcome: Outcome) -> Result<Proposed, Fault> {
-    // An earlier call with an unknown outcome may still succeed.
+    // The message refers only to this call, because an earlier call with an unknown outcome may still succeed.
     let unwritten = || format!("your value '{}' was not written by this call", shown(wanted));
     let full = |limit: &str, member: &str| {
         FULL.fault(format!(
@@ -177,7 +177,7 @@ fn propose_result(me: NodeId, instance: Instance, wanted: &Value, outcome: Outco
             shown(wanted),
             describe_silent(&nodes)
         ))),
-        // Only a read ends undecided.
+        // `Undecided` is an outcome of reads only, and cannot occur for a proposal.
         Outcome::Restarted | Outcome::Undecided => Err(RESTARTED.fault(format!(
             "{me} was restarted while proposing '{}'; the outcome is unknown; propose again",
             shown(wanted)
@@ -254,9 +254,10 @@ impl Decided {
 
 const NOTHING_READ: &str = "nothing was read";
 
-/// Only an intact acceptor learns every value, so no other node may report one as missing.
+/// Fails unless this node is an acceptor with intact state. Other nodes do not learn every value, so they must not
+/// report an instance as undecided.
 fn check_learns(host: &Host) -> Result<(), Fault> {
-    // A new lab responds while its other nodes are still starting.
+    // An empty lab node is exempt, so that a new lab responds while its other nodes are still starting.
     if host.recovery().is_lost(Part::Single) && !(host.is_lab() && host.recovery().is_blank()) {
         return Err(
             UNAVAILABLE.fault(format!("unavailable: {} is recovering; {NOTHING_READ}; call another node", host.id()))
@@ -428,7 +429,8 @@ impl Method for Retire {
         let (me, deadline_ticks) = (node_info.id, deadline(self.options.deadline_ms)?);
         let write = self.options.write(node_info, caller, Action::Retire { prefix: &self.prefix }, Reply::wrote)?;
         let Plan::Ask { ask, then, .. } = write else { return Ok(write) };
-        // Followers apply the entry a little later, and could choose a value meanwhile.
+        // Announces the retirement to the acceptors before responding. Followers apply the log entry a little later,
+        // and could otherwise still choose a value under the prefix.
         let announce = move |wrote| {
             Plan::ask(Ask::AnnounceRetirement(prefix), deadline_ticks, move |done| {
                 Plan::Answer((done.chosen() == Outcome::Retired).then_some(wrote).ok_or_else(|| unconfirmed_fault(me)))

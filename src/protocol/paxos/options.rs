@@ -15,9 +15,9 @@ pub struct Options {
     pub max_instances: usize,
     /// Has no effect: every ballot goes to all acceptors, so that the fastest majority decides.
     pub thrifty: bool,
-    /// The ticks after which a node resolves an instance in which it has accepted a value but learned none: it starts
-    /// its own ballot with that value. So a value returned to a client stays visible even if every record of the
-    /// decision is lost, and decisions need not be synced. `None` in the lab, where nothing may happen without a call.
+    /// How long a node waits for the decision after it has accepted a value, in ticks. It then starts its own ballot
+    /// with that value. This recovers a chosen value even if every record of the decision is lost, so decisions need
+    /// not be synced. `None` in the lab, where a node acts only on a client's call.
     pub finish_ticks: Option<u64>,
     /// Whether the node uses the [`fast_ballot`](super::fast_ballot), and sends a [`batch`](super::batch) of requests
     /// at each [`Paxos::flush`](super::Paxos::flush).

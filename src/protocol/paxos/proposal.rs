@@ -29,15 +29,16 @@ pub enum Outcome {
         /// The number of ballots that this node started for the client.
         attempts: u32,
     },
-    /// Definite: the proposer sent no Accept with this value while a client waited here, because higher ballots
-    /// pre-empted it.
+    /// A definite failure: higher ballots pre-empted the proposer. It sent no Accept with this value while a client
+    /// waited on this node.
     Preempted {
         /// The ballot named in the last rejection.
         ballot: Ballot,
         /// The number of ballots that this node started.
         attempts: u32,
     },
-    /// Definite: the proposer sent no Accept with this value while a client waited here, because no majority responded.
+    /// A definite failure: no majority responded. The proposer sent no Accept with this value while a client waited on
+    /// this node.
     Unavailable {
         /// The members that did not respond to the last ballot.
         silent: Vec<NodeId>,
@@ -46,7 +47,7 @@ pub enum Outcome {
     },
     /// Indefinite: the proposer sent an Accept with this value, but no majority responded.
     Unknown {
-        /// The last ballot with such an Accept.
+        /// The last ballot in which the proposer sent an Accept with this value.
         ballot: Ballot,
         /// The members that did not respond to the last ballot.
         silent: Vec<NodeId>,

@@ -12,7 +12,8 @@ use crate::quorum::{Configuration, Members, Tally};
 use crate::types::{Ballot, Instance, NodeId, RequestId, Value};
 use crate::{Event, Out, Record};
 
-/// A node's proposer in one instance. Several clients may wait for it; its ballots carry the first one's value.
+/// A node's proposer in one instance. Several clients may wait for the same proposer, which proposes the first client's
+/// value.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Proposer {
     pub(super) phase: Phase,
@@ -62,7 +63,7 @@ impl Paxos {
     /// Phase 1a. The proposer selects a new ballot, and sends Prepare to the acceptors.
     pub(super) fn start_ballot(&mut self, instance: &Instance, out: &mut Out) {
         if !self.is_voter() {
-            // This node's own acceptor cannot promise.
+            // This node's own acceptor cannot promise the ballot now, so the proposer retries after a backoff.
             return self.back_off(instance);
         }
         let Some(proposer) = self.proposers.get_mut(instance) else { return };
@@ -72,12 +73,14 @@ impl Paxos {
         if let Some(promised) = acceptor.promised
             && !is_unused(ballot, promised)
         {
-            // The rounds are exhausted, which takes 2^44 hostile messages. The clients get a rejection.
+            // No higher round exists, which takes 2^44 hostile messages. The clients fail as if the ballot had been
+            // rejected.
             proposer.clients.rejected_by = Some(promised);
             return self.back_off(instance);
         }
 
-        // Its own acceptor promises before any message leaves, so the ballot is never used again, even after a crash.
+        // The node's own acceptor promises the ballot before any message is sent. That durable promise keeps the node
+        // from reusing the ballot, even after a crash.
         acceptor.promised = Some(ballot);
         out.save(Record::Promise { instance: instance.clone(), ballot });
         let mut promised = Tally::default();
@@ -131,7 +134,7 @@ impl Paxos {
         proposer.clients.record_sent(ballot, &value);
         let phase = Phase::Accepting { ballot, value: value.clone(), accepted: Tally::default() };
         proposer.enter(phase, self.now_ticks, self.ext.round_trip_ticks());
-        // The other nodes first, so that they write at the same time as this node's acceptor.
+        // Sends to the other nodes first, so that their disk writes overlap with the write of this node's acceptor.
         for to in self.members.others(self.id).chain([self.id]) {
             out.send(to, Message::Accept { instance: instance.clone(), ballot, value: value.clone() });
         }
@@ -219,12 +222,14 @@ fn next_round(promised: Option<Ballot>, highest_rejected: u64) -> u64 {
     promised.max(highest_rejected).saturating_add(u64::from(!mutant!(BallotUsedAgain)))
 }
 
-/// A node has promised every ballot that it has used, so a higher one is new.
+/// Whether this node has never used `ballot`. A node promises every ballot that it uses, so any ballot above its
+/// promise is unused.
 fn is_unused(ballot: Ballot, promised: Ballot) -> bool {
     ballot > promised || mutant!(BallotBelowPromise) || mutant!(BallotUsedAgain)
 }
 
-/// The node's own promise reports its accepted proposal, like any other.
+/// The proposal that this node's own acceptor has accepted. The proposer must consider it like a proposal reported in a
+/// peer's promise.
 fn own_acceptance(acceptor: &InstanceState) -> Option<(Ballot, Value)> {
     acceptor.accepted.clone().filter(|_| !mutant!(OwnAcceptanceForgotten))
 }
@@ -260,7 +265,7 @@ fn adopted_value(adopted: Option<&(Ballot, Value)>) -> Option<&Value> {
     adopted.map(|(_, value)| value).filter(|_| !mutant!(AdoptsNothing))
 }
 
-/// Acceptances of different ballots do not add up.
+/// An acceptance counts only for the running ballot; acceptances of different ballots must not be counted together.
 fn acceptance_counts(ballot: Ballot, running: Ballot) -> bool {
     ballot == running || mutant!(AcceptedAcrossBallots)
 }

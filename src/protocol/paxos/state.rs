@@ -30,14 +30,14 @@ impl InstanceState {
         self.decided.clone().is_some_and(|(ballot, value)| *self == Self::archived(ballot, value))
     }
 
-    /// The size of its values, in bytes.
+    /// The total size of the accepted and the decided value, in bytes.
     #[must_use]
     pub fn weight(&self) -> usize {
         [&self.accepted, &self.decided].into_iter().flatten().map(|(_, value)| value.as_str().len()).sum()
     }
 }
 
-// Traces contain this output, so it keeps the name that releases printed.
+// Traces contain this `Debug` output, so it prints the type's former name, as earlier releases did.
 impl std::fmt::Debug for InstanceState {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self { promised, accepted, is_inherited, decided } = self;

@@ -4,7 +4,7 @@ use super::Message;
 use crate::description::Description;
 
 impl Message {
-    /// The messages of a batch, which its description only counts.
+    /// Describes each message of a batch. The batch's short description gives only the number of messages.
     pub(crate) fn in_full(&self) -> Option<String> {
         if let Self::Batch(batch) = self { Some(format!("{batch:?}")) } else { None }
     }

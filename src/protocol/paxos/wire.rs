@@ -203,10 +203,11 @@ impl Message {
             Self::Prepare { instance, ballot } => (instance, *ballot, answer.promised?),
             Self::Accept { instance, ballot, .. } => (instance, *ballot, answer.accepted?),
             Self::Learn(_) => return Some(Self::Learned(answer.learned?)),
-            // The sender does not need to know that a Commit arrived.
+            // Any other result, such as that of a Commit, yields no response message, because the sender does not act
+            // on it.
             _ => return None,
         };
-        // Earlier releases name no instance.
+        // Earlier releases leave the instance out of the result, so it defaults to the request's instance.
         let named = (answer.instance.unwrap_or_else(|| instance.clone()), answer.promised_ballot?);
         let (instance, ballot) = voted_for(named, (instance, requested), is_granted);
         Some(match self {
@@ -218,7 +219,8 @@ impl Message {
         })
     }
 
-    /// The function that sets `promised`, `accepted` or `committed` to `false` in a result that lacks it.
+    /// Returns a function that completes the result of a refused call: it sets a missing `promised`, `accepted` or
+    /// `committed` field to `false`.
     pub(crate) const fn refusal(&self) -> Refusal {
         match self {
             Self::Prepare { .. } => |answer| _ = answer.promised.get_or_insert(false),
@@ -240,8 +242,8 @@ impl Message {
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
-/// A vote counts for the instance and the ballot that it names, not for those of the request, because a proxy may
-/// deliver the result of another call.
+/// A vote counts for the instance and ballot named in the response, not for those in the request. The two can differ,
+/// because a proxy may deliver the result of another call.
 fn voted_for(named: (Instance, Ballot), request: (&Instance, Ballot), is_granted: bool) -> (Instance, Ballot) {
     if !is_granted || !mutant!(VoteByPosition) { named } else { (request.0.clone(), request.1) }
 }

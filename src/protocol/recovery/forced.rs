@@ -57,7 +57,8 @@ impl Durable {
         losses
     }
 
-    /// The records that declare this node's remaining state complete, for a new cluster of which it is the only member.
+    /// The records that declare this node's remaining state complete. They are used when the node becomes the only
+    /// member of a new cluster.
     #[doc(hidden)]
     #[must_use]
     pub fn declare_complete(&self, at: &str, random: u64) -> Vec<AnyRecord> {

@@ -15,10 +15,10 @@ pub struct Identity {
     pub life: BootId,
     /// The known incarnations of nodes that have lost state at least once.
     pub incarnations: BTreeMap<NodeId, u64>,
-    /// The restarts and resets of its lab in this generation, as in [`crate::Record::Restart`].
+    /// The lab's count of restarts and resets in this generation, encoded as in [`crate::Record::Restart`].
     pub restarts: u64,
-    /// The sender's view of its cluster. This and the next fields are not part of the text form, which earlier releases
-    /// must parse; they travel beside it.
+    /// The sender's view of its cluster. This field and the following ones are sent separately from the text form,
+    /// because earlier releases must still be able to parse that form.
     pub cluster: Cluster,
     /// Whether the sender's start options name no other node.
     pub lacks_contacts: bool,

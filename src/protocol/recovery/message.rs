@@ -27,10 +27,11 @@ pub enum Message {
         /// Whether the sender is empty too, and has found no corruption.
         #[serde(rename = "flag")]
         blank: bool,
-        /// The requester's boot ID; the response counts only for this one. Earlier releases leave it out.
+        /// The boot ID of the node that sent `Blank`. The response is valid only for that boot. Earlier releases leave
+        /// it out.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         life: Option<BootId>,
-        /// The initial members with which the sender would bootstrap, or has.
+        /// The sender's initial members, or the members with which it would bootstrap.
         #[serde(default, skip_serializing_if = "Option::is_none", with = "encoded")]
         initial: Option<Arc<Membership>>,
     },
@@ -60,7 +61,8 @@ pub enum Message {
     Probe {
         /// The boot ID of the caller that is being verified, or else the sender's own.
         life: BootId,
-        /// Whether it goes to an address in the sender's start options that differs from the log's.
+        /// Whether the probe is sent to the address in the sender's start options, rather than to the different address
+        /// in the log.
         #[serde(default, rename = "listed", skip_serializing_if = "std::ops::Not::not")]
         is_listed: bool,
     },
@@ -76,12 +78,12 @@ pub enum Message {
         #[serde(default, rename = "listed", skip_serializing_if = "std::ops::Not::not")]
         is_listed: bool,
     },
-    /// The response to a caller that has not responded at the address of its node ID.
+    /// Refuses a caller, because a probe to the address of the caller's node ID did not reach the caller.
     #[serde(rename = "recovery.refused")]
     Refused {
         /// The caller's boot ID.
         life: BootId,
-        /// Whether another process has responded there.
+        /// Whether a different process has responded at that address.
         #[serde(rename = "flag")]
         is_duplicate: bool,
     },
@@ -110,9 +112,9 @@ pub struct Digests {
     pub(crate) applied: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) chain: Option<i64>,
-    /// Log indexes with the state's hash there, the newest first.
+    /// Recent log indexes, newest first, each with the hash of the state at that index.
     pub(crate) states: Vec<(u64, i64)>,
-    /// The restarts and resets of its lab.
+    /// The node's count of lab restarts and resets.
     pub(crate) restarts: u64,
     /// The digests of the names and of the values of the learned instances.
     pub(crate) names: u64,
@@ -136,7 +138,7 @@ impl Verdict {
 }
 
 impl Message {
-    /// Whether it carries promises and acceptances of single-decree Paxos.
+    /// Whether this message carries promises and acceptances of single-decree Paxos.
     pub(crate) fn carries_instances(&self) -> bool {
         matches!(self, Self::Told(response) if response.part == Part::Single)
     }
@@ -167,7 +169,7 @@ impl Message {
         rows + learned.map(|known| known.value.as_str().len() + 128).sum::<usize>()
     }
 
-    /// Whether it is periodic maintenance.
+    /// Whether this message is periodic maintenance.
     pub(crate) const fn is_upkeep(&self) -> bool {
         use Message::{Compare, Compared, Present, Probe, Progress};
         matches!(self, Progress { .. } | Probe { .. } | Present { .. } | Compare { .. } | Compared { .. })
@@ -179,12 +181,13 @@ impl Message {
 pub struct Inquiry {
     /// The requested part.
     pub part: Part,
-    /// The sender's incarnation; the response counts only for this one.
+    /// The sender's incarnation. The response is valid only for this incarnation.
     pub incarnation: u64,
     /// The last name on the previous page; `None` for the first page.
     #[serde(default, rename = "name", skip_serializing_if = "Option::is_none")]
     pub after: Option<Arc<str>>,
-    /// Requests the learned values of Paxos instances apart from the other instances: see [`crate::paxos::catch_up`].
+    /// Requests that the learned values of Paxos instances be sent separately from the undecided instances: see
+    /// [`crate::paxos::catch_up`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub learn: Option<Box<learner::Ask>>,
     /// Whether the receiver should send its state even if that is incomplete: see [`super::forced`].
@@ -207,15 +210,16 @@ pub struct InquiryResponse {
     pub page: Option<Page>,
     /// The response to [`Inquiry::learn`]. With it, `page` omits the instances that have a learned value.
     pub learned: Option<Box<learner::Answer>>,
-    /// Sent with a response about the log or the instances, even one without content. Earlier releases leave it out.
+    /// The sender's report about its cluster. Every response about the log or the instances has one, even if `page` is
+    /// `None`. Earlier releases leave it out.
     pub referral: Option<Box<Referral>>,
     /// Whether the content may be incomplete, so that it counts only in a forced recovery.
     pub is_salvaged: bool,
-    /// With a page of Paxos instances: the prefixes whose instances the sender may have deleted.
+    /// The retired prefixes, whose instances the sender may have deleted. Sent only with a page of Paxos instances.
     pub retired: Vec<Instance>,
 }
 
-// Traces contain this output, so it keeps the name that releases printed.
+// Traces contain this `Debug` output, so it prints the type's former name, as earlier releases did.
 impl std::fmt::Debug for InquiryResponse {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self { part, incarnation, after, page, learned, referral, .. } = self;
@@ -230,14 +234,14 @@ impl std::fmt::Debug for InquiryResponse {
     }
 }
 
-/// A node's report about its cluster, which it sends whether it votes or not.
+/// A node's report about its cluster. The node sends it even while it is not allowed to vote.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Referral {
-    /// The last members in its log: further nodes to query.
+    /// The last membership in the sender's log. The recovering node queries these members too.
     pub members: Option<Arc<Membership>>,
-    /// The initial members with which it would bootstrap, or has.
+    /// The sender's initial members, or the members with which it would bootstrap.
     pub initial: Option<Arc<Membership>>,
-    /// Whether it has never held client data, and knows of none.
+    /// Whether the sender has never held client data, and knows of no node that has.
     pub is_unused: bool,
 }
 
@@ -270,7 +274,8 @@ const PAGE_ROWS: usize = 256;
 const PAGE_BYTES: usize = 512 << 10;
 
 impl Page {
-    /// The first of these rows, as many as a page may have, and whether more follow. `weight` counts the bytes of a row.
+    /// Takes as many rows as fit into one page, and returns whether more follow. `weight` gives the size of a row in
+    /// bytes.
     pub(crate) fn of<K: Clone, V: Clone>(
         rows: impl Iterator<Item = (impl Borrow<K>, impl Borrow<V>)>,
         weight: impl Fn(&K, &V) -> usize,
@@ -295,14 +300,14 @@ pub struct Log {
     pub holds: Holding,
     /// The chained hash of the log's last entry.
     pub hash: u64,
-    /// The last members in it; `None` for the initial members.
+    /// The last membership in the log; `None` for the initial members.
     pub members: Option<Arc<Membership>>,
-    /// The members before them, if its configuration is joint.
+    /// The previous membership, if the log's configuration is joint.
     pub previous: Option<Arc<Membership>>,
 }
 
 impl Log {
-    /// Of several logs, the one with the highest rank is the most up to date.
+    /// The key by which logs are compared: the log with the highest rank is the most up to date.
     pub(crate) const fn rank(&self) -> (Option<Ballot>, u64, bool) {
         (self.holds.accepted, self.holds.length, self.previous.is_none())
     }
@@ -329,7 +334,8 @@ pub(crate) struct HeldRow {
 
 // The encoding of pages.
 
-/// The fields of `recovery.told`. `flag` is whether more pages follow; without it there is no content.
+/// The wire fields of `recovery.told`. `flag` is whether more pages follow; if `flag` is absent, the response has no
+/// content.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Members {

@@ -26,7 +26,7 @@ pub struct BootId {
     pub progress: u64,
 }
 
-// Traces contain this output, so it keeps the name that releases printed.
+// Traces contain this `Debug` output, so it prints the type's former name, as earlier releases did.
 impl fmt::Debug for BootId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { incarnation, start, nonce, progress } = self;
@@ -54,7 +54,7 @@ impl BootId {
         (((highest >> 32) + 1) << 32) | (ago << 24) | (random & 0xff_ffff)
     }
 
-    /// Whether a node has lost all state after the first of these incarnations and up to the second.
+    /// Whether the node lost all its state after incarnation `earlier`, and no later than incarnation `later`.
     #[must_use]
     pub const fn has_lost_all_between(earlier: u64, later: u64) -> bool {
         let ago = (later >> 24) & MAX_AGE;
@@ -64,29 +64,31 @@ impl BootId {
     /// The boot ID of the next start.
     #[must_use]
     pub const fn next(self, random: u64, progress: u64) -> Self {
-        // The first start gives the directory a random identity.
+        // The first start fills the whole nonce with random bits, so that each data directory has its own identity.
         let earlier = if self.start == 0 { random >> NONCE_BITS } else { self.nonce };
         let nonce = (earlier << NONCE_BITS) | (random & ((1 << NONCE_BITS) - 1));
         Self { incarnation: self.incarnation, start: self.start + 1, nonce, progress }
     }
 
-    /// Whether both belong to one process, whose incarnation may have changed in between.
+    /// Whether both boot IDs belong to the same process. Their incarnations may differ, because a running process can
+    /// take a new one.
     pub(crate) const fn is_same_process(self, other: Self) -> bool {
         self.start == other.start && self.nonce == other.nonce && self.progress == other.progress
     }
 
-    /// An upper bound on the batches that this disk had synced by the end of boot `earlier`. Each start in between has
-    /// synced at least one.
+    /// An upper bound on the number of batches that this disk had synced when boot `earlier` ended. Each later start
+    /// has synced at least one batch, so the bound subtracts one per start.
     pub(crate) const fn progress_after(self, earlier: Self) -> u64 {
         self.progress.saturating_sub(self.start.saturating_sub(earlier.start).saturating_sub(1))
     }
 
-    /// Whether this boot can descend from an earlier one: then its nonce contains the random bits of the earlier
-    /// starts. After a rollback the bits differ, even if the number of starts has caught up.
+    /// Whether this boot can descend from boot `earlier`. A descendant's nonce contains the random bits of the earlier
+    /// starts. After a rollback those bits differ, even if the number of starts has caught up.
     #[must_use]
     pub const fn goes_on_from(self, earlier: Self) -> bool {
         let Some(starts) = self.start.checked_sub(earlier.start) else { return false };
-        // Start 0 has no nonce, and the bits of a start long ago have been shifted out.
+        // The nonces cannot be compared if `earlier` was never started, or if it is so old that its bits have been
+        // shifted out.
         if earlier.start == 0 || starts > MAX_COMPARED_STARTS {
             return true;
         }
@@ -94,8 +96,8 @@ impl BootId {
         self.nonce >> later == earlier.nonce & (u64::MAX >> later)
     }
 
-    /// Whether this boot is consistent with all messages that an earlier one sent: it descends from that boot, or knows
-    /// that it has lost all state since.
+    /// Whether this boot is consistent with all messages that boot `earlier` sent. Either this boot descends from
+    /// `earlier`, or it records that the node has lost all state since.
     #[must_use]
     pub const fn accounts_for(self, earlier: Self) -> bool {
         self.incarnation >= earlier.incarnation
@@ -103,12 +105,13 @@ impl BootId {
     }
 }
 
-/// The highest age, in incarnations, that an incarnation can record for the last loss of all state. It means "at
-/// least".
+/// An incarnation records how many incarnations ago the node last lost all state. This is the highest value of that
+/// field, and stands for "this many or more".
 const MAX_AGE: u64 = 0xff;
 /// How many random bits a start adds to the nonce.
 const NONCE_BITS: u32 = 12;
-/// The most starts over which nonces are compared; 16 of the earlier bits are left then.
+/// The maximum distance, in starts, between two boots whose nonces are compared. At this distance the nonces still
+/// share 16 bits.
 const MAX_COMPARED_STARTS: u64 = 4;
 
 impl fmt::Display for BootId {
@@ -217,7 +220,7 @@ pub struct Corruption {
 }
 
 impl Corruption {
-    /// Used instead of a table for data that an administrator has given up.
+    /// The value of `table` when the data was not found corrupt, but an administrator has given it up.
     pub const BY_HAND: &str = "recover";
 }
 
@@ -246,7 +249,7 @@ pub enum Record {
         /// The boot ID of the process.
         life: BootId,
     },
-    /// The node has bootstrapped: its empty disk was no state loss.
+    /// The node has bootstrapped a new cluster, so its empty disk does not mean that it lost state.
     Found,
     /// These parts may have lost data: the node takes no part in their protocols until they are recovered.
     Forget {
@@ -381,8 +384,8 @@ mod tests {
         let mut after_all = renewed(of(0), true);
         let mut after_a_part = renewed(of(0), false);
         for losses in 1..1000 {
-            // After too many incarnations the total loss is no longer recorded, and the node discards all state once
-            // more.
+            // After too many further incarnations, the boot ID no longer records the total loss. The node then discards
+            // all its state again.
             assert_eq!(after_all.accounts_for(initial), losses <= MAX_AGE, "{losses}");
             assert!(!after_a_part.accounts_for(initial), "{losses}");
             (after_all, after_a_part) = (renewed(after_all, false), renewed(after_a_part, false));

@@ -23,8 +23,8 @@ pub struct Start<'a> {
     pub founders: &'a Members,
     /// The current members, as far as this node knows.
     pub members: &'a Members,
-    /// The node's recovery state. With [`BootId::has_lost_all_between`] its incarnation shows whether the data saved in
-    /// an earlier one may be stale.
+    /// The node's recovery state. A protocol can pass the current incarnation to [`BootId::has_lost_all_between`], to
+    /// find out whether data saved in an earlier incarnation may be stale.
     pub recovery: &'a RecoveryState,
 }
 
@@ -48,10 +48,10 @@ pub trait Steps: fmt::Debug {
     /// Ends all calls, because the node is about to discard its volatile state: it restarts, or reloads from its disk.
     fn abandon(&mut self, out: &mut Out);
 
-    /// Whether it has no state, so that a lab's restart has nothing to discard.
+    /// Whether the protocol has no state, so that a lab restart has nothing to discard.
     fn is_blank(&self) -> bool;
 
-    /// The number of the last change for which clients can wait.
+    /// A number that grows with each state change. Waiting clients use it to notice a change.
     fn changes(&self) -> u64 {
         0
     }
@@ -67,7 +67,8 @@ pub trait Recoverable: Steps {
         None
     }
 
-    /// The node has just found out that it has lost all its state, for the `losses`th time.
+    /// Called when the node finds out that it has lost all its state. `losses` counts the node's state losses,
+    /// including this one.
     fn on_state_loss(&mut self, losses: u64, out: &mut Out);
 
     /// Sets whether the node may have lost some of [`Recoverable::part`], and how often it has lost state.
@@ -76,15 +77,15 @@ pub trait Recoverable: Steps {
     /// Another node has lost its state, so its earlier messages no longer count.
     fn renewed(&mut self, _node: NodeId) {}
 
-    /// The cluster is new, so the node cannot have lost anything.
+    /// Called when the node bootstraps a new cluster, and so cannot have lost any state.
     fn founded(&mut self) {}
 
-    /// Whether it holds anything that a quorum relies on: then this cluster is not new.
+    /// Whether the protocol holds any state that a quorum relies on. If it does, the cluster is not new.
     fn has_voted(&self) -> bool {
         false
     }
 
-    /// A page of its state, after this name, for a recovering node.
+    /// Builds a page of the protocol's state for a recovering node. The page starts after the given name.
     fn page(&self, _after: Option<&str>) -> Page {
         Page::Nothing
     }
@@ -92,7 +93,7 @@ pub trait Recoverable: Steps {
     /// Merges a page of a peer's state.
     fn inherit(&mut self, _page: &Page, _out: &mut Out) {}
 
-    /// Enough peers have sent their state. Returns whether the protocol has recovered.
+    /// Called once enough peers have sent their state. Returns whether the protocol has recovered.
     fn recovered(&mut self, _losses: u64, _out: &mut Out) -> bool {
         true
     }
@@ -112,7 +113,7 @@ pub trait Recoverable: Steps {
 
 /// A protocol in the registry. It keeps the contract in [`crate`].
 pub trait Protocol: Recoverable + Sized {
-    /// Its name.
+    /// The protocol's name.
     const NAME: &'static str;
     /// The name of a call's result in the trace.
     const ENDED: &'static str = "Ended";
@@ -122,15 +123,15 @@ pub trait Protocol: Recoverable + Sized {
     /// Whether its generator is seeded before the recovery protocol's. Set for the protocols that predate the registry,
     /// so that existing simulation seeds still give the same runs.
     const IS_SEEDED_FIRST: bool = false;
-    /// Its options.
+    /// The protocol's options.
     type Options: fmt::Debug + Clone + Copy + Default + Eq;
-    /// Its peer messages: an enum whose variants have the names of the wire's methods.
+    /// The protocol's peer messages. This is an enum, and each variant is named after its method on the wire.
     type Message;
     /// The client calls that involve other nodes.
     type Ask;
     /// The results of these calls.
     type Done;
-    /// Its persistent state.
+    /// The protocol's persistent state.
     type Memory: Persistent;
 
     /// Starts from the persistent state.
@@ -150,8 +151,8 @@ pub trait Protocol: Recoverable + Sized {
     /// Starts a client's call; [`Out::done`] ends it by the deadline or slightly later.
     fn ask(&mut self, request: RequestId, ask: Self::Ask, deadline_ticks: u64, out: &mut Out);
 
-    /// A save has failed because the disk is full, and the node is about to reload `kept` from it. Ends all calls with
-    /// their known results.
+    /// Called when a save has failed on a full disk, just before the node reloads the state `kept` from disk. Ends all
+    /// calls with their known results.
     fn on_disk_full(&mut self, _kept: &Self::Memory, out: &mut Out) {
         self.abandon(out);
     }
@@ -159,8 +160,8 @@ pub trait Protocol: Recoverable + Sized {
     /// The result of a call that arrived when the disk was full: nothing was done.
     fn disk_full_result(ask: &Self::Ask) -> Self::Done;
 
-    /// The result that replaces `done` if the save that it depends on has failed. `is_alone` means that no other node
-    /// can have saved the change.
+    /// Returns the result to report instead of `done`, after the save that `done` depends on has failed. `is_alone`
+    /// means that no other node can have saved the change.
     fn withheld(done: Self::Done, is_alone: bool) -> Self::Done;
 
     /// The approximate size of a message's values in bytes, if they can be large.

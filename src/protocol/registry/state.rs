@@ -16,7 +16,7 @@ use crate::recovery::state::Part;
 pub trait Persistent: fmt::Debug + Clone + Default + Eq + Hash {
     /// One change, which is atomic across a crash.
     type Record: fmt::Debug + Clone + Eq + Hash;
-    /// Its own tables. A new one needs a new format of the database.
+    /// The protocol's own database tables. Adding a table requires a new version of the database format.
     const TABLES: &'static [Table];
 
     /// Applies a record.
@@ -31,7 +31,7 @@ pub trait Persistent: fmt::Debug + Clone + Default + Eq + Hash {
     /// Loads a row of a table; `None` if it is not valid, or not a row of this protocol.
     fn read(&mut self, protocol: &str, table: &str, row: &[Field<'_>]) -> Option<()>;
 
-    /// Drops the state that may be corrupt, which stays unreliable until the peers have sent theirs.
+    /// Drops the state that may be corrupt. That state cannot be trusted until the peers have sent their copies.
     fn forget(&mut self) {}
 
     /// Writes the changes of [`Persistent::forget`].
@@ -47,7 +47,8 @@ pub trait Persistent: fmt::Debug + Clone + Default + Eq + Hash {
         Vec::new()
     }
 
-    /// Rolls the state back to `old`, as far as the store would detect that. For the simulation.
+    /// Rolls the state back to `old`. The simulation uses this, and it rolls back only state whose rollback the store
+    /// would detect.
     fn put_back(&mut self, old: &Self) {
         self.clone_from(old);
     }
@@ -68,13 +69,14 @@ pub struct Table {
     pub name: &'static str,
     /// The names of the columns; the store adds one for a checksum.
     pub columns: &'static [&'static str],
-    /// How many columns, from the first one on, are the key.
+    /// The number of leading columns that form the primary key.
     pub keys: usize,
     /// The part of the persistent state that counts as lost if the table is corrupt.
     pub part: Part,
     /// Whether other nodes have a copy of each row, so that a corrupt one is simply dropped.
     pub is_copy: bool,
-    /// The statement that creates it, checksum included. A database contains this text, so not even a space may change.
+    /// The SQL statement that creates the table, including the checksum column. Existing databases contain this exact
+    /// text, so not even a space may change.
     pub sql: &'static str,
 }
 

@@ -10,11 +10,13 @@ use synod_xmlrpc::{Bytes, any_u64};
 pub use crate::compat::in_strong_backup::*;
 use crate::service::Services;
 
-/// The size of a chunk; only its last row may exceed it. The node serves nothing else while it builds one.
+/// The target size of a backup chunk; the last row may go beyond it. Chunks are kept small, because the node serves no
+/// other call while it builds one.
 const CHUNK_BYTES: usize = if crate::config::TESTING { 50 } else { 256 << 10 };
 /// A backup is abandoned after this many ticks without a request for a chunk.
 const IDLE_TIMEOUT_TICKS: u64 = 6000;
-/// The maximum duration of a backup: the cost of its copy grows with the writes made meanwhile.
+/// The maximum duration of a backup, in ticks. It is limited because the backup's copy of the state grows with every
+/// write made meanwhile.
 const MAX_AGE_TICKS: u64 = if crate::config::TESTING { 3 * IDLE_TIMEOUT_TICKS } else { 60 * IDLE_TIMEOUT_TICKS };
 
 /// Serves the chunks of one backup at a time.

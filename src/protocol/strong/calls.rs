@@ -30,9 +30,9 @@ enum Submission {
 pub(super) struct Call {
     submission: Submission,
     deadline_ticks: u64,
-    /// Whether it has a request id, so that the services apply it once even if it is appended twice.
+    /// Whether the call has a request ID. If so, the services apply it only once, even if it is appended twice.
     keyed: bool,
-    /// Whether a leader may have it in its log.
+    /// Whether some leader may have the call in its log.
     exposed: bool,
     /// Whether an earlier leader than the current one may have the call in its log.
     exposed_before: bool,
@@ -49,7 +49,8 @@ impl Call {
         Self { submission, deadline_ticks, keyed, exposed, exposed_before, refused: None, orphaned_ticks: None, stage }
     }
 
-    /// The failure of a call that cannot complete: `definite` only if no leader may have it in its log.
+    /// Returns the failure for a call that cannot complete. This is `definite` if no leader can have the call in its
+    /// log, and otherwise an indefinite failure.
     fn failure(&self, definite: Failure) -> Failure {
         if self.exposed { Failure::Unknown } else { definite }
     }
@@ -66,7 +67,8 @@ impl Call {
         }
     }
 
-    /// Records that the latest leader has returned the call and will never commit it. An earlier leader still may.
+    /// Records that the latest leader has handed the call back, and will never commit it. An entry that an earlier
+    /// leader appended for the call may still be committed.
     pub(super) const fn mark_returned(&mut self) {
         if let CallStage::SentTo(epoch) = self.stage {
             self.refused = Some(epoch);
@@ -88,7 +90,7 @@ enum CallStage {
 #[derive(Debug, Clone)]
 pub(super) struct Read {
     begun_ms: u64,
-    /// The sessions that it renews, and the name of the client's credentials.
+    /// The sessions that this read renews, and the name of the client's credentials.
     renews: Option<(SessionIds, Option<String>)>,
     deadline_ticks: u64,
     requested: Option<(Ballot, u64)>,
@@ -105,8 +107,8 @@ pub(super) enum Origin {
 /// The retransmission timeout of a read, in ticks.
 const READ_RETRY_TICKS: u64 = 40;
 
-/// How long a call without a request ID waits for a former leader that is still running. That leader responds or
-/// returns the call, but its message may arrive after its successor is known.
+/// How long a call without a request ID waits for a former leader that is still running, in ticks. That leader will
+/// either respond or hand the call back, but its message may arrive after the new leader is known.
 const FORMER_LEADER_TICKS: u64 = 200;
 
 impl Strong {
@@ -118,7 +120,8 @@ impl Strong {
     /// Handles an administrator's membership change. The answer is [`Done::Applied`].
     pub fn change(&mut self, request: RequestId, change: Change, deadline_ticks: u64, out: &mut Out) {
         self.enqueue(request, Submission::Change(change), false, deadline_ticks, out);
-        // A change may complete or fail locally, with no later message to trigger the response.
+        // Processes the log's events now. A change may complete or fail on this node alone, and then no later message
+        // would trigger the response.
         self.settle(out);
     }
 
@@ -162,7 +165,8 @@ impl Strong {
         self.calls.len() + self.reads.len()
     }
 
-    /// The waiting commands that their leaders have returned. They would fail with a definite fault.
+    /// The waiting commands that a leader has handed back without appending them. If they timed out now, their failure
+    /// would be definite.
     pub fn returned_commands(&self) -> impl Iterator<Item = &[u8]> {
         self.calls.values().filter(|call| !call.exposed && call.refused.is_some()).filter_map(|call| {
             match &call.submission {
@@ -331,7 +335,8 @@ impl Strong {
         out: &mut Out,
     ) {
         let Some(call) = self.calls.get_mut(&request) else { return };
-        // The same node may have refused the call in an earlier epoch.
+        // Compares the epoch as well as the sender, because this may be a late refusal from an earlier epoch of the
+        // same leader.
         let is_current = |with: Ballot| with.node == from && epoch.is_none_or(|epoch| epoch == with);
         if !matches!(call.stage, CallStage::SentTo(with) if is_current(with)) {
             return;
@@ -373,7 +378,8 @@ impl Strong {
             }
             Some(Origin::Peer(node, id)) => {
                 out.send(node, Message::ReadAt { id, slot });
-                // The other node must reach the leader's commit index before it can answer.
+                // Sends the commit index to the requesting node at once, because that node cannot serve the read before
+                // it has applied up to this index.
                 self.log.notify_committed(node);
             }
             None => {}
@@ -423,7 +429,8 @@ impl Strong {
         }
     }
 
-    /// Fails the local calls up to the slot `applied` as indefinite, because an installed snapshot has no results.
+    /// Fails this node's calls with entries up to the slot `applied`. Their outcome is unknown, because a snapshot
+    /// replaced the entries and holds no results.
     pub(super) fn fail_calls_through(&mut self, applied: u64, out: &mut Out) {
         let later = self.slots.split_off(&(applied + 1));
         for (_, (_, origin)) in std::mem::replace(&mut self.slots, later) {
@@ -492,8 +499,9 @@ impl Strong {
 
     // A full disk: see [`super::disk_full`].
 
-    /// Whether a local call must stay out of the log, because this node leads and its disk is nearly full. Also fails
-    /// the call, unless another node may soon lead or an earlier leader may have it.
+    /// Whether a call of this node must not be appended, because this node leads and its disk is nearly full. If so,
+    /// this also fails the call. The call keeps waiting instead if another node may soon lead, or if an earlier leader
+    /// may have it in its log.
     fn blocks_on_low_disk(&mut self, request: RequestId, out: &mut Out) -> bool {
         let Some(call) = self.calls.get(&request).filter(|_| self.disk.is_full(&self.log)) else { return false };
         // A membership change may solve the problem, and needs little disk space.
@@ -507,15 +515,16 @@ impl Strong {
         true
     }
 
-    /// Refuses a forwarded call because the disk is low, or returns it if another node may soon lead.
+    /// Refuses a forwarded call because the disk is nearly full. If another node may soon lead, the call is handed back
+    /// for resubmission instead.
     fn refuse_forwarded(&self, from: NodeId, id: u64, epoch: Option<Ballot>, out: &mut Out) {
         let is_final = !self.disk.others_may_lead(&self.log, self.now_ticks);
         let reply = is_final.then(|| Reply::Refused(Refusal::NoRoom).encode());
         out.send(from, Message::Answer { id, epoch, reply });
     }
 
-    /// Fails a call that the leader refused for lack of disk space. It is not forwarded again: after a duplicated
-    /// refusal it could become two entries.
+    /// Fails a call that the leader refused for lack of disk space. The call is not forwarded again: if the refusal
+    /// arrived twice, the call could be forwarded twice and become two entries.
     fn on_leader_disk_full(&mut self, from: NodeId, request: RequestId, out: &mut Out) {
         let Some(mut call) = self.calls.remove(&request) else { return };
         call.mark_returned();

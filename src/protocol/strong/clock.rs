@@ -30,11 +30,12 @@ const DRIFT: u64 = 1000;
 /// A node's knowledge of log time.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Clock {
-    /// The first reading of the monotonic clock. Without any, as in scripted tests, ticks are counted instead.
+    /// The first reading of the monotonic clock. `None` if the driver never sets the clock, as in scripted tests; local
+    /// time then counts ticks.
     origin_ms: Option<u64>,
     /// Local time since this state was created.
     now_ms: u64,
-    /// The lower bound on log time, for the newest epoch that is known to have a committed command.
+    /// The lower bound on log time. It belongs to the newest epoch that is known to have a committed command.
     known: Option<Anchor>,
     /// The log time of the last epoch that this node led.
     own: Option<Anchor>,
@@ -46,7 +47,8 @@ struct Anchor {
     epoch: Ballot,
     time_ms: u64,
     local_ms: u64,
-    /// Whether it comes from a snapshot. Its epoch is then a guess that may be too high, so it is not sent to peers.
+    /// Whether this anchor comes from a snapshot. Its epoch is then only a guess that may be too high, so the anchor is
+    /// not sent to peers.
     is_private: bool,
 }
 
@@ -82,7 +84,8 @@ impl Clock {
     /// `applied`.
     pub(super) fn start_epoch(&mut self, log: &Log, services: &Services, applied: u64) {
         let Some(epoch) = log.leads().filter(|epoch| self.own.is_none_or(|own| own.epoch != *epoch)) else { return };
-        // The log may have entries that are not known to be committed yet.
+        // Also scans the unapplied entries. They are not known to be committed yet, but the new epoch's time must not
+        // start before their timestamps.
         let (mut clock, mut latest, durable) = (*self, services.time_ms(), log.durable());
         for entry in (applied + 1..=durable.length()).filter_map(|slot| durable.entries.get(slot)) {
             if let Command::Service(command) = &entry.command {
@@ -94,7 +97,8 @@ impl Clock {
         self.own = Some(Anchor { epoch, time_ms, local_ms: self.now_ms, is_private: false });
     }
 
-    /// Takes the time of an installed snapshot, which records only the round of its last epoch. `id` is this node.
+    /// Updates the lower bound with the time of an installed snapshot. A snapshot records only the round of its last
+    /// epoch, so the epoch's owner must be guessed. `id` is this node.
     pub(super) fn observe_snapshot(&mut self, id: NodeId, log: &Log, services: &Services) {
         let round = services.applied().epoch;
         let highest = Ballot { round, node: NodeId::new(i32::MAX.cast_unsigned()).unwrap_or(id) };
@@ -140,7 +144,8 @@ impl Clock {
         }
     }
 
-    /// A new leader starts from its lower bound, so that time without a leader counts, but not before its latest entry.
+    /// The log time at which a new leader starts. It uses its lower bound, so that time without a leader counts too.
+    /// The result is never before `latest_ms`, the time of its latest entry.
     fn start_time_ms(&self, latest_ms: u64) -> u64 {
         let known = self.known.filter(|_| !mutant!(LeaderlessTimeLost));
         known.map_or(latest_ms, |known| known.bound_at(self.now_ms).max(latest_ms))
@@ -204,7 +209,7 @@ mod tests {
         for from in [0, 1].repeat(10) {
             let sender = nodes[from].0.id;
             for effect in nodes[from].1.drain().collect::<Vec<_>>() {
-                // The election would prefer node 2.
+                // Delivers only log messages, because the election would otherwise make node 2 the leader.
                 if let Effect::Send { to, message: message @ Message::Log(_) } = effect {
                     let (receiver, out) = nodes.iter_mut().find(|(strong, _)| strong.id == to).unwrap();
                     receiver.on_message(sender, message, out);

@@ -25,7 +25,7 @@ pub(super) struct Deadlines {
     barrier: u64,
     /// Whether this leader has set the deadlines of the sessions opened in earlier epochs.
     has_inherited: bool,
-    /// The sessions as of the last tick.
+    /// A copy of the sessions from the last tick, used to find those opened or closed since.
     known: Sessions,
     ends: BTreeMap<u64, Deadline>,
     /// The sessions by [`Deadline::checked`].
@@ -41,7 +41,8 @@ pub(super) struct Deadlines {
 struct Deadline {
     /// The deadline, which a renewal extends.
     time_ms: u64,
-    /// The time of the next check, not after the deadline. A renewal leaves it unchanged, and so costs one lookup.
+    /// The time at which the session is next checked for expiry; never after the deadline. A renewal does not update
+    /// this field or the sorted index, so it costs only one lookup.
     checked: u64,
     /// Whether this leader has logged a renewal, or is about to.
     is_logged: bool,
@@ -100,7 +101,8 @@ impl Deadlines {
         }
     }
 
-    /// Renews a session without a command. Returns `false` if the caller must wait for an entry, and retry.
+    /// Renews a session without a command. Returns `false` if a log entry must be applied first; the caller must then
+    /// retry.
     pub(super) fn renew(&mut self, key: &SessionKey<'_>, sessions: &Sessions, applied: u64, now_ms: u64) -> bool {
         if self.ending.contains(&key.id) || !self.is_current(applied) {
             return false;
@@ -171,14 +173,14 @@ fn deadline_after(time_ms: u64, ttl_ms: u64) -> u64 {
     time_ms.saturating_add(ttl_ms + 1)
 }
 
-/// The time at which a session was marked idle, from which its TTL counts. `None` if it is not idle, or an unapplied
-/// entry has renewed it.
+/// The time at which a session was marked as idle; a new leader counts the TTL from then. `None` if the session is not
+/// idle, or if an unapplied entry has renewed it.
 fn inherited_idle_time(sessions: &Sessions, id: u64, renewed: &BTreeSet<u64>) -> Option<u64> {
     sessions.idle_since(id).filter(|_| !renewed.contains(&id) && !mutant!(IdleTimeLost))
 }
 
-/// Whether a renewal needs a log entry. It does for an idle session, whose TTL the next leader would otherwise count
-/// from the time at which it was marked idle.
+/// Whether a renewal needs a log entry. The renewal of an idle session does. Otherwise the next leader would count the
+/// TTL from the idle mark, and expire the session too early.
 fn must_log_renewal(sessions: &Sessions, id: u64) -> bool {
     sessions.idle_since(id).is_some() && !mutant!(RenewalNotLogged)
 }
@@ -189,8 +191,8 @@ fn renewed_session<'a>(action: &Action<'a>) -> Option<SessionKey<'a>> {
 }
 
 impl Deadlines {
-    /// A renewal by its owner extends the deadline of a session. A session that has none yet gets its full TTL with the
-    /// next tick.
+    /// Extends a session's deadline, if the renewal comes from the session's owner. A session without a deadline is
+    /// left alone, because the next tick gives it its full TTL.
     fn extend(&mut self, key: &SessionKey<'_>, sessions: &Sessions, now_ms: u64) -> Option<&mut Deadline> {
         let ttl_ms = sessions.of(key).ok().filter(|_| !mutant!(SessionNotRenewed))?.ttl_ms;
         let end = self.ends.get_mut(&key.id)?;

@@ -20,13 +20,13 @@ use crate::log::Log;
 use crate::service::reply::Reply;
 use crate::types::NodeId;
 
-/// How long a leader with a nearly full disk lets others lead, in ticks: long enough for several elections, because the
-/// next winner's disk may be full too, and shorter than a client's wait.
+/// How long a leader with a nearly full disk stays out of elections, in ticks. The period covers several elections,
+/// because the next winner's disk may be full too. It is shorter than a client's deadline.
 const YIELD_TICKS: u64 = 200;
 /// The minimum interval between two periods in which a leader with a nearly full disk yields, in ticks.
 const YIELD_AGAIN_TICKS: u64 = 2000;
 
-/// Whether a node's disk is nearly full, and when the node therefore yields its leadership.
+/// Whether a node's disk is nearly full, and the period during which the node gives up leadership for that reason.
 #[derive(Debug, Clone, Default)]
 pub(super) struct DiskState {
     is_low: bool,
@@ -52,8 +52,8 @@ impl DiskState {
         self.is_low && log.leads().is_some()
     }
 
-    /// A leader whose disk is low yields leadership, unless it has recently done so. It first commits the entries that
-    /// it has sent.
+    /// Makes a leader with a nearly full disk give up leadership, unless it has recently done so. The leader waits
+    /// until the entries that it has sent are committed.
     pub(super) fn yield_if_full(&mut self, log: &Log, now_ticks: u64) {
         if self.should_yield(log, now_ticks) && !log.is_writing() {
             self.yields_until = Some(now_ticks + YIELD_TICKS);
@@ -65,7 +65,7 @@ impl DiskState {
         self.yields_until.is_some_and(|until| now_ticks < until) && log.members().len() > 1
     }
 
-    /// Whether another node may soon lead, and take the commands that this one refuses.
+    /// Whether another node may soon become leader, and could then append the commands that this node refuses.
     pub(super) fn others_may_lead(&self, log: &Log, now_ticks: u64) -> bool {
         self.should_yield(log, now_ticks) || self.yields(log, now_ticks)
     }

@@ -14,7 +14,7 @@ use crate::types::{Ballot, NodeId};
 /// How many calls are tracked.
 const MAX_CALLS: usize = 1 << 16;
 
-/// The calls forwarded in the last epoch that this node led, whatever their outcome.
+/// The calls that peers have forwarded to this node in the last epoch that it led, whatever their outcome.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Forwarded {
     epoch: Option<Ballot>,
@@ -48,7 +48,8 @@ impl Forwarded {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
 impl Forwarded {
-    /// A leader takes a forwarded call only on its first arrival, and only if it names this epoch or none.
+    /// Whether the leader should append a forwarded call. The call must not be a duplicate, and must name either the
+    /// current epoch or no epoch.
     pub(super) fn is_new(&mut self, from: NodeId, id: u64, epoch: Option<Ballot>) -> bool {
         ((epoch.is_none() || epoch == self.epoch) && self.insert((from, id))) || mutant!(ForwardsHeardTwice)
     }
@@ -77,7 +78,7 @@ pub(crate) mod tests {
             // From a node of an earlier version, which does not name the epoch.
             (9, None, 1),
             (9, None, 0),
-            // Sent to this node before its restart; it may have taken the call then.
+            // This call was sent before the node restarted, so the node may already have appended it.
             (10, Some(earlier), 0),
         ] {
             let message = Message::Forward { id, epoch, command: command.clone() };

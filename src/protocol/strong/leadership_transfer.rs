@@ -5,7 +5,8 @@ use crate::Out;
 use crate::log::Log;
 use crate::types::NodeId;
 
-/// The retry interval of a transfer request, in ticks: there may be no leader, or the target may not take over at once.
+/// How often a transfer request is repeated, in ticks. A request can fail because there is no leader, or because the
+/// target does not take over at once.
 pub(super) const RETRY_TICKS: u64 = 20;
 
 /// A transfer that this node keeps requesting until its target leads.
@@ -156,9 +157,9 @@ pub(crate) mod tests {
         }
     }
 
-    /// Guards against two bugs. Nodes that keep requesting a completed transfer take leadership from each other for
-    /// seconds. And a deposed leader may report its predecessor as leader, because that node's last heartbeat is
-    /// recent.
+    /// Guards against two bugs. First, nodes that keep requesting a completed transfer take leadership from each other
+    /// for seconds. Second, a deposed leader may report its predecessor as leader, because the predecessor's last
+    /// heartbeat is recent.
     #[test]
     pub(crate) fn consecutive_transfers_take_one_epoch_each_and_are_stable() {
         ThreeNodes::with_leader(1).transfer_in_every_way(3);

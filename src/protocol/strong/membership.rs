@@ -29,7 +29,8 @@ use crate::service::command::{Action, Command as ServiceCommand, V7, version};
 use crate::service::reply::Reply;
 use crate::types::{Ballot, NodeId};
 
-/// How long the response to an addition waits for the new node to confirm its membership, in ticks.
+/// How long the leader delays its response to `cluster.add` while it waits for the new node to confirm its membership,
+/// in ticks.
 const CONFIRM_TICKS: u64 = 100;
 
 /// How long a membership change waits for a handoff before it is refused, in ticks.
@@ -90,7 +91,7 @@ impl Strong {
         let learners = self.services.learners();
         match change {
             _ if self.log.leads().is_none() => None,
-            // The state may lack learners that another leader has added.
+            // A new leader's applied state may still lack learners that an earlier leader has added.
             Change::Learn { .. } if self.log.is_commit_index_stale() => Some(ChangeRefusal::Busy),
             Change::Remove { node } if self.log.is_commit_index_stale() && !self.log.members().contains(*node) => {
                 Some(ChangeRefusal::Busy)
@@ -100,7 +101,8 @@ impl Strong {
         }
     }
 
-    /// Refuses a membership change with this reason, or returns the call to its sender if there is none.
+    /// Refuses a membership change for the reason `why`. If `why` is `None`, the call is handed back to its sender for
+    /// resubmission.
     pub(super) fn refuse_change(&mut self, origin: Origin, why: Option<ChangeRefusal>, out: &mut Out) {
         match (origin, why) {
             (origin, None) => self.return_call(origin, None, out),
@@ -129,7 +131,8 @@ impl Strong {
         if learns { self.propose(Action::Learner { node, address: None }) } else { None }
     }
 
-    /// Removes a node from the learners. Returns whether it was only a learner, so that its removal is complete.
+    /// Removes a node from the learners. Returns `true` if the node was not also a member, so that no membership change
+    /// is needed.
     fn remove_learner(&mut self, origin: Origin, node: NodeId) -> bool {
         let Some((epoch, slot)) = self.unlist_learner(node) else { return false };
         let is_all = !self.log.members().contains(node);
@@ -154,7 +157,8 @@ impl Strong {
 
     // The cluster ID, and the handoff of acceptors.
 
-    /// Sets the initial members, whether they are known or only assumed, and the ID to propose.
+    /// Sets the initial members, and the cluster ID that this node would propose. `is_known` is `false` if the members
+    /// are only assumed.
     pub(crate) fn identify(&mut self, initial: &Membership, is_known: bool, candidate: Option<ClusterId>) {
         self.log.set_initial_members(initial);
         (self.master.knows_initial, self.master.candidate) = (is_known, candidate);
@@ -165,7 +169,8 @@ impl Strong {
         self.master.applied_id
     }
 
-    /// Campaigns. A new cluster gets its ID with the first entry, unless a member runs an earlier release.
+    /// Starts a campaign for a new epoch. In a new cluster, the epoch's first entry sets the cluster ID, unless a
+    /// member runs an earlier release.
     pub(super) fn campaign(&mut self, out: &mut Out) {
         let id = self.master.candidate.filter(|_| !self.bully.has_older_peer());
         self.log.set_first_entry(id.map_or(Command::Noop, Command::Identify));
@@ -190,8 +195,9 @@ impl Strong {
         assigned.previous().or_else(current).filter(|_| self.acceptors_follow())
     }
 
-    /// Whether a handoff of acceptor state is pending that the current members can complete on their own. If an earlier
-    /// release replaced members, the handoff may depend on removed nodes, and must then not block membership changes.
+    /// Whether a handoff of acceptor state is pending, and the current members can complete it on their own. If an
+    /// earlier release has replaced members, the handoff may depend on removed nodes. Such a handoff must not block
+    /// membership changes.
     fn awaits_handoff(&self) -> bool {
         self.handoff_source().is_some_and(|previous| {
             let previous = previous.members();
@@ -208,8 +214,8 @@ impl Strong {
         self.breaks_quorum(change).then_some((ChangeRefusal::NoMajority, MAJORITY_TICKS))
     }
 
-    /// Whether a membership change would leave no live majority. A member that gets a new, untested address does not
-    /// count as live. An added node does, because it must catch up first.
+    /// Whether a membership change would leave no live majority. A member whose address changes does not count as live,
+    /// because the new address is untested. An added node counts as live, because it must catch up before it is added.
     fn breaks_quorum(&self, change: &Change) -> bool {
         let untried = match change {
             Change::Add { .. } | Change::Learn { .. } => return false,

@@ -39,7 +39,7 @@ pub enum Message {
         #[serde(rename = "unchanged")]
         why: ChangeRefusal,
     },
-    /// The result of a forwarded call; without a reply the command did not become an entry, and will not.
+    /// The result of a forwarded call. If `reply` is `None`, the leader has not appended the command and never will.
     #[serde(rename = "log.answer")]
     Answer {
         /// The receiver's number for the call.
@@ -94,20 +94,21 @@ pub enum Message {
 }
 
 impl Message {
-    /// Whether the transport must not resend this message when it does not know whether it arrived. A duplicate
-    /// membership change would be refused because of the original. A duplicate refusal could fail a later attempt on a
-    /// node of an earlier version, which ignores its epoch. A forwarded command may arrive twice: see `forwarded.rs`.
+    /// Whether the transport must not resend this message when delivery is uncertain. A duplicate membership change
+    /// would be refused, because the original is already in progress. A duplicate refusal could fail a later attempt,
+    /// because nodes of an earlier version ignore the refusal's epoch. A forwarded command may safely arrive twice: see
+    /// `forwarded.rs`.
     #[must_use]
     pub const fn is_sent_once(&self) -> bool {
         matches!(self, Self::Change { .. } | Self::Unchanged { .. } | Self::Answer { reply: None, .. })
     }
 
-    /// The size of its command, reply or list, in bytes.
+    /// The size of this message's command, reply or session list, in bytes.
     pub(crate) fn weight(&self) -> usize {
         match self {
             Self::Forward { command, .. } => command.len(),
             Self::Answer { reply, .. } => reply.as_ref().map_or(0, Vec::len),
-            // The maximum size of an ID in XML.
+            // Counts each session ID with its maximum size in XML.
             Self::Renew { sessions: SessionIds::Many(ids), .. } => ids.len() * 48,
             _ => 0,
         }

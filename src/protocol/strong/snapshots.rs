@@ -88,7 +88,8 @@ impl Compaction {
         let (since, is_sending_snapshot) = (applied.saturating_sub(kept), log.is_sending_snapshot());
         let many = since >= entries.max(services.keys() / 8) && !is_sending_snapshot;
         let bytes = if is_sending_snapshot { bytes.saturating_mul(TRANSFER_LOG_FACTOR) } else { bytes };
-        // The tail that is kept for lagging followers must not trigger the next snapshot.
+        // Triggers by size only if there are more entries than the tail kept for lagging followers. Otherwise a large
+        // tail would trigger snapshots endlessly.
         let heavy = durable.entries.weight() >= bytes && since > tail;
         if (many || heavy)
             && let Some(due) = Due::capture(services, applied, log)
@@ -125,7 +126,8 @@ impl Due {
         Some(Self { slot, hash: log.durable().entries.hash_at(slot)?, services: services.clone() })
     }
 
-    /// The slot and hash at which the snapshot was taken, however many entries were applied while it was written.
+    /// The slot and chain hash at which the snapshot was taken. Entries that were applied while it was being written do
+    /// not change them.
     fn position(&self, log: &Log, applied: u64) -> Option<(u64, u64)> {
         if !mutant!(SnapshotOfLaterSlot) {
             return Some((self.slot, self.hash));
@@ -256,7 +258,8 @@ pub(super) mod tests {
         alone
     }
 
-    /// Otherwise a node that fetches a large state under load would never have all of it.
+    /// If the source replaced its snapshot during a transfer, a node that fetches a large state under load would never
+    /// finish.
     #[test]
     fn no_snapshot_is_due_during_snapshot_transfer() {
         let mut alone = serving_snapshot();
@@ -280,8 +283,8 @@ pub(super) mod tests {
         assert!(alone.strong.take_due().is_some());
     }
 
-    /// While the rows of an incomplete fetched snapshot are written, the log may reach the same slot through
-    /// replication.
+    /// While the rows of a partly fetched snapshot are being written, normal replication may bring the log to the same
+    /// slot. The partial state must not then be installed.
     #[test]
     fn partial_state_is_not_installed_as_snapshot() {
         let mut alone = SingleNode::new();

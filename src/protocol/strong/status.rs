@@ -13,21 +13,21 @@ pub struct StrongStatus {
     /// The coordinator, if one is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub leader: Option<NodeId>,
-    /// Its epoch.
+    /// The coordinator's epoch.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub epoch: Option<Ballot>,
     /// The phase in the election: looking, electing, yielding, won, following, coordinating.
     pub state: String,
-    /// Whether it is connected to a majority in both directions.
+    /// Whether the node is connected to a majority in both directions.
     pub eligible: bool,
-    /// The nodes with which it has a connection in both directions.
+    /// The peers to which the node is connected in both directions.
     pub hears: Vec<NodeId>,
-    /// Whether it is a member, by its log.
+    /// Whether the node is a member, according to its own log.
     pub member: bool,
-    /// Whether it is a learner: it replicates the log and serves reads, but has no vote.
+    /// Whether the node is a learner, which replicates the log and serves reads, but has no vote.
     #[serde(default)]
     pub learner: bool,
-    /// Whether it may vote: not while its durable state is lost or corrupt.
+    /// Whether the node may vote. It may not while its durable state is lost or corrupt.
     pub votes: bool,
     /// The last slot of its log.
     pub length: u64,

@@ -37,7 +37,7 @@ use crate::types::NodeId;
 /// Decides, from the members' versions, which commands the log may take and in which encoding.
 #[derive(Clone, Copy)]
 pub(super) struct Versions<'a> {
-    /// The source of the versions that the members have reported.
+    /// The election, which knows the versions that the members have reported in their heartbeats.
     pub(super) bully: &'a Bully,
     pub(super) log: &'a Log,
     pub(super) services: &'a Services,
@@ -49,7 +49,7 @@ pub(super) struct Versions<'a> {
 enum FirstCommand<'a> {
     Is(&'a [u8]),
     Pending,
-    /// A snapshot or a gap hides whether there was one.
+    /// It is unknown whether the log had a command, because its beginning is compacted or corrupt.
     Unknown,
 }
 
@@ -65,7 +65,8 @@ impl Versions<'_> {
         self.too_old_for(version).is_none()
     }
 
-    /// The version of the log's first command, or the one that it will get; 0 if that is not known.
+    /// The version of the log's first command. If there is no command yet, the version that the first one will get. 0
+    /// if the version is unknown.
     fn first_version(&self) -> u8 {
         match self.first_command() {
             FirstCommand::Is(command) => version(command),
@@ -101,8 +102,8 @@ impl Versions<'_> {
         self.should_raise_version() && !matches!(self.first_command(), FirstCommand::Pending)
     }
 
-    /// Converts a command for the log: to its legacy form while a member needs that, or to a newer version to raise the
-    /// cluster's.
+    /// Converts a command before it is appended. The command gets its legacy form while a member needs that form. It
+    /// gets a newer version if it is to raise the cluster's version.
     pub(super) fn convert_for_log(&self, mut command: Arc<[u8]>) -> Arc<[u8]> {
         if let Some(sent) = decode_non_legacy(&command) {
             let for_legacy = !self.has_non_legacy_entry() && !self.all_support(ADDITIONS);
@@ -312,7 +313,8 @@ mod tests {
     #[test]
     fn retry_of_legacy_request_is_logged_in_legacy_form() {
         let mut alone = SingleNode::new();
-        // The entry is not applied yet, as when a new leader finds it in its predecessor's log.
+        // The entry is not applied yet. A new leader is in this situation when it inherits the entry from its
+        // predecessor.
         let legacy = with_id("me", 5, ACQUIRE);
         alone.strong.log.append(super::Command::Service(legacy.encode().into()));
         for is_applied in [false, true] {
@@ -349,7 +351,8 @@ mod tests {
         let mut newer = encoded(Action::Expire);
         newer[0] = VERSION + 1;
         let length = alone.strong.log().durable().length();
-        // This leader does not append it, but a newer leader may have done so earlier.
+        // This leader does not append the unsupported command, but an earlier leader with a newer build may have
+        // appended it.
         alone.step(|strong, out| strong.command(RequestId(2), newer.clone(), false, 100, out));
         assert_eq!(alone.strong.log().durable().length(), length);
         let before = alone.strong.services().clone();

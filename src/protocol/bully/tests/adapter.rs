@@ -38,7 +38,7 @@ pub(super) struct BullyAdapter {
     before: Option<(Phase, Option<u64>)>,
     /// Whether the heartbeats of the current step are the periodic ones.
     is_periodic: bool,
-    /// For each candidate: its epoch, when it requested that, and the promises that it has received.
+    /// For each candidate: the epoch that it has requested, the tick of the request, and the nodes that have promised.
     preparing: BTreeMap<NodeId, (Ballot, u64, BTreeSet<NodeId>)>,
     promised: BTreeMap<Ballot, BTreeSet<NodeId>>,
     /// Every epoch with a coordinator, in the order in which they began.
@@ -223,7 +223,8 @@ impl BullyCluster {
         self.nodes.get(&id).and_then(Bully::coordinator).map(|(_, epoch)| epoch)
     }
 
-    /// Crashes a node. Nodes with a link in both directions see their connections closed, unless the whole machine failed.
+    /// Crashes a node. Peers that are linked to it in both directions see its connections close. With `silently`, the
+    /// whole machine fails, and the peers see nothing.
     pub(super) fn kill(&mut self, id: NodeId, silently: bool) {
         self.crash(id);
         self.adapter.preparing.remove(&id);

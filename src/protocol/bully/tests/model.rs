@@ -40,7 +40,7 @@ const LONG_TIMEOUT: u64 = MIN_SILENCE_TICKS;
 pub(crate) enum Input {
     /// The node's clock advances by this number of ticks.
     Elapse(u64),
-    /// The first message of this peer arrives, sent when it had just started.
+    /// This peer's first heartbeat after its start arrives.
     Greeting(NodeId),
     /// The connections of this peer are closed, because it has crashed or only appears to have.
     Disconnected(NodeId),
@@ -50,16 +50,17 @@ pub(crate) enum Input {
 #[derive(Debug, Clone)]
 pub(crate) struct Elector {
     strong: Strong,
-    /// The highest epoch that this node had promised at its start, or has requested since.
+    /// The highest epoch that this node had promised when it started, or has requested since. Its next epoch must be
+    /// higher.
     floor: Option<Ballot>,
-    /// The last epoch that it requested.
+    /// The last epoch that this node has requested.
     asked: Option<Ballot>,
-    /// The number of its last election, and how often it was a candidate.
+    /// The number of this node's last election, and how often it has been a candidate.
     number: u64,
     candidacies: u8,
     /// The epoch of the initial coordinator, if there was one.
     origin: Option<Ballot>,
-    /// The first rule that it has violated.
+    /// The first election rule that this node has violated.
     violation: Option<&'static str>,
 }
 
@@ -71,7 +72,7 @@ impl Hash for Bully {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         (self.id, self.now, self.rank, self.may_lead, &self.peers, &self.phase, self.known).hash(hasher);
         (self.number, self.victory, self.polled_at, self.next_beat, &self.last_beat, self.next_forced).hash(hasher);
-        // The generator's next value represents its state.
+        // Hashes the random generator's next output, as a substitute for its internal state.
         self.rng.clone().next_u64().hash(hasher);
     }
 }
@@ -145,13 +146,14 @@ impl Elector {
         }
     }
 
-    /// The epoch in which it coordinates.
+    /// The epoch in which this node is coordinator.
     fn coordinates(&self) -> Option<Ballot> {
         self.strong.bully().own_epoch()
     }
 }
 
-/// Whether this is a heartbeat that requests no response: a response if it goes to one node, otherwise a broadcast.
+/// Whether an effect sends a heartbeat that requests no response. Such a heartbeat is itself a response if it goes to
+/// one node, and otherwise a broadcast.
 fn is_plain_heartbeat(effect: &Effect) -> bool {
     matches!(effect, Effect::Send { message: HostMessage::Bully(Message::Heartbeat(beat)), .. } if !beat.asks)
 }
@@ -349,7 +351,7 @@ fn highest_node() -> NodeId {
     node(8002)
 }
 
-// Events that must occur in some run, or the exploration proves little.
+// Events that must each occur in at least one run. They show that the model reaches the interesting cases.
 
 const ANY_NODE_WINS: Named = ("a coordinator is chosen", |_, state| coordinators(state).next().is_some());
 
@@ -482,7 +484,8 @@ fn false_suspicion() -> World<Elector> {
     three_nodes(stable_node, &[8000, 8001].map(|id| (id, Input::Disconnected(highest_node()), 1)))
 }
 
-/// The coordinator crashes and restarts; one follower notices, or suspects it before.
+/// A model in which the coordinator crashes and restarts. One follower sees it disconnect, either after the crash or,
+/// wrongly, before.
 fn crash_seen_by_one() -> World<Elector> {
     one_candidate(with_coordinator_crash(three_nodes(stable_node, &[(8001, Input::Disconnected(highest_node()), 1)])))
 }
@@ -521,13 +524,13 @@ pub(crate) fn the_coordinator_dies() {
     assert_eq!(explore_all(crash_seen_by_one(), &[WIN_AFTER_CRASH, SUSPICION_ENDS]), 1_447_910);
 }
 
-/// Too large for CI.
+/// This model has too many states to explore in CI.
 pub(crate) fn the_coordinator_is_cut_off() {
     // Neither of these two explorations has been run to its end yet, so their numbers of states are not fixed.
     assert!(explore_all(isolated_coordinator(), &[COORDINATOR_RESIGNS, LOWER_ID_WINS]) > 1);
 }
 
-/// Too large for CI.
+/// This model has too many states to explore in CI.
 pub(crate) fn both_followers_see_the_coordinator_die() {
     assert!(explore_all(crash_seen_by_both(), &[LOWER_ID_WINS, WIN_AFTER_CRASH, TWO_COORDINATORS]) > 1);
 }

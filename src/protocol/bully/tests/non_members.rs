@@ -116,7 +116,8 @@ pub(crate) fn removed_node_with_a_stale_log_is_ignored() {
     assert!(winners.contains(&2) && !winners.contains(&3), "{winners:?}");
 }
 
-/// Two nodes, each of which considers only the other one a member, do not respond to each other's responses.
+/// Each of two nodes considers only the other one a member. They must not keep responding to each other's heartbeat
+/// responses.
 #[test]
 pub(crate) fn heartbeat_responses_do_not_loop() {
     let mut cluster = with_logs(&[(1, &[2, 3], 2), (2, &[1, 3], 1), (3, &[1, 2, 3], 3)]);

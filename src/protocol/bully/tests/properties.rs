@@ -8,7 +8,7 @@ use super::adapter::BullyCluster;
 use super::node;
 use crate::types::{Ballot, NodeId};
 
-/// The time limit for electing a coordinator, in ticks. It must then stay coordinator for ten times as long.
+/// The time limit for electing a coordinator, in ticks. The winner must then stay coordinator for ten times as long.
 const BOUND: u64 = 150;
 const SEEDS: u64 = 3;
 /// An election among n nodes may take this many times n² messages.
@@ -69,7 +69,8 @@ fn running_cluster(count: u32, seed: u64) -> BullyCluster {
     cluster
 }
 
-/// Checks a topology twice: in effect from the start, and imposed on a fully connected cluster.
+/// Checks a network topology twice: once with the topology in place from the start, and once imposed on a running,
+/// fully connected cluster.
 fn check_topology(count: u32, links: &[(u32, u32)], core: &[u32]) {
     for seed in 0..SEEDS {
         for whole_first in [false, true] {
@@ -128,7 +129,8 @@ fn election_succeeds_with_one_node_down() {
     }
 }
 
-/// One node cannot receive, or cannot send, from before or after the first election. It may be the coordinator.
+/// One node, possibly the coordinator, can either not receive or not send. The fault begins before or after the first
+/// election.
 #[test]
 #[ignore = "slow"]
 fn one_way_isolation_of_a_node_leaves_a_stable_coordinator() {
@@ -260,8 +262,8 @@ fn failover_takes_bounded_time_and_messages() {
     }
 }
 
-/// All nodes are forced to start an election at once: each is a candidate once, and at most twice more in reaction to
-/// the others.
+/// All nodes are forced to start an election at the same time. Each node may be a candidate at most three times: once
+/// for its own election, and twice in reaction to the others.
 #[test]
 #[ignore = "slow"]
 pub(crate) fn forced_elections_do_not_cascade() {

@@ -68,16 +68,16 @@ impl Interpreter for BullyCluster {
     fn command(&mut self, name: &str, args: &mut Args<'_>) -> Fallible<String> {
         match name {
             "cluster" => *self = cluster(args)?,
-            // crash ID [silently]: the process ends; silently, no connections are closed
+            // `crash ID [silently]`: ends the node's process. With `silently`, its peers see no connection close.
             "crash" => self.kill(pos(args)?, args.next_pos() == Some("silently")),
             // disconnect AT PEER: AT suspects that PEER has crashed
             "disconnect" => self.disconnect(pos(args)?, pos(args)?),
             // stop | resume ID: the process is suspended, and incoming messages wait
             "stop" => _ = self.paused.insert(pos(args)?),
             "resume" => _ = self.paused.remove(&pos::<NodeId>(args)?),
-            // `know ID counter=N [epoch=B]`: sets the end of its log
+            // `know ID counter=N [epoch=B]`: sets the end of the node's log.
             "know" => self.set_log(pos(args)?, key(args, "epoch")?, key(args, "counter")?.unwrap_or(0)),
-            // promised ID B: its log promises this epoch to a candidate that no other node knows of
+            // `promised ID B`: makes the node's log promise epoch B to a candidate that no other node knows of.
             "promised" => self.set_promised(pos(args)?, pos(args)?),
             "elect" => self.elect(pos(args)?),
             // textbook | default ID: switches the mode at this node
@@ -105,7 +105,7 @@ impl Interpreter for BullyCluster {
                     }
                 }
             }
-            // cut FROM TO: in this direction
+            // `cut FROM TO`: cuts the link from FROM to TO, in that direction only.
             "cut" => self.cut(pos(args)?, pos(args)?),
             // only 8000-8001 8001-8002 ...: only these pairs are connected
             "only" => {

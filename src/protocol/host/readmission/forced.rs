@@ -54,8 +54,8 @@ impl Host {
         true
     }
 
-    /// Whether the recovery is forced, and all these nodes have responded about a part. Acknowledged writes may be lost then,
-    /// so the cluster gets a new ID.
+    /// Whether a forced recovery of this part can complete, because all nodes of `configuration` have responded.
+    /// Acknowledged writes may be lost in a forced recovery, so this also gives the cluster a new ID.
     pub(super) fn force(&mut self, part: Part, configuration: &Configuration, out: &mut Out) -> bool {
         let has_listened = self.clock.now_ticks >= LISTEN_TICKS || self.is_restoring();
         let nodes = configuration.nodes();

@@ -16,11 +16,11 @@ pub(super) struct HostAdapter {
     arguments: BTreeMap<NodeId, (bool, Members)>,
     /// The results of calls.
     pub(super) results: BTreeMap<RequestId, Done>,
-    /// The one-way delay in ticks, and a random addition.
+    /// The minimum one-way delay, and the maximum random extra delay, in ticks.
     pub(super) delay: (u64, u64),
-    /// The share of messages that are lost, and of those that are duplicated much later.
+    /// The probability that a message is lost. The same probability applies to a duplicate that arrives much later.
     pub(super) faults: f64,
-    /// Selects messages that are all lost.
+    /// A filter: the network drops every message for which it returns `true`.
     pub(super) is_lost: Option<fn(&Message) -> bool>,
 }
 
@@ -94,7 +94,7 @@ impl HostCluster {
         self.host(id).log().unwrap()
     }
 
-    /// Starts a node; it joins unless it is among its contacts.
+    /// Starts a node. If the node is not in its own contact list, it starts as a joining node.
     pub(super) fn boot(&mut self, id: u32, contacts: &[u32]) {
         self.boot_as(false, id, contacts);
     }

@@ -61,7 +61,7 @@ fn chosen_in(cluster: &mut HostCluster, id: u32, number: u64) -> Ballot {
     }
 }
 
-/// Both the learned values and the open instances take several pages.
+/// There are enough learned values and enough open instances that each kind needs several pages.
 #[test]
 pub(crate) fn a_wiped_node_votes_only_after_it_has_every_instance() {
     let mut cluster = HostCluster::of(&THREE, 1);
@@ -80,7 +80,7 @@ pub(crate) fn a_wiped_node_votes_only_after_it_has_every_instance() {
     assert_eq!((paxos.decided_count(), paxos.instance_count()), (900, 1200));
 }
 
-/// The old acceptors may be deleted as soon as the new one reports that it has copied their state.
+/// The copy must be durable, because the old acceptors may be deleted as soon as the new acceptor reports it.
 #[test]
 pub(crate) fn a_handoff_syncs_the_copied_archive() {
     let mut new = production(2, in_handoff(0), 2);
@@ -91,7 +91,8 @@ pub(crate) fn a_handoff_syncs_the_copied_archive() {
     assert!(new.recovery.finish_copying(&members(&[1])));
 }
 
-/// The response skips a value that the node had not synced when it sent the inquiry.
+/// The response omits a value that the node had when it sent the inquiry. The node had not synced that value, and has
+/// lost it in the crash.
 #[test]
 pub(crate) fn response_from_before_a_crash_does_not_complete_a_handoff() {
     let (old, late) = response_to(&mut production(2, in_handoff(1), 2));
@@ -122,7 +123,8 @@ fn fast_ballot_resumes_in_a_new_view_once_instances_are_copied() {
     assert_eq!(chosen_in(&mut cluster, 4, 6), fast);
 }
 
-/// A node that joins copies every value before it becomes an acceptor, if it ever does.
+/// A joining node copies every value before it becomes an acceptor, and it may never become one. Its cache must shrink
+/// meanwhile.
 #[test]
 fn non_acceptor_evicts_archived_instances() {
     let source = Arc::new(MockSource::default());
@@ -137,7 +139,8 @@ fn non_acceptor_evicts_archived_instances() {
     assert_eq!((host.decides(), host.paxos().instances().len()), (false, 7));
 }
 
-/// The new acceptor's log may not have the retirement yet.
+/// The handoff itself must carry the retired prefixes, because the new acceptor's log may not contain the retirement
+/// yet.
 #[test]
 pub(crate) fn a_handoff_copies_the_retired_prefixes() {
     let mut durable = in_handoff(0);

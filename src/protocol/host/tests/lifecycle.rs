@@ -31,7 +31,8 @@ fn find_leader(cluster: &HostCluster) -> Option<&Host> {
     cluster.nodes.values().find(|host| host.log().unwrap().leads().is_some())
 }
 
-/// Five members that grew from three. Node 1 and the joiners have a write that 2 and 3 lack; all are stopped.
+/// A stopped cluster that has grown from three members to five. Nodes 2 and 3 lack a write that node 1 and the two new
+/// members have.
 fn grown_cluster() -> HostCluster {
     let mut cluster = HostCluster::of(&THREE, 1);
     assert!(cluster.put(1, "old"));
@@ -260,7 +261,7 @@ fn empty_nodes_with_different_contact_lists_do_not_bootstrap() {
     assert!(THREE.into_iter().all(|id| !cluster.votes(id)));
 }
 
-/// The latency is not measured here, so only the back-off helps.
+/// This test does not set the measured latency, so only the election's back-off can lengthen the timeouts.
 #[test]
 pub(crate) fn elections_back_off_until_responses_arrive_in_time() {
     let mut cluster = HostCluster::of(&THREE, 1);
@@ -277,7 +278,7 @@ fn decisions_and_registers_survive_replacing_all_members() {
     cluster.call(1, register(Some("old"))).of::<Register>().unwrap().unwrap();
     assert_eq!(chosen(cluster.call(1, propose(0, "old"))), Some(Value::new("old")));
     cluster.boot(3, &THREE);
-    // The new members recover before the last write, so only the handoff can bring it to them.
+    // The new members finish recovery before the last write, so they can get that write only through the handoff.
     [4, 5, 6].into_iter().for_each(|id| cluster.boot(id, &[1]));
     cluster.run(200);
     cluster.call(1, register(Some("last"))).of::<Register>().unwrap().unwrap();

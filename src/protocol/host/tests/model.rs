@@ -94,7 +94,7 @@ impl ModelHost {
     }
 }
 
-/// Properties of all messages in a network.
+/// A summary of all messages in the network, from which the properties are checked.
 #[derive(Debug)]
 struct Shown {
     has_one_value_per_ballot: bool,
@@ -209,7 +209,8 @@ fn one_value_per_ballot(_: &World<ModelHost>, state: &ModelState) -> bool {
     state.network.shown.has_one_value_per_ballot
 }
 
-/// Any majority of the voting nodes must include the value of every acknowledged write and every read.
+/// Checks that every majority of the voting nodes still holds the value of each acknowledged write and each completed
+/// read.
 fn no_majority_misses_a_write(_: &World<ModelHost>, state: &ModelState) -> bool {
     let responses = state.events.iter().filter_map(|(_, response)| match response {
         ClientResponse::Written(timestamp) | ClientResponse::Read(Some(timestamp)) => Some(*timestamp),
@@ -241,7 +242,7 @@ const SAFETY: &[Named] = &[
     ("no invariant of a node is broken", node_invariants_hold),
 ];
 
-/// Events that must occur in some run, or the exploration proves little.
+/// Events that must each occur in at least one run. They show that the model reaches the interesting cases.
 const COVERAGE: &[Named] = &[("a wiped node recovers", |_, state| {
     state.nodes.iter().any(|node| node.losses > 0 && host(node).recovery.durable().life.incarnation > 0)
         && state.nodes.iter().all(|node| !node.subject.is_recovering())
@@ -326,7 +327,7 @@ fn writer_loss() -> World<ModelHost> {
     world([(1, Input::Write("A")), (2, Input::Write("B"))], 2)
 }
 
-/// More states than any of these explorations has.
+/// An upper bound on the number of states. Every exploration in this file stays below it.
 const MAX_STATES: usize = 4_000_000;
 
 /// Explores every state.

@@ -137,7 +137,7 @@ fn recovery_completes_after_the_only_holder_of_the_best_log_stops() {
     cluster.boot(wiped, &all);
     cluster.until("transfer", |cluster| cluster.log(wiped).is_fetching());
     cluster.stop(&[leader]);
-    // Otherwise the write is forwarded to the stopped leader.
+    // Waits for a new leader. Otherwise the next write would be forwarded to the stopped leader.
     cluster.run(50);
     cluster.boot(late, &all);
     cluster.adapter.is_lost = None;

@@ -38,7 +38,7 @@ pub(crate) fn recovering_node_does_not_send_state_that_it_has_lost() {
     }
 }
 
-/// Otherwise a new node and a corrupt one would convince each other that the cluster is new.
+/// If a corrupt node reported itself as empty, it and a new node would both conclude that the cluster is new.
 #[test]
 pub(crate) fn corrupt_node_does_not_report_itself_empty() {
     for is_corrupt in [false, true] {
@@ -49,7 +49,7 @@ pub(crate) fn corrupt_node_does_not_report_itself_empty() {
     }
 }
 
-/// The empty disk may have replaced one with votes.
+/// The empty disk may have replaced a disk that held votes, so the node must recover before it votes.
 #[test]
 fn corrupt_empty_node_votes_in_no_protocol() {
     let corruption = Corruption { table: "node".to_owned(), what: "a row".to_owned(), at: String::new() };
@@ -79,8 +79,8 @@ pub(crate) fn an_epoch_older_than_the_entries_is_noticed_at_the_start() {
     }
 }
 
-/// After a lab restart, a recovering node still does not know what it sent in this generation before its state loss.
-/// But an intact node must accept posts at once, or a lab would not work right after a restart.
+/// A lab restart must not end a recovery: the node still does not know what it sent in this generation before it lost
+/// its state. An intact node, however, must accept posts at once, or a lab would not work right after a restart.
 #[test]
 fn recovering_node_stays_recovering_after_a_lab_restart() {
     for forgotten in [BTreeSet::new(), [Part::Board].into()] {
@@ -93,8 +93,8 @@ fn recovering_node_stays_recovering_after_a_lab_restart() {
     }
 }
 
-/// Otherwise a node of a restored cluster would appear rolled back against the node with its ID in the old cluster, and
-/// would discard its state.
+/// A restored cluster reuses the node IDs of the old cluster. If the old boot IDs were kept, a restored node would
+/// appear to be rolled back, and would discard its state.
 #[test]
 fn entering_another_generation_clears_peer_boot_ids() {
     let id = |nonce| BootId { start: 1, nonce, ..BootId::default() };
@@ -123,7 +123,8 @@ pub(crate) fn state_loss_reported_by_a_third_node_voids_promises() {
     count_promises(&[(4, 0, true)]);
 }
 
-/// The new incarnation is saved, so later messages do not report it as new: the protocols must be notified at once.
+/// The protocols must be notified even though the message is ignored. The new incarnation is saved at once, so no later
+/// message would report it as new.
 #[test]
 pub(crate) fn state_loss_reported_in_an_ignored_message_voids_promises() {
     count_promises(&[(5, LOST, false), (5, 0, true)]);
@@ -171,8 +172,9 @@ fn inquiring_host(nodes: u32, parts: &[Part]) -> (Host, Durable) {
     (host, durable)
 }
 
-/// Node 2 responds, loses its state, and so no longer knows node 1's incarnation. Its next vote would form a majority
-/// with a vote that node 1 has lost, and that no response contains.
+/// Node 2 responds, and then loses its state, including its record of node 1's new incarnation. So its response must
+/// not count. Otherwise node 2's next vote could form a majority with a vote that node 1 has lost, and that no response
+/// contains.
 #[test]
 pub(crate) fn responses_from_before_a_state_loss_do_not_count() {
     let pages = [(Part::Single, Page::Single { rows: Vec::new(), more: false }), (Part::Log, log_page(None, 0, 0))];
@@ -190,8 +192,8 @@ pub(crate) fn responses_from_before_a_state_loss_do_not_count() {
     }
 }
 
-/// The node learns of five entries that it may have accepted, and its disk is full. If it later gets only the first one
-/// from its leader, it must not vote.
+/// The node learns that it may have accepted five entries, and then a save fails on its full disk. If the leader later
+/// sends only the first entry, the node must still not vote.
 #[test]
 pub(crate) fn log_recovery_inquires_again_after_a_full_disk() {
     let epoch = Ballot { round: 1, node: node(2) };
@@ -236,8 +238,8 @@ fn run_with_loopback(host: &mut Host, input: impl FnOnce(&mut Host, &mut Out)) -
     all
 }
 
-/// A leader appends a membership change, sends it to no node, and loses its log. It must not query only the members
-/// after that change, because its vote has counted in a quorum of the previous members.
+/// A leader appends a membership change, sends it to no peer, and loses its log. Its recovery must also query the
+/// members from before that change, because its vote has counted in their quorums.
 #[test]
 fn log_recovery_ignores_the_nodes_own_membership_entry() {
     let epoch = Ballot { round: 1, node: node(1) };
@@ -259,8 +261,8 @@ fn log_recovery_ignores_the_nodes_own_membership_entry() {
     assert!(!host.recovery().is_lost(Part::Log));
 }
 
-/// Node 2 appends the removal of 3, and crashes. 1 and 3 replace that entry, and choose others. Then 1 loses its log.
-/// It must query 3 too, although 2 reports only two members.
+/// Node 2 appends the removal of node 3, and crashes. Nodes 1 and 3 overwrite that entry, and commit further entries.
+/// Then node 1 loses its log. It must query node 3 too, although node 2 reports only two members.
 #[test]
 pub(crate) fn removed_member_is_queried_until_its_removal_is_chosen() {
     let epoch = Ballot { round: 1, node: node(2) };
@@ -287,7 +289,7 @@ pub(crate) fn removed_member_is_queried_until_its_removal_is_chosen() {
     }
 }
 
-/// Both members were wiped while a third node was joining, which has the only copy of the log.
+/// Both members were wiped while a third node was joining. That third node now has the only copy of the log.
 #[test]
 fn bootstrap_waits_for_a_caller_even_if_its_message_was_ignored() {
     let life = BootId { start: 1, ..BootId::default() };

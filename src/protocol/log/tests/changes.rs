@@ -172,7 +172,7 @@ pub(crate) fn leader_removing_itself_continues_without_its_own_vote() {
     assert_eq!((one.committed(), one.log.leaving()), (1, Some(node(1))), "one of two has the repetition");
     one.acknowledge(3);
     assert_eq!((one.committed(), one.log.leaving()), (3, None));
-    // As a non-member it does not try to lead again.
+    // The node is no longer a member, so it does not campaign again.
     one.step(|log, _| log.resign());
     one.step(Log::campaign);
     assert!(one.receivers_of(|message| matches!(message, Message::Prepare { .. })).is_empty());
@@ -195,7 +195,7 @@ fn removed_node_is_replicated_to_until_it_learns_of_removal() {
         one.step(Log::on_tick);
     }
     assert!(!one.log.correspondents().contains_key(&node(3)));
-    // Its later messages no longer count.
+    // The removed node's later messages no longer count.
     one.step(|log, _| _ = log.append(Command::Noop));
     one.acknowledge(3);
     assert_eq!(one.committed(), 3);
@@ -246,7 +246,8 @@ fn truncation_restores_previous_membership() {
     let entries = vec![first.clone(), second];
     one.receive(2, Message::Accept { epoch: epoch(1, 2), began, after: 0, hash: 0, entries, committed: 1 });
     assert_eq!(one.log.members().len(), 4);
-    // The next leader never had the change, and this node does not consider it a member, but accepts its messages.
+    // The next leader never received the membership change. This node does not consider that leader a member, but still
+    // accepts its messages.
     let other = Entry::after(first.hash, epoch(2, 7), Command::Noop);
     let began = Some(Beginning { accepted: Some(epoch(1, 2)), length: 1, start: 2 });
     let (after, hash, entries) = (1, first.hash, vec![other]);
@@ -286,8 +287,8 @@ fn late_fetch_does_not_truncate_committed_entries() {
     assert_eq!((one.log.durable().length(), one.committed()), (5, 5));
 }
 
-/// A leader discards unflushed entries when it steps down, and fails their calls as definite. So no follower may have
-/// fetched them.
+/// A leader that steps down discards its unflushed entries, and reports a definite failure for their calls. So it must
+/// never serve those entries to a follower.
 #[test]
 fn unflushed_entries_are_neither_served_nor_reported() {
     let mut one = TestNode::elected(3, &[2, 3]);
@@ -302,7 +303,8 @@ fn unflushed_entries_are_neither_served_nor_reported() {
             other => panic!("{other:?}"),
         }
     };
-    // It does not report them either: a node that has lost its log would wait for them forever.
+    // The leader does not report unflushed entries to a recovering node either, because that node would wait for them
+    // forever.
     let reported = |one: &TestNode| one.log.tell().unwrap().holds.length;
     assert_eq!((fetched(&mut one), reported(&one)), (1, 1), "the second entry is not flushed yet");
     one.step(Log::flush);
@@ -334,7 +336,8 @@ fn stale_accepted_does_not_stall_replication_after_compaction() {
     assert!(one.sent.iter().any(has_it), "{:?}", one.sent);
 }
 
-/// A leader that joined after this node's last entry is not in its log, so only a response reaches it.
+/// The leader joined the cluster after this node's last entry, so this node lacks the leader's address. Only a response
+/// can reach the leader.
 #[test]
 pub(crate) fn fetch_from_unknown_leader_is_retried_on_its_next_message() {
     let mut one = TestNode::new(3);
@@ -352,8 +355,8 @@ pub(crate) fn fetch_from_unknown_leader_is_retried_on_its_next_message() {
     assert!(asked(&mut one));
 }
 
-/// Otherwise nodes 1 and 3 could commit entries while node 2 does not know of node 3. If node 1 then lost its disk, it
-/// would recover from node 2 alone, and lose them.
+/// With only the new majority, nodes 1 and 3 could commit entries while node 2 does not know of node 3. If node 1 then
+/// lost its disk, it would recover from node 2 alone, and those entries would be lost.
 #[test]
 pub(crate) fn a_joint_configuration_commits_with_both_majorities() {
     let mut one = TestNode::elected(2, &[2]);

@@ -214,7 +214,7 @@ fn disconnected_follower_is_replaced_in_quorum_at_once() {
     let mut leader = Leader::new(thrifty());
     leader.append(1);
     leader.acknowledge(1, 2);
-    // Its replacement gets the missing entries before the next tick.
+    // The follower that replaces the disconnected one gets the missing entries before the next tick.
     let sent = leader.step(|log, _| log.disconnected(node(2)));
     assert_eq!(sent, accepts(&[3], 1, 1));
     leader.acknowledge(3, 2);

@@ -46,7 +46,7 @@ pub(crate) fn recovering_node_votes_only_with_all_entries_its_peers_accepted() {
     assert!(log.votes());
 }
 
-/// A recovering node may replace its log by a shorter one at any time after its promise.
+/// A recovering node's promise must not count, because the node may later replace its log by a shorter one.
 #[test]
 fn non_voting_promise_is_neither_adopted_nor_counted() {
     let (mut log, epoch) = candidate(DurableState::default());
@@ -71,8 +71,9 @@ fn candidate_among_five(entries: Vec<Entry>) -> (Log, Ballot) {
     (log, epoch)
 }
 
-/// Nodes 2, 4 and 5 have chosen an entry. Node 2 promises while it recovers, and again afterwards. If the first promise
-/// arrives last, the candidate must not count the vote with the empty log, and begin without the entry.
+/// Nodes 2, 4 and 5 have chosen an entry. Node 2 promises once with an empty log while it recovers, and again after
+/// recovery. If the first promise arrives last, it must not replace the second. Otherwise the candidate would begin its
+/// epoch without the chosen entry.
 #[test]
 pub(crate) fn voting_promise_overrides_non_voting_one_in_any_order() {
     let empty = Holding { accepted: None, length: 0, committed: 0 };
@@ -106,7 +107,8 @@ pub(crate) fn commit_index_in_promise_is_not_adopted() {
     assert_eq!((log.leads(), log.durable().committed), (Some(epoch), 0));
 }
 
-/// A candidate may still rely on a promise that this node made before it lost its state.
+/// The node must adopt its peers' highest promise, because a candidate may still rely on a promise that the node made
+/// before it lost its state.
 #[test]
 pub(crate) fn recovering_node_inherits_highest_promised_epoch() {
     let epoch = |round| Ballot { round, node: node(2) };
@@ -165,8 +167,8 @@ pub(crate) fn gap_is_filled_only_by_entries_with_matching_hash() {
     }
 }
 
-/// No node can fill the gap, and the epoch's first message arrives again. The node must not truncate its log at the gap
-/// and vote with the remainder.
+/// No node can fill the gap, and the epoch's first Accept arrives a second time. The node must not truncate its log at
+/// the gap and then vote with the shortened log.
 #[test]
 pub(crate) fn entries_after_gap_are_not_truncated_within_their_epoch() {
     let epoch = Ballot { round: 1, node: node(2) };
@@ -199,8 +201,8 @@ fn follower_with_stale_accepted_epoch_accepts_leaders_log() {
     assert_eq!(accepted_length(&mut log, accept), Some(5));
 }
 
-/// If two of three nodes have gaps, and the third has compacted those entries, the cluster could otherwise never elect
-/// a leader again.
+/// Two of three nodes may have gaps whose entries the third node has compacted. Unless a snapshot can fill a gap, such
+/// a cluster could never elect a leader again.
 #[test]
 fn snapshot_replaces_gap_that_peers_have_compacted() {
     let epoch = Ballot { round: 1, node: node(2) };

@@ -16,7 +16,7 @@ type LogCluster = Cluster<LogAdapter>;
 struct LogAdapter {
     initial_members: Members,
     options: Options,
-    /// The percentage of messages that are lost, and of those that are duplicated.
+    /// The percentage of messages that are lost. The same percentage is duplicated.
     loss: u32,
     /// The epoch in which the node led before the current step, and its commit index.
     before: (Option<Ballot>, u64),
@@ -192,7 +192,7 @@ impl LogCluster {
         };
         let live = self.nodes.values().map(Log::durable);
         if !self.disks.values().map(|disk| &disk.log).chain(live).any(effective) {
-            // Its process has ended, which closes the connections of its messages in flight.
+            // The wiped node's process has exited and its connections are closed, so its messages in flight are lost.
             self.in_flight.retain(|envelope| envelope.sender.from != id);
             self.disk_mut(id).log = DurableState::default();
             self.start(id);
@@ -322,7 +322,7 @@ fn logs_agree_under_random_faults() {
         installs += installed;
         changes += changed;
     }
-    // Ensures that the runs are meaningful.
+    // Checks that the runs did enough work for the test to be meaningful.
     let totals = format!("{slots} {epochs} {reads} {installs} {changes}");
     assert!(slots > 3000 && epochs > 600 && reads > 300 && installs > 50 && changes > 300, "{totals}");
 }

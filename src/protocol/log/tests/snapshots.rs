@@ -29,8 +29,8 @@ fn fetch_message(mut out: Out) -> Option<Message> {
     })
 }
 
-/// Transfers a snapshot to a node with a gap; returns the installed snapshot and the number of chunks. `later` is a
-/// chunk number, and a second source that takes over from that chunk on.
+/// Transfers a snapshot to a node with a gap, and returns the installed snapshot and the number of chunks. If `later`
+/// is set, it holds a chunk number and a second source, which replaces the first source from that chunk on.
 fn transfer(mut source: Log, mut later: Option<(usize, Log)>, is_old: bool) -> (Snapshot, usize) {
     let original = chain(Ballot { round: 1, node: node(2) }, 9);
     let mut log = log_with_gap(&original[..4]);
@@ -76,7 +76,8 @@ fn newer_snapshot_replaces_partly_transferred_one() {
     }
 }
 
-/// Otherwise a node would write all of a large state at once when the last chunk arrives.
+/// If rows could not be written during the transfer, the node would have to write a large state all at once after the
+/// last chunk.
 #[test]
 fn received_rows_can_be_written_during_transfer() {
     let original = chain(Ballot { round: 1, node: node(2) }, 9);
@@ -93,7 +94,7 @@ fn received_rows_can_be_written_during_transfer() {
     assert!(taken.len() > 1 && taken.iter().all(|(slot, _, rows)| *slot == 6 && rows.is_part()), "{taken:?}");
 }
 
-/// Otherwise one slow sync on the source would discard everything received.
+/// If a repair restarted after each timeout, one slow disk sync on the source would discard all data received so far.
 #[test]
 fn repair_resumes_after_lost_chunk() {
     let original = chain(Ballot { round: 1, node: node(2) }, 9);

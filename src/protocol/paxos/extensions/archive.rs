@@ -31,7 +31,7 @@ use crate::paxos::{InstanceState, Message, Outcome, Paxos};
 use crate::types::{Ballot, Instance, NodeId, Value};
 use crate::{Out, Record};
 
-/// The size of the cache, and the overhead of each entry.
+/// The maximum size of the cache of learned values, and the overhead counted per entry, in bytes.
 pub(super) const CACHE_BYTES: usize = if cfg!(feature = "testing") && !cfg!(test) { 4 << 10 } else { 8 << 20 };
 const ENTRY_BYTES: usize = 256;
 /// The number of recent digests that are kept for comparison with a lagging peer.
@@ -47,25 +47,29 @@ pub trait Source: fmt::Debug + Send + Sync {
     /// The value of an instance.
     fn get(&self, instance: &Instance) -> Option<Known>;
 
-    /// A page of the values after `number`, with their numbers, in that order. Empty only at the end.
+    /// Returns a page of the values whose sequence number is above `number`, ordered by that number. The page is empty
+    /// only if no such value exists.
     fn after(&self, number: u64) -> Vec<(u64, Known)>;
 
-    /// A page of the values from `first` on, in name order. Empty only at the end.
+    /// Returns a page of the values from the instance name `first` on, in name order. The page is empty only if no such
+    /// value exists.
     fn named_from(&self, first: Bound<&str>) -> Vec<Known>;
 
-    /// The digest of the instances up to a number.
+    /// The digest of the instance names with a sequence number up to `number`.
     fn digest_at(&self, number: u64) -> u64;
 
     /// Whether a read has failed.
     fn has_failed(&self) -> bool;
 
-    /// The sum of [`hash_of_value`] over the archive as it was loaded, if that is known without reading it.
+    /// The sum of [`hash_of_value`] over all values that the archive held at load time. `None` if computing the sum
+    /// would require reading the archive.
     #[doc(hidden)]
     fn digest_of_values(&self) -> Option<u64> {
         None
     }
 
-    /// The total length of the loaded names and values, if that is known without reading them.
+    /// The total length of the names and values that the archive held at load time. `None` if computing it would
+    /// require reading the archive.
     #[doc(hidden)]
     fn bytes(&self) -> Option<u64> {
         None
@@ -84,7 +88,7 @@ pub fn hash_of_value(instance: &str, value: &[u8]) -> u64 {
     xxh3_64_with_seed(value, xxh3_64(instance.as_bytes()))
 }
 
-/// The size of a learned value for the byte limit.
+/// The number of bytes that a learned value counts towards the byte limit.
 pub(super) fn size_of(instance: &Instance, value: &Value) -> u64 {
     (instance.as_str().len() + value.as_str().len()) as u64
 }
@@ -96,19 +100,19 @@ pub struct Summary {
     pub last: u64,
     /// The number of values: less than `last` if a repair or a retirement has removed some.
     pub count: u64,
-    /// The digest of their instances.
+    /// The digest of the instance names in the prefix.
     pub digest: u64,
 }
 
 impl Summary {
     /// Adds the instance with this name and number.
     pub fn add(&mut self, number: u64, name: &[u8]) {
-        // 63 bits fit into an XML-RPC integer.
+        // Keeps only 63 bits, so that the digest fits into an XML-RPC integer.
         let digest = self.digest.wrapping_add(xxh3_64(name)) & (u64::MAX >> 1);
         *self = Self { last: number, count: self.count + 1, digest };
     }
 
-    /// Removes some instances. The others keep their numbers.
+    /// Subtracts the instances that `removed` summarises. The remaining instances keep their sequence numbers.
     #[doc(hidden)]
     pub const fn remove(&mut self, removed: Self) {
         self.count = self.count.saturating_sub(removed.count);
@@ -126,7 +130,7 @@ pub struct Archive {
 }
 
 impl Archive {
-    /// The values after a number with their numbers, in that order.
+    /// Iterates over the values whose sequence number is above `number`, ordered by that number.
     pub fn after(&self, mut number: u64) -> impl Iterator<Item = (u64, Known)> + '_ {
         let next_page = move || {
             let page = self.source.as_ref()?.after(number);
@@ -177,10 +181,10 @@ impl Hash for Archive {
 #[derive(Debug, Clone, Default)]
 pub(in crate::paxos) struct Sequence {
     archive: Archive,
-    /// The values that are only in the archive.
+    /// The summary of the values that were evicted from the cache, and are now only in the archive.
     evicted: Summary,
-    /// The values in memory, which follow the evicted ones. Each has the summary of the sequence up to and including
-    /// it.
+    /// The instances whose values are in memory; in the sequence they follow the evicted ones. Each instance is paired
+    /// with the summary of the sequence up to and including that instance.
     cached: VecDeque<(Instance, Summary)>,
     cached_bytes: usize,
     /// The digest and the total size of all values.
@@ -283,8 +287,8 @@ impl Paxos {
         self.ext.sequence.cached.len()
     }
 
-    /// Returns the state of an instance for a client. A decision that is not durable yet is saved first, so that the
-    /// node does not lose it later, even in a power failure.
+    /// Returns the state of an instance for a client. If the decision is not durable yet, the node saves it first. So a
+    /// decision that a client has seen survives even a power failure.
     pub fn tell(&mut self, instance: &Instance, out: &mut Out) -> Option<InstanceState> {
         let known = self.state(instance);
         if let Some((ballot, value)) = known.as_ref().and_then(|known| known.decided.clone()) {
@@ -293,7 +297,8 @@ impl Paxos {
         known
     }
 
-    /// The outcome of any call in an instance that is retired, or whose value this node has learned.
+    /// The outcome that every call gets if the instance is retired, or if this node has learned its value. `None` for
+    /// any other instance.
     pub(super) fn final_outcome(
         &mut self,
         instance: &Instance,
@@ -328,7 +333,8 @@ impl Paxos {
         (self.ext.sequence.summary().digest, self.ext.sequence.values)
     }
 
-    /// The digest of the values at the time when the digest of the names was `names`; `None` unless that was recently.
+    /// Returns the digest of the values as it was when the digest of the names equalled `names`. Only recent digests
+    /// are kept, so an older one gives `None`.
     pub(crate) fn digest_of_values(&self, names: u64) -> Option<u64> {
         let mut recent = iter::once(self.digests()).chain(self.ext.sequence.earlier.iter().copied());
         recent.find(|(known, _)| *known == names).map(|(_, values)| values)
@@ -361,7 +367,7 @@ impl Paxos {
         Archive { source, ..Archive::default() }
     }
 
-    /// Like [`Paxos::states_from`], with the retired instances that are not deleted yet.
+    /// Like [`Paxos::states_from`], but also includes retired instances that are not deleted yet.
     pub(super) fn stored_states_from(
         &self,
         first: Bound<&str>,
@@ -418,8 +424,9 @@ impl Paxos {
     pub(super) fn record_decision(&mut self, instance: &Instance, ballot: Ballot, value: &Value, out: &mut Out) {
         self.instances.entry(instance.clone()).or_default().decided = Some((ballot, value.clone()));
         let record = Record::Decide { instance: instance.clone(), ballot, value: value.clone() };
-        // The saved acceptances of a majority make the value chosen, but it may take a ballot to find them. A node that
-        // would not start one must sync the decision before it responds to a client.
+        // The decision record normally needs no sync: a majority has saved its acceptances, and a new ballot would find
+        // the value again. But without `finish_ticks` the node never starts such a ballot by itself, so it must sync
+        // the decision before it responds to a client.
         if self.proposers.contains_key(instance) && self.options.finish_ticks.is_none() {
             out.save(record);
         } else {
@@ -435,7 +442,8 @@ impl Paxos {
         out.note(Record::Archive { instance: instance.clone(), ballot, value: value.clone() });
     }
 
-    /// Makes the whole archive durable before any later effect, by saving one of its records again.
+    /// Makes the whole archive durable before any later effect. To force the sync, the node saves one archive record a
+    /// second time.
     pub(crate) fn sync_archive(&mut self, out: &mut Out) {
         if self.ext.is_archive_synced {
             return;
@@ -460,7 +468,7 @@ impl Paxos {
         }
     }
 
-    /// Handles a Prepare or an Accept in an archived instance, and returns whether the message was one.
+    /// Handles a Prepare or an Accept for an archived instance. Returns `false` for any other message.
     pub(super) fn respond_from_archive(&self, from: NodeId, message: &Message, out: &mut Out) -> bool {
         let (Message::Prepare { instance, ballot } | Message::Accept { instance, ballot, .. }) = message else {
             return false;

@@ -117,14 +117,15 @@ impl Paxos {
         }
     }
 
-    /// Whether a first ballot is waiting for responses. New proposals may then wait too, and form the next batch.
+    /// Whether a proposer's first ballot is still waiting for responses. If so, the driver may hold back new proposals,
+    /// so that they form the next batch.
     #[must_use]
     pub fn is_batch_in_flight(&self) -> bool {
         self.options.fast && self.proposers.values().any(|it| it.attempts == 1 && it.running().is_some())
     }
 }
 
-/// Removes the selected messages from the effects after the first `kept`.
+/// Removes the selected messages from the list of effects. The first `kept` effects are left untouched.
 fn take_sends<'a>(
     out: &'a mut Out,
     kept: usize,

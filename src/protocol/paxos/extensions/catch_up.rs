@@ -47,17 +47,19 @@ pub(super) const PAGE_BYTES: usize = 1 << 20;
 /// After this many consecutive pages without a new value, a recovery or handoff pages by name instead. The cluster may
 /// be choosing values faster than the pages arrive, and then the last page would never come.
 const MAX_FUTILE_PAGES: u32 = 64;
-/// How long a node counts as catching up after a page that had new values and was not the last.
+/// How long a node counts as catching up, in ticks. The period starts when a page brings new values and announces
+/// further pages.
 const BEHIND_TICKS: u64 = 200;
-/// The number of newest values that each shorter prefix in a request omits.
+/// A request carries the digests of shorter prefixes of the sender's sequence. These are the numbers of newest values
+/// that the prefixes leave out.
 const OMITTED: [usize; 3] = [64, 512, 4096];
 
 /// A node's read position in a peer's sequence.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct Cursor {
-    /// The number of the last value.
+    /// The sequence number of the last value read from the peer.
     pub number: u64,
-    /// The digest of the peer's instances up to it.
+    /// The digest of the peer's instances up to `number`.
     pub digest: u64,
 }
 
@@ -67,9 +69,10 @@ struct Position {
     /// The peer's incarnation when it sent the last page; `None` for a cursor loaded from disk.
     incarnation: Option<u64>,
     number: u64,
-    /// `None` for a peer of an earlier release.
+    /// The digest of the peer's instances up to `number`. `None` if the peer runs an earlier release, which sends no
+    /// digest.
     digest: Option<u64>,
-    /// The number of consecutive pages that had no new value and were not the last.
+    /// The number of consecutive pages that announced further pages, but contained no new value.
     futile_pages: u32,
 }
 
@@ -90,7 +93,7 @@ pub(super) struct CatchUp {
     behind_until_ticks: u64,
     /// The peers whose learned values differ from this node's, each with a conflicting instance once it is located.
     suspects: BTreeMap<NodeId, Option<Instance>>,
-    /// `None` before the first poll, which goes to all peers.
+    /// The peer that was polled last. `None` before the first poll, which goes to all peers.
     pub(super) last_polled: Option<NodeId>,
     pub(super) poll_at_ticks: u64,
 }
@@ -106,7 +109,8 @@ impl CatchUp {
         self.positions.clear();
         self.suspects.clear();
         if was_decided {
-            // The later decisions have new numbers, so the peers' cursors are invalid.
+            // Deleting a decision renumbers all later ones. A new incarnation invalidates the peers' cursors into the
+            // old numbering.
             self.incarnation = random_incarnation(rng);
         }
     }
@@ -117,8 +121,8 @@ impl Paxos {
     pub(crate) fn page_request(&self, peer: NodeId) -> Ask {
         let Position { incarnation, number, digest, .. } =
             self.ext.catch_up.positions.get(&peer).copied().unwrap_or_default();
-        // A peer skips the values whose names match the digest. It must not while this node searches for a conflicting
-        // value.
+        // Normally the peer skips the values whose instance names match the digest. While this node searches for a
+        // conflicting value, it needs all values, so the peer must skip none.
         let skips = self.ext.catch_up.suspects.get(&peer).is_none_or(Option::is_some);
         let shorter =
             OMITTED.into_iter().filter(|_| skips).filter_map(|omitted| self.ext.sequence.summary_without(omitted));
@@ -137,7 +141,8 @@ impl Paxos {
         }
     }
 
-    /// Sets whether a peer's values differ from this node's. If so, they are fetched again to locate the instance.
+    /// Sets whether a peer's learned values differ from this node's. If they do, this node fetches them again to find
+    /// the conflicting instance.
     pub(crate) fn set_suspect(&mut self, peer: NodeId, is_suspect: bool) {
         if !is_suspect {
             self.ext.catch_up.suspects.remove(&peer);
@@ -152,21 +157,22 @@ impl Paxos {
         self.ext.catch_up.suspects.get(&peer)?.as_ref()
     }
 
-    /// The page request of a recovery or handoff; `None` if it must request all instances by name. Only a node that
-    /// archives can do without the promises and acceptances of learned instances.
+    /// Builds the request for learned values that a recovery or handoff sends to a peer. `None` means that this node
+    /// must request all instances by name instead. A node without an archive always must, because it also needs the
+    /// promises and acceptances of decided instances.
     pub(crate) fn recovery_request(&self, peer: NodeId) -> Option<Ask> {
         let is_futile =
             self.ext.catch_up.positions.get(&peer).is_some_and(|position| position.futile_pages >= MAX_FUTILE_PAGES);
         (self.options.archive && !is_futile).then(|| self.page_request(peer))
     }
 
-    /// The next values that the sender of a request may lack.
+    /// Builds the next page of learned values that the sender of `ask` may lack.
     pub(in crate::paxos) fn page(&self, ask: &Ask) -> Answer {
         self.page_of(ask, PAGE_DECISIONS)
     }
 
-    /// The page that responds to a poll. It is empty while this node is catching up and the peer is ahead, because the
-    /// peer would only get its own values back.
+    /// Builds the page that responds to a poll. The page is empty if this node is catching up and the polling peer is
+    /// ahead, because that peer would only get its own values back.
     pub(super) fn polled_page(&self, ask: &Ask) -> Answer {
         let is_behind =
             self.now_ticks < self.ext.catch_up.behind_until_ticks && self.ext.sequence.summary().count < ask.count;
@@ -196,7 +202,7 @@ impl Paxos {
         }
     }
 
-    /// The number up to which the sender of a request is known to have this node's values.
+    /// The highest sequence number up to which the sender of `ask` is known to have all of this node's values.
     fn shared_prefix(&self, ask: &Ask) -> u64 {
         let all = self.ext.sequence.summary();
         let mut prefixes =
@@ -205,15 +211,16 @@ impl Paxos {
             let number = count.checked_add(all.last - all.count)?;
             (self.ext.sequence.digest_at(number) == Some(digest)).then_some(number)
         });
-        // Numbers are never reused while a node runs.
+        // A cursor from this node's current incarnation is always valid, because a running node never reuses a sequence
+        // number.
         let is_cursor_valid = by_count < Some(ask.after)
             && (ask.life == Some(self.ext.catch_up.incarnation)
                 || ask.after_digest.is_some_and(|digest| self.is_cursor_intact(ask.after, digest)));
         if is_cursor_valid { ask.after.min(all.last) } else { by_count.unwrap_or(0) }
     }
 
-    /// Learns the values of a page. Returns whether to request the next one at once: not after a duplicate, nor while
-    /// another peer is sending the same values.
+    /// Learns the values of a page. Returns whether to request the next page at once. The result is `false` for a
+    /// duplicate page, and while another peer is sending the same values.
     pub(crate) fn take_page(&mut self, from: NodeId, page: &Answer, out: &mut Out) -> bool {
         let known = self.decided_count();
         for Known { instance, ballot, value } in &page.decided {
@@ -277,14 +284,15 @@ impl Paxos {
         self.ext.sequence.digest_at(number) == Some(digest) || mutant!(CursorUnchecked)
     }
 
-    /// A node learns each decision once, so a value on a page is first compared with the one that it has.
+    /// Returns the value that this node has already learned in an instance, if any. A value on a page is compared with
+    /// it first, so that no decision is learned twice.
     fn known_decision(&self, instance: &Instance) -> Option<(Ballot, Value)> {
         self.learned(instance).filter(|_| !mutant!(DecidesAgain))
     }
 
-    /// A page requested by an earlier incarnation of this node is stale: it may skip values that the node has lost
-    /// since. A peer of an earlier release returns no nonce, but its cursor is neither persistent nor used for
-    /// recovery.
+    /// Whether a page responds to a request from an earlier incarnation of this node. Such a page may skip values that
+    /// the node has lost since. A peer of an earlier release returns no nonce, so its pages cannot be checked. That is
+    /// safe, because the cursor for such a peer is neither saved nor used for recovery.
     pub(crate) fn is_stale(&self, page: &Answer) -> bool {
         page.upto_digest.is_some() && page.nonce != self.nonce() && !mutant!(LatePageCounts)
     }

@@ -31,7 +31,8 @@ use crate::quorum::{Members, Tally};
 use crate::types::{Ballot, Instance, NodeId, Value};
 use crate::{Event, Out, Record};
 
-/// The margin of an Offer's timeout, which is otherwise twice the round trip to a majority. Longer than a normal sync.
+/// An Offer times out after twice the round trip to a majority, plus this many ticks. The margin is longer than a
+/// normal disk sync.
 const OFFER_TICKS: u64 = 5;
 
 impl Paxos {
@@ -47,7 +48,8 @@ impl Paxos {
     fn offer(&mut self, instance: &Instance, ballot: Ballot, out: &mut Out) {
         let Some(proposer) = self.proposers.get_mut(instance) else { return };
         let Some(value) = proposer.clients.value().cloned() else { return };
-        // After a crash this node may offer another value in the same ballot, so the votes name the Offer.
+        // After a crash this node may offer a different value in the same ballot. A random tag identifies this Offer,
+        // and each vote repeats the tag.
         let tag = self.rng.random();
         proposer.attempts += 1;
         proposer.clients.record_sent(ballot, &value);
@@ -96,7 +98,8 @@ impl Paxos {
         }
     }
 
-    /// Falls back to classic ballots when a peer's process has exited, because no Offer can succeed until it is back.
+    /// Falls back to classic ballots when a peer's process has exited. An Offer needs every acceptor's vote, so none
+    /// can succeed until that peer returns.
     pub(crate) fn disconnected(&mut self, peer: NodeId, out: &mut Out) {
         if !self.options.fast || !self.members.contains(peer) {
             return;
@@ -118,8 +121,9 @@ impl Paxos {
         self.ext.has_copied = true;
     }
 
-    /// Sets whether a majority of the nodes may still be empty. Offers are then disabled: one is accepted without a
-    /// majority's promises, and empty nodes that saw this acceptance would wait forever for a recovery.
+    /// Sets whether the cluster is still bootstrapping, so that a majority of the nodes may be empty. Offers are
+    /// disabled meanwhile. An acceptor accepts an Offer without promises from a majority, and empty nodes that saw this
+    /// acceptance would wait forever for a recovery.
     pub(crate) const fn set_bootstrapping(&mut self, is_bootstrapping: bool) {
         self.ext.is_bootstrapping = is_bootstrapping;
     }
@@ -138,7 +142,8 @@ impl Paxos {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
 impl Paxos {
-    /// Each view has its own fast ballot. A joint view has none, nor has one whose number is too large for a node ID.
+    /// The fast ballot of the current view. `None` if the view is joint, or if the view's number does not fit into the
+    /// ballot's node ID.
     fn fast_ballot(&self) -> Option<Ballot> {
         let node = match self.ext.view {
             view if view == 0 || mutant!(FastBallotIgnoresView) => NodeId::GUEST,
@@ -147,13 +152,15 @@ impl Paxos {
         (self.options.fast && self.acceptors.previous.is_none()).then_some(Ballot { round: 0, node })
     }
 
-    /// An Offer must not outrank a value chosen in an earlier view, so a node first copies a majority's instances.
+    /// Whether this node has the values of earlier views. It must copy a majority's instances before it offers, or its
+    /// Offer could override a value chosen in an earlier view.
     fn has_earlier_values(&self) -> bool {
         !self.needs_copy() || mutant!(OffersBeforeCopy)
     }
 }
 
-/// Only a new instance accepts an Offer: any promise or acceptance may belong to a chosen value.
+/// An acceptor accepts an Offer only if it has no promise or acceptance in the instance, because either may belong to a
+/// chosen value.
 fn is_new(state: Option<&InstanceState>) -> bool {
     state.is_none() || (mutant!(OfferOverridesPromise) && state.is_some_and(|state| state.accepted.is_none()))
 }
@@ -163,7 +170,8 @@ fn vote_counts(tag: u64, running: u64) -> bool {
     tag == running || mutant!(LateVoteCounts)
 }
 
-/// Several values may be accepted in the fast ballot, so a majority is not enough.
+/// The fast ballot needs the votes of all acceptors. Acceptors may accept different values in this ballot, so a
+/// majority is not enough.
 fn is_fast_quorum(accepted: &Tally, acceptors: &Members) -> bool {
     acceptors.iter().all(|node| accepted.contains(node)) || (mutant!(FastMajority) && accepted.is_majority(acceptors))
 }

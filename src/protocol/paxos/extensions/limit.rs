@@ -22,7 +22,7 @@ use crate::types::{Instance, Value};
 pub const DEFAULT_INSTANCES: usize = 2_000_000;
 /// The highest limit that can be set.
 const MAX_INSTANCES: u64 = 1_000_000_000;
-/// The default and the highest limit on bytes.
+/// The default limit on the bytes of learned values. It is also the highest limit that can be set.
 pub(crate) const DEFAULT_BYTES: u64 = 8 << 30;
 const MAX_BYTES: u64 = 1 << 40;
 /// The usage at which the alarm is raised.
@@ -131,7 +131,8 @@ impl Paxos {
         ByteUsage { used: self.ext.sequence.bytes(), limit: self.ext.byte_limit }
     }
 
-    /// The outcome of a proposal that exceeds a limit. Unless the disk is low, an instance in progress may be completed.
+    /// Returns the failure for a proposal that exceeds a limit. A proposal in an instance that is already in progress
+    /// is exempt, unless the disk is nearly full.
     pub(super) fn exceeded_limit(&self, instance: &Instance, value: &Value) -> Option<Outcome> {
         if self.ext.disk_low {
             Some(Outcome::NoRoom)
@@ -151,12 +152,14 @@ impl Paxos {
         pinned.used < pinned.limit || self.instances.contains_key(instance)
     }
 
-    /// Whether the limit on instances allows learning a value. It does not apply to archived values, which stay on disk.
+    /// Whether the instance limit allows this node to learn a value. Archived values are exempt from the limit, because
+    /// they stay on disk.
     pub(super) fn may_learn(&self, instance: &Instance) -> bool {
         self.options.archive || self.has_capacity_for(instance)
     }
 
-    /// The instances that must stay in memory. They include those in which a failed proposal has left only a promise.
+    /// The number of instances that must stay in memory, with the limit. An instance counts even if a failed proposal
+    /// has left only a promise in it.
     #[doc(hidden)]
     #[must_use]
     pub fn pinned_instances(&self) -> InstanceUsage {

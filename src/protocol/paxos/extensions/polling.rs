@@ -16,14 +16,17 @@ use crate::types::{Ballot, Instance, NodeId, Value};
 /// The maximum number of open instances that a node resolves concurrently, and their approximate maximum size.
 const MAX_RESOLVING: usize = 1024;
 const MAX_RESOLVING_BYTES: usize = 1 << 20;
-/// The interval between scans for stalled instances, and the head start of each acceptor with a lower ID.
+/// The interval between scans for stalled instances, in ticks. Acceptors start resolving an instance in ID order,
+/// `RESOLVE_STAGGER_TICKS` apart.
 const RESOLVE_CHECK_TICKS: u64 = 10;
 const RESOLVE_STAGGER_TICKS: u64 = 20;
-/// The deadline of a resolving proposer: long enough for its timeouts to grow.
+/// The deadline of a proposer that resolves an open instance, in ticks. It is long, so that the ballot timeout has time
+/// to grow.
 const RESOLVE_DEADLINE_TICKS: u64 = 6000;
 /// The maximum number of open instances in one Learn.
 const MAX_POLLED_INSTANCES: usize = 256;
-/// The ticks between an acceptance and the first poll that names its instance. Most instances are decided sooner.
+/// How long after an acceptance a poll first requests the instance's decision, in ticks. Most instances are decided
+/// sooner, and need no poll.
 const OPEN_TICKS: u64 = 20;
 
 impl Paxos {
@@ -40,7 +43,7 @@ impl Paxos {
             self.ext.catch_up.last_polled = peers.first().copied();
             return peers.iter().for_each(|&peer| self.poll(peer, out));
         };
-        // The next peer in ascending order, or else the first.
+        // Polls the peers in ascending ID order, and wraps around after the last one.
         let next = peers.range(last..).find(|&&peer| peer > last).or_else(|| peers.first()).copied();
         self.ext.catch_up.last_polled = next;
         if let Some(peer) = next {
@@ -90,7 +93,8 @@ impl Paxos {
             self.count_acceptance(from, instance, *ballot, value, out);
         }
         let learned_some = self.decided_count() > before;
-        // Under load some instance is always open, and each further request would find a few new values.
+        // Polls again at once only if this page brought new values and some instance has been open for a while. Under
+        // load some instance is always open, so a weaker condition would poll without pause.
         let may_learn_more = learned_some && !self.polled_instances().is_empty();
         if (answer.more && has_advanced) || may_learn_more {
             self.poll(from, out);
@@ -99,7 +103,8 @@ impl Paxos {
 
     /// Counts an acceptance that a peer has reported, and learns the value if it completes a majority.
     fn count_acceptance(&mut self, from: NodeId, instance: &Instance, ballot: Ballot, value: &Value, out: &mut Out) {
-        // Acceptances from before and after a handoff do not add up. A ballot finds the value instead.
+        // Acceptances from before and after a handoff must not be counted together. So after any handoff, the node
+        // finds the value by running a ballot instead.
         if !self.ext.open.contains_key(instance) || self.ext.view > 0 {
             return;
         }
@@ -119,7 +124,7 @@ impl Paxos {
         let Some(timeout) = self.options.finish_ticks.filter(|_| !self.ext.recovering) else { return };
         let Some(rank) = self.members.iter().position(|member| member == self.id) else { return };
         let accepted = |instance| self.instances.get(instance).and_then(|state| state.accepted.as_ref());
-        // A Commit may be queued behind large values.
+        // Extends the timeout by the transfer time of large values, because a Commit may be queued behind them.
         let sizes = self.ext.open.keys().filter_map(accepted).map(|(_, value)| value.as_str().len());
         let large_bytes = sizes.filter(|bytes| *bytes > BYTES_PER_TICK).sum();
         let delay = self.ext.latency.slowest + 2 * self.ext.latency.majority + extension_ticks(0, large_bytes, 1);
@@ -165,21 +170,23 @@ impl Paxos {
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
-/// A value is chosen when a majority has accepted it in one ballot, at whatever times.
+/// A value is chosen once a majority has accepted it in the same ballot. The acceptances need not exist at the same
+/// time.
 fn is_chosen(accepted_by: &BTreeMap<NodeId, Ballot>, ballot: Ballot, members: &Members) -> bool {
     let votes = accepted_by.values().filter(|&&accepted| accepted == ballot || mutant!(LearnerAddsUpBallots)).count();
     votes + usize::from(mutant!(LearnerMinusOne)) >= members.majority()
 }
 
 impl Paxos {
-    /// This node's acceptance, if it counts towards a majority. An inherited one does not, nor does one in the fast
-    /// ballot; not even in a lab, whose data directory may come from a production node.
+    /// This node's acceptance, if it counts towards a majority. An acceptance that recovery copied from a peer does not
+    /// count, nor does one in the fast ballot. A lab node checks for the fast ballot too, because its data directory
+    /// may come from a production node.
     fn own_vote(&self, instance: &Instance) -> Option<&(Ballot, Value)> {
         let own = self.cached_state(instance).filter(|state| !state.is_inherited && !self.ext.recovering)?;
         own.accepted.as_ref().filter(|(ballot, _)| !is_fast(*ballot) || mutant!(LearnerCountsOffers))
     }
 
-    /// Only members report decisions.
+    /// A node learns decisions only from members.
     fn may_learn_from(&self, node: NodeId) -> bool {
         self.members.contains(node) || mutant!(LearnsFromStrangers)
     }

@@ -19,10 +19,11 @@ use crate::types::{Instance, NodeId, RequestId, Value};
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Reader {
-    /// Distinguishes the Reports for this read from earlier ones.
+    /// Identifies this read, so that Reports for an earlier read are ignored.
     tag: u64,
     reported: Tally,
-    /// The acceptors that have reported no value, or whose reported value this node has since learned.
+    /// The acceptors whose Report needs no further action: they reported no value, or this node has since learned the
+    /// value.
     settled: Tally,
     retry_at_ticks: u64,
     deadline_ticks: u64,
@@ -53,8 +54,8 @@ impl Paxos {
         self.add_reader((instance, request), deadline_ticks, false, out);
     }
 
-    /// Passes a committed retirement to the acceptors. The client gets [`Outcome::Retired`] once all have stored it, or a
-    /// majority if the others are late.
+    /// Sends a committed retirement to the acceptors. The client gets [`Outcome::Retired`] once all acceptors have
+    /// stored the retirement. If some are late, a majority is enough.
     pub(crate) fn send_retired(&mut self, request: RequestId, prefix: Instance, deadline_ticks: u64, out: &mut Out) {
         self.retire(&prefix, out);
         self.add_reader((prefix, request), deadline_ticks, true, out);
@@ -73,7 +74,8 @@ impl Paxos {
         reader.retry_at_ticks = self.now_ticks + self.options.ballot_ticks + 3 * self.ext.latency.majority;
         let retired = reader.is_announcement.then(|| Message::Retired { prefix: instance.clone() });
         let query = Message::Query { instance: instance.clone(), tag: reader.tag, has_learned };
-        // A separate batch, because an earlier release rejects any batch that contains a Query.
+        // Sends the Query in a batch of its own, because an earlier release rejects the whole batch if it contains a
+        // Query.
         let batch = Batch(retired.into_iter().chain([query]).collect());
         for to in reader.settled.missing(&self.members) {
             out.send(to, Message::Batch(batch.clone()));
@@ -159,7 +161,8 @@ impl Paxos {
         ended.for_each(|((_, request), _)| out.done(request, Done::Chosen(Outcome::Retired)));
     }
 
-    /// Restarts all reads, because Reports count only among the acceptors that were queried.
+    /// Restarts all reads after the acceptors have changed. A Report counts only towards a majority of the acceptor set
+    /// that was queried.
     pub(super) fn restart_reads(&mut self) {
         for reader in self.ext.readers.values_mut() {
             (reader.tag, reader.retry_at_ticks) = (self.rng.random(), 0);
@@ -171,7 +174,8 @@ impl Paxos {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
 impl Paxos {
-    /// A reported value may be chosen, so a reader that has learned none must resolve it.
+    /// The value for which a reader must run a ballot. A value that an acceptor reports may be chosen, so a reader that
+    /// has not learned the decision must find out.
     fn value_to_resolve(&self, instance: &Instance, reported: Option<Value>) -> Option<Value> {
         reported.filter(|_| !self.is_learned(instance) && !mutant!(ReadIgnoresAccepted))
     }

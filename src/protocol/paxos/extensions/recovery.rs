@@ -8,8 +8,8 @@ use crate::types::{Ballot, Instance, NodeId, Value};
 use crate::{Out, Record};
 
 impl Paxos {
-    /// Sets the acceptors and their view number, which is 0 for the initial members. Responses count only among the
-    /// acceptors under which their ballot began, so the running ballots restart.
+    /// Sets the acceptors and their view number, which is 0 for the initial members. The running ballots restart,
+    /// because a ballot must count its responses in the acceptor set with which it began.
     pub(crate) fn set_acceptors(&mut self, acceptors: Configuration, view: u64, out: &mut Out) {
         (self.members, self.acceptors) = (acceptors.nodes(), acceptors);
         (self.ext.view, self.ext.has_copied) = (view, false);
@@ -27,7 +27,8 @@ impl Paxos {
     /// Sets whether this node may have lost promises and acceptances.
     pub(crate) fn set_recovering(&mut self, recovering: bool) {
         if recovering && !self.ext.recovering {
-            // An earlier incarnation may have used the same ballots for other values.
+            // Abandons the running ballots, because this node may have used the same ballots for other values before it
+            // lost its state.
             self.started_instances().iter().for_each(|instance| self.back_off(instance));
             self.ext.outbox.clear();
         }
@@ -74,14 +75,14 @@ impl Paxos {
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
-/// Only acceptors copy a fast acceptance: see [`super::fast_ballot`].
+/// Only an acceptor may copy a peer's acceptance of the fast ballot; [`super::fast_ballot`] explains why.
 fn may_inherit(ballot: Ballot, is_acceptor: bool) -> bool {
     !is_fast(ballot) || is_acceptor || mutant!(NonMemberInheritsOffer)
 }
 
 impl Proposer {
-    /// The vote of a node that has lost its state no longer counts. An Offer ends altogether, because that node may
-    /// accept a second value in the same ballot.
+    /// Discards the vote of a node that has lost its state. A running Offer is abandoned, because that node may now
+    /// accept a second value in the same fast ballot.
     fn discard_vote(&mut self, node: NodeId) {
         match &mut self.phase {
             Phase::Queued | Phase::BackingOff => {}

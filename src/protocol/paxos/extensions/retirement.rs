@@ -33,7 +33,7 @@ const DELETED_BYTES: usize = 2 << 20;
 pub struct Prefixes(Arc<BTreeSet<Instance>>);
 
 impl Prefixes {
-    /// The prefix with which a name begins.
+    /// Returns the prefix in this set with which `name` begins, if any.
     #[must_use]
     pub fn covering(&self, name: &str) -> Option<&Instance> {
         self.0
@@ -62,11 +62,12 @@ impl Prefixes {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Retirement {
     prefixes: Prefixes,
-    /// The log's prefixes when this node last copied them.
+    /// The retired prefixes of the replicated log, as of the last time that this node copied them.
     applied: Prefixes,
-    /// The prefixes that may still have instances.
+    /// The retired prefixes whose instances may not all be deleted yet.
     undeleted: Vec<Instance>,
-    /// The last deleted instance with a value. While the archive contains it, the store has not written that deletion.
+    /// The most recently deleted instance that had a value. If the archive still contains this instance, the store has
+    /// not written the deletion yet.
     last_deleted: Option<Instance>,
 }
 
@@ -83,8 +84,8 @@ impl Paxos {
         &self.ext.retirement.prefixes
     }
 
-    /// Refuses a request in a retired instance, and returns whether the message was one. A member that sends one has
-    /// missed the retirement.
+    /// Refuses a request for a retired instance. Returns `false` for any other message. A member that sends such a
+    /// request has missed the retirement.
     pub(super) fn refuse_if_retired(&self, from: NodeId, message: &Message, out: &mut Out) -> bool {
         let Some(instance) = message.requested_instance().filter(|it| self.is_retired(it)) else { return false };
         match self.retired().covering(instance.as_str()).filter(|_| self.members.contains(from)) {

@@ -17,7 +17,8 @@ use crate::types::{Instance, NodeId};
 pub(super) const BYTES_PER_TICK: usize = 8 << 10;
 /// The maximum bytes in flight. Further large values are queued, so that no ballot times out in a send queue.
 const WINDOW_BYTES: usize = 1 << 20;
-/// The maximum that size and attempts add to a timeout: the transport abandons a call after five seconds.
+/// The most ticks by which large values and repeated attempts extend a timeout. Waiting longer is useless, because the
+/// transport abandons a call after five seconds.
 const MAX_EXTENSION_TICKS: u64 = 600;
 /// Latencies that differ by this much count as equal.
 const JITTER_TICKS: u64 = 2;
@@ -41,10 +42,12 @@ impl Latency {
 /// The timer of a proposer's phase.
 #[derive(Debug, Clone, Default)]
 pub(in crate::paxos) struct Timer {
-    /// The start of the phase, and its end without the extension for size and attempts.
+    /// The tick at which the phase began, and the tick at which it times out unless large values or repeated attempts
+    /// extend it.
     pub(super) since_ticks: u64,
     pub(super) until_ticks: u64,
-    /// The number of phases that have timed out. A lab node counts none, to keep the timeout that its user has set.
+    /// The number of phases that have timed out; each one lengthens the next timeout. On a lab node this stays 0, so
+    /// that the timeout set by the user applies unchanged.
     expiries: u64,
 }
 
@@ -57,13 +60,15 @@ pub(super) fn extension_ticks(timeout_ticks: u64, bytes: usize, expiries: u64) -
 impl Paxos {
     /// Responds to clients whose deadline has passed, ends ballots that have timed out, and retries after a backoff.
     pub(super) fn tick_proposers(&mut self, out: &mut Out) {
-        // The values of all proposers share the links.
+        // Timeouts depend on the total size of all values in flight, because all proposers share the same network
+        // links.
         let (now, bytes) = (self.now_ticks, self.started().map(|(_, proposer)| proposer.bytes()).sum());
         let is_due = |it: &Proposer| it.end_ticks(bytes, &self.members) <= now || it.clients.has_overdue(now);
         let due = self.proposers.iter().filter(|(_, proposer)| is_due(proposer));
         for instance in due.map(|(instance, _)| instance.clone()).collect::<Vec<_>>() {
             let Some(proposer) = self.proposers.get_mut(&instance) else { continue };
-            // An earlier call may have left a client's value with this node's acceptor.
+            // This node's acceptor may hold a client's value from an earlier call. That value may still be chosen, so
+            // it counts as sent.
             if let Some((ballot, value)) = self.instances.get(&instance).and_then(|state| state.accepted.as_ref())
                 && !proposer.clients.sent.contains_key(value)
             {
@@ -90,8 +95,8 @@ impl Paxos {
         }
     }
 
-    /// Backs off for a random time whose bound doubles with every attempt. So of two duelling proposers, one eventually
-    /// has enough time to finish.
+    /// Backs off for a random time, whose upper bound doubles with every attempt. If two proposers duel, one of them
+    /// therefore eventually has enough time to finish.
     pub(in crate::paxos) fn back_off(&mut self, instance: &Instance) {
         let Some(proposer) = self.proposers.get_mut(instance) else { return };
         let bound = 1_u64.checked_shl(proposer.attempts).unwrap_or(u64::MAX).min(self.options.max_pause_ticks);
@@ -149,7 +154,8 @@ impl Proposer {
         self.timer.until_ticks = now_ticks.saturating_add(self.ballot_ticks.saturating_add(3 * latency_ticks));
     }
 
-    /// Resets the timeout if no client is waiting, so that a new one does not inherit the long timeouts of an outage.
+    /// Resets the timeout if no client is waiting. Otherwise the next client would start with a timeout that has grown
+    /// during an outage.
     pub(in crate::paxos) fn reset_timeouts(&mut self) {
         if self.clients.requests().next().is_none() {
             self.timer.expiries = 0;

@@ -3,7 +3,8 @@
 use super::*;
 use crate::durable::InstanceState;
 
-/// Checks the effects of a message from 8001 on 8000 in the given state. `-` means none; a value follows its ballot.
+/// Delivers a message from node 8001 to node 8000, which has the given promise and acceptance, and checks the effects.
+/// `-` means no promise or no acceptance; an acceptance is written as `BALLOT VALUE`.
 fn check(promised: &str, accepted: &str, request: &str, expected: &[&str]) {
     let with_value = |text: &str| text.split_once(' ').map(|(b, v)| (ballot(b), value(v)));
     let state = InstanceState {
@@ -41,7 +42,7 @@ const OTHER: &str = "8000 ignores 8001: a different value was already accepted i
 #[test]
 pub(crate) fn prepare_is_promised_unless_ballot_is_lower() {
     let fresh: &[&str] = &["saves promise 2.8001", "→ 8001 Promise 2.8001"];
-    // A ballot above the promise, by round and then by owner, is promised.
+    // The acceptor promises a ballot above its current promise. Ballots compare by round, and then by owner.
     check("-", "-", "prepare 2.8001", fresh);
     check("1.8001", "-", "prepare 2.8001", fresh);
     check("1.8002", "-", "prepare 2.8001", fresh);

@@ -9,7 +9,7 @@ use crate::paxos::archive::Source;
 use crate::paxos::learner::Known;
 use crate::testing::archive::MockSource;
 
-/// Commits a value, and returns it as the store gets it.
+/// Delivers a Commit for a value, and returns the archive record that the node passes to the store.
 fn learn(paxos: &mut Paxos, name: &str, text: &str) -> Known {
     let Known { instance, ballot, value } = known(name, text);
     match receive(paxos, 8001, Message::Commit { instance, ballot, value }).remove(0) {
@@ -27,7 +27,8 @@ fn cached(paxos: &Paxos) -> String {
     paxos.instances().keys().map(Instance::as_str).collect()
 }
 
-/// A node that has learned 'A' in the default instance: cached, evicted, and after a restart.
+/// Three nodes that have learned 'A' in the default instance. The first has the value in its cache, the second has
+/// evicted it, and the third has restarted.
 fn nodes_that_have_learned() -> [Paxos; 3] {
     let source = Arc::new(MockSource::default());
     let mut paxos = connected(disk_with(&source));
@@ -83,7 +84,8 @@ pub(crate) fn an_archived_instance_responds_as_if_it_had_accepted_the_value() {
     }
 }
 
-/// The archive is synced once before a client sees it, unless it was loaded at the start.
+/// The node syncs the archive once before a client sees a value. A value that was loaded from disk at startup needs no
+/// sync.
 #[test]
 fn clients_get_an_archived_value_without_a_ballot() {
     let archived = Some(InstanceState::archived(ballot("2.8001"), value("A")));
@@ -104,7 +106,7 @@ fn listings_merge_the_archive_and_the_cache_by_name() {
     let source = Arc::new(MockSource::default());
     ["h", "b", "f", "d"].into_iter().for_each(|name| source.write(known(name, "A")));
     let mut paxos = connected(disk_with(&source));
-    // 'c' is in both, 'a' and 'i' are not written yet, and 'e' is open.
+    // 'c' is in both the archive and the cache, 'a' and 'i' are only in the cache, and 'e' is undecided.
     source.write(learn(&mut paxos, "c", "A"));
     ["i", "a"].into_iter().for_each(|name| _ = learn(&mut paxos, name, "A"));
     receive(&mut paxos, 8001, Message::Prepare { instance: "e".parse().unwrap(), ballot: ballot("1.8001") });

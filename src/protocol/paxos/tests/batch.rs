@@ -75,7 +75,7 @@ fn a_batch_ends_at_1024_messages_or_512_kib() {
         });
         assert_eq!(sizes(&offers), expected, "{count} Offers of {bytes} bytes");
 
-        // Small requests can have large responses.
+        // The byte limit also applies to responses: small Prepares can get Promises that carry large values.
         let own = sent_to(8000, &offers).cloned();
         own.for_each(|batch| _ = receive(&mut paxos, 8000, batch));
         let prepares = Batch((0..count).map(|n| prepare(&n.to_string())).collect());

@@ -57,7 +57,8 @@ fn a_restarted_node_receives_only_the_values_that_it_missed() {
     );
 }
 
-/// The node has a value that the peer lacks, so no prefix of its own sequence matches.
+/// The node has a value that the peer lacks, so no prefix digest matches. Only the saved cursor can avoid a full
+/// transfer.
 #[test]
 fn a_cursor_survives_restarts_of_both_nodes() {
     let mut disk = disk_with(&archive_of([1000]));
@@ -73,7 +74,7 @@ pub(crate) fn cursor_is_invalid_after_peer_renumbers_values() {
     // The peer lost the record of instance 2, and learned instance 3 before it.
     assert_eq!(catch_up(&mut disk, &peer_with([1, 3, 2])), [3]);
     assert_eq!(disk.decided.len(), 3);
-    // It lost its disk, and the cursor is beyond its end.
+    // The peer has lost its disk, so the cursor points beyond the end of the peer's sequence.
     assert_eq!(catch_up(&mut disk, &peer_with([4])), [1]);
 }
 
@@ -113,8 +114,8 @@ fn only_one_peer_sends_the_missing_values() {
     assert_eq!(requests, [1, 0]);
 }
 
-/// The node has all values in another order, as when several nodes propose. Under load the peer's sequence may grow faster
-/// than the pages arrive.
+/// The node already has all the peer's values, but in a different order, as happens when several nodes propose.
+/// Recovery must stop paging, because under load the peer's sequence may grow faster than the pages arrive.
 #[test]
 fn recovery_stops_paging_a_sequence_without_new_values() {
     let record = |learner::Known { instance, ballot, value }| Record::Archive { instance, ballot, value };

@@ -76,7 +76,7 @@ fn a_value_is_chosen_with_one_round_trip_and_one_save_per_node() {
             "8000 answers #1: chosen 'A' in 0.0 (yours, 1 attempt)",
         ]
     );
-    // The Commit travels with the next request, or else at the next tick. Learning needs no save.
+    // The Commit is sent with the next request, or else at the next tick. The receivers learn the value without a sync.
     cluster.propose(8000, "next", "B");
     cluster.deliver_due();
     assert_eq!(cluster.lines("→ 8001"), ["8000 → 8001 Batch(Commit 0.0 'A'; [next] Offer 0.0 'B')"]);
@@ -138,7 +138,7 @@ fn a_disconnect_ends_an_offer_without_a_timeout() {
             "8000 answers #2: chosen 'B' in 1.8000 (yours, 1 attempt)",
         ]
     );
-    // The first poll of the restarted node announces batches again.
+    // With its first poll, the restarted node announces again that it supports batches.
     cluster.start(node(8001));
     cluster.run(1);
     assert_eq!(first_ballot(cluster.nodes.get_mut(&node(8000)).unwrap(), "c"), "0.0");
@@ -262,7 +262,8 @@ pub(crate) fn an_offer_ends_when_an_acceptor_loses_its_state() {
     assert_eq!(paxos.running_ballot(&Instance::default()), Some(ballot("1.8000")));
 }
 
-/// A rolled-back node may have accepted 'B' in place of the chosen 'A'. An intact node keeps its vote.
+/// A rolled-back node may have accepted 'B' although 'A' is chosen, so recovery replaces that acceptance. A node that
+/// has lost nothing keeps its own acceptance.
 #[test]
 pub(crate) fn recovery_replaces_an_own_fast_acceptance() {
     for (is_recovering, expected) in [(true, &["saves inherited 0.0 'A'"][..]), (false, &[])] {

@@ -79,7 +79,8 @@ fn learned(state: &State<Production>) -> Vec<Value> {
     by_nodes.chain(state.events.iter().map(|(_, chosen)| chosen.clone())).map(|(_, value)| value).collect()
 }
 
-/// The disks of every majority make a proposer adopt a learned value, however it breaks a tie. This implies agreement.
+/// Checks that a proposer would adopt the learned value from the disks of any majority, however it breaks ties. This
+/// property implies agreement.
 fn is_durable(_: &World<Production>, state: &State<Production>) -> bool {
     let accepted = |at: usize| state.nodes[at].disk.instances.get(&Instance::default())?.accepted.as_ref();
     learned(state).iter().all(|value| {
@@ -117,7 +118,8 @@ fn explore_all(world: World<Production>) {
     world.checker().threads(2).spawn_dfs().join().assert_properties();
 }
 
-/// Only 8001 may fall back. With classic ballots of both there are many millions of states.
+/// Only node 8001 may fall back to a classic ballot. If both proposers could, the model would have many millions of
+/// states.
 pub(crate) fn two_proposers() {
     let mut world = two_clients(8001);
     world.within = |state| state.nodes[0].subject.0.running_ballot(&Instance::default()).is_none_or(is_fast);

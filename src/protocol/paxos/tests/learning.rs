@@ -71,7 +71,8 @@ fn sequence_number_is_valid_only_in_one_peer_incarnation() {
     };
     let first = page(step(&mut peer, 8001, ask(None, 0)));
     assert_eq!((first.decided.len(), first.upto, first.more), (3, 3, false));
-    // Paging continues in the same incarnation, restarts in another, and never goes beyond the end.
+    // A cursor from the peer's current incarnation continues the paging, and one from another incarnation restarts it.
+    // No page goes beyond the end of the sequence.
     for (life, after, expected) in [
         (Some(first.life), 2, 1),
         (Some(first.life), 3, 0),
@@ -87,8 +88,8 @@ fn sequence_number_is_valid_only_in_one_peer_incarnation() {
     assert_ne!(page(step(&mut again, 8001, ask(None, 0))).life, first.life, "each start is a new incarnation");
 }
 
-/// Node 8000 of five has accepted 'A' in 2.8001 and gets these reports from others; returns whether they decide the
-/// instance.
+/// In a cluster of five, node 8000 has accepted 'A' in ballot 2.8001. Delivers these acceptance reports from its peers,
+/// and returns whether node 8000 then learns the value.
 fn is_decided_by(reports: &[(u32, &str)]) -> bool {
     let record = Record::Accept { instance: Instance::default(), ballot: ballot("2.8001"), value: value("A") };
     let mut paxos = first_of(5, disk([record]));
@@ -101,16 +102,16 @@ fn is_decided_by(reports: &[(u32, &str)]) -> bool {
 
 #[test]
 pub(crate) fn acceptances_count_once_per_node_and_within_one_ballot() {
-    // This node and two others are three of five.
+    // This node and two peers form a majority of the five nodes.
     assert!(is_decided_by(&[(8001, "2.8001"), (8002, "2.8001")]));
     assert!(!is_decided_by(&[(8001, "2.8001")]));
-    // The same node twice.
+    // Two reports from the same node count as one.
     assert!(!is_decided_by(&[(8001, "2.8001"), (8001, "2.8001")]));
-    // Different ballots, in any order.
+    // Acceptances of different ballots form no majority, in any order.
     assert!(!is_decided_by(&[(8001, "1.8001"), (8002, "2.8001")]));
     assert!(!is_decided_by(&[(8001, "3.8001"), (8002, "2.8001")]));
     assert!(!is_decided_by(&[(8001, "3.8001"), (8002, "3.8001")]));
-    // A majority without this node.
+    // Three peers form a majority even without this node.
     assert!(is_decided_by(&[(8001, "3.8001"), (8002, "3.8001"), (8003, "3.8001")]));
     // Of two reports by the same node only the last counts.
     assert!(!is_decided_by(&[(8001, "2.8001"), (8001, "3.8001"), (8002, "2.8001")]));
@@ -140,7 +141,7 @@ fn node_at_instance_limit_learns_only_existing_instances() {
     assert_eq!(paxos.decided_count(), 1);
 }
 
-/// An instance is named as open only a while after its acceptance, and no longer once it is decided.
+/// A poll lists an instance as open only some time after the acceptance, and stops listing it once it is decided.
 #[test]
 fn poll_names_open_instance_after_20_ticks() {
     let open_after = |ticks: u64| {

@@ -14,7 +14,7 @@ fn a_distant_acceptor_is_not_awaited() {
     }
 }
 
-/// For how many ticks each of the first ballots waits for responses.
+/// Returns the timeouts of a proposer's first few ballots, in ticks, for a value of this size.
 fn timeouts(bytes: usize) -> Vec<usize> {
     let mut paxos = connected(Durable::default());
     turn(&mut paxos, |paxos, out| paxos.propose(RequestId(1), proposal(&"x".repeat(bytes)), 6000, out));
@@ -61,7 +61,8 @@ fn value_is_sent_to_each_acceptor_only_once() {
     );
     assert_eq!(cluster.nodes[&node(8001)].decided_count(), 1);
 
-    // After a wipe, an acceptor may hold another value in the same ballot.
+    // After a wipe, an acceptor may hold a different value in the same ballot. It must ignore a Chosen whose hash does
+    // not match.
     let (mut paxos, instance, ballot) = (connected(Durable::default()), Instance::default(), ballot("0.0"));
     receive(&mut paxos, 8002, Message::Offer { instance: instance.clone(), ballot, value: value("B"), tag: 1 });
     receive(&mut paxos, 8001, Message::Chosen { instance, ballot, hash: xxhash_rust::xxh3::xxh3_128(b"A") });

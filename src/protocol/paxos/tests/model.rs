@@ -50,7 +50,8 @@ impl Hash for Proposer {
     }
 }
 
-/// A summary of the messages in a network. There are very many networks, so it is kept small.
+/// A summary of the messages in the network. The model checker stores very many network states, so the summary is kept
+/// small.
 #[derive(Debug, Default)]
 pub(crate) struct Shown {
     /// The ballots with the values that they carry, in ascending order.
@@ -171,7 +172,7 @@ fn is_relevant(effect: &Effect) -> bool {
 type ModelState = State<Decree>;
 type Named = explore::Named<Decree>;
 
-/// The messages of single-decree Paxos among these, with their senders.
+/// Selects the messages of single-decree Paxos from `messages`, each with its sender.
 fn sent(messages: &Messages) -> impl Iterator<Item = (NodeId, &Message)> {
     messages.values().filter_map(|envelope| match &envelope.message {
         HostMessage::Paxos(message) => Some((envelope.from, message)),
@@ -179,7 +180,7 @@ fn sent(messages: &Messages) -> impl Iterator<Item = (NodeId, &Message)> {
     })
 }
 
-/// The ballots with the values that they carry.
+/// Each ballot that an Accept has carried, with the proposed value.
 fn carried(state: &ModelState) -> &[(Ballot, Value)] {
     &state.network.shown.carried
 }
@@ -222,7 +223,7 @@ fn one_value_per_ballot(_: &World<Decree>, state: &ModelState) -> bool {
     carried(state).windows(2).all(|two| two[0].0 != two[1].0)
 }
 
-/// A proposer's own promise is on its disk and needs no message.
+/// The proposer's own promise is never sent as a message, so this check reads it from the proposer's disk.
 fn a_majority_promised_before_accept(_: &World<Decree>, state: &ModelState) -> bool {
     carried(state).iter().all(|(running, _)| {
         let promised = state.network.shown.promised.iter();
@@ -245,7 +246,7 @@ fn state_is_durable_before_it_is_reported(_: &World<Decree>, state: &ModelState)
     state.nodes.iter().all(is_saved)
 }
 
-/// The volatile promise must also never be below the durable one.
+/// Also checks that the promise in memory is never below the promise on disk.
 fn promises_never_decrease(_: &World<Decree>, state: &ModelState) -> bool {
     let durable = |node: &Node<Decree>| durable(node).and_then(|durable| durable.promised);
     instance_states(state).all(|(node, known)| !node.broken && known.promised >= durable(node))
@@ -261,7 +262,7 @@ const SAFETY: &[Named] = &[
     ("promises never decrease", promises_never_decrease),
 ];
 
-/// Events that must occur in some run, or the exploration proves little.
+/// Events that must each occur in at least one run. They show that the model reaches the interesting cases.
 const WITNESSES: &[Named] = &[
     ("a higher ballot carries what is chosen", |_, state| {
         let carried = carried(state);
@@ -270,7 +271,7 @@ const WITNESSES: &[Named] = &[
     ("a majority accepts in two ballots", |_, state| chosen(state).len() == 2),
 ];
 
-/// Additional events with a crash.
+/// Further events that must occur in some run if a node may crash.
 const CRASH_WITNESSES: &[Named] = &[
     ("a promise outlives a crash", |_, state| {
         state
@@ -286,7 +287,7 @@ const CRASH_WITNESSES: &[Named] = &[
     }),
 ];
 
-/// Additional events with two proposers.
+/// Further events that must occur in some run if there are two proposers.
 const DUEL_WITNESSES: &[Named] = &[
     ("a value is adopted", |_, state| {
         let other = |node: NodeId, value: &Value| (node.number() == 8000) != (value.as_str() == "A");
@@ -301,7 +302,7 @@ const DUEL_WITNESSES: &[Named] = &[
     ("both clients get a response", |_, state| state.events.len() == 2),
 ];
 
-/// Additional events with a proposer that restarts.
+/// Further events that must occur in some run if a proposer restarts.
 const RESTART_WITNESSES: &[Named] = &[
     ("after a crash the earlier client's value is adopted", |_, state| {
         let running = state.nodes[0].subject.0.running_ballot(&Instance::default());
@@ -318,7 +319,7 @@ pub(super) fn proposal(text: &str) -> Proposal {
     Proposal { instance: Instance::default(), value: Value::new(text), impatient: 0, ballot_ticks: None }
 }
 
-/// Three acceptors, one of which may crash, once.
+/// A model of three acceptors, with at most one crash.
 fn three_acceptors(inputs: &[(u32, Input, u8, bool)]) -> World<Decree> {
     let mut world = World::new(members(3).iter().collect());
     let given = |(to, input, times, after_crash): &(u32, Input, u8, bool)| ExternalInput {
@@ -402,8 +403,9 @@ const DUEL_MUTANTS: &[(Mutant, &str)] = &[
     (Mutant::DecidesAgain, "promises never decrease"),
 ];
 
-/// The defects that the model finds with several ballots of one proposer. Adding up acceptances of two ballots shows
-/// only with five nodes; here the proposer and one other node are already a majority.
+/// The mutants that the model detects when one proposer runs several ballots. The mutant that counts acceptances of two
+/// ballots together is not listed, because it needs five nodes. With three, the proposer and one peer are already a
+/// majority.
 const RETRY_MUTANTS: &[(Mutant, &str)] = &[(Mutant::LatePromiseCounts, "a majority promised before Accept left")];
 
 pub(crate) fn the_model_finds_mutants() {

@@ -30,18 +30,19 @@ fn ballot_emits_effects_in_safe_order() {
         propose(&mut paxos, 1, "A"),
         ["saves promise 1.8000", "8000 runs 1.8000", "→ 8001 Prepare 1.8000", "→ 8002 Prepare 1.8000"]
     );
-    // The messages to other nodes come first, so that they write at the same time. No save precedes them.
+    // The Accepts to the peers come first, with no save before them, so that all acceptors write to disk in parallel.
     assert_eq!(
         deliver(&mut paxos, 8001, promise("1.8000")),
         ["→ 8001 Accept 1.8000 'A'", "→ 8002 Accept 1.8000 'A'", "→ 8000 Accept 1.8000 'A'"]
     );
-    // The node's own acceptor responds only after its write, like any other.
+    // Like any other acceptor, the node's own acceptor responds only after it has saved the acceptance.
     assert_eq!(
         deliver(&mut paxos, 8000, accept("1.8000", "A")),
         ["saves acceptance 1.8000 'A'", "→ 8000 Accepted 1.8000"]
     );
     assert!(deliver(&mut paxos, 8000, accepted("1.8000")).is_empty());
-    // The Commits depend on records that the acceptors have saved, so they need not wait; the client's response must.
+    // The Commits are sent before the decision is saved, because the acceptors' saved records already imply it. The
+    // client's response waits for the save.
     assert_eq!(
         deliver(&mut paxos, 8002, accepted("1.8000")),
         [
@@ -99,7 +100,7 @@ fn isolated_run(seed: u64) -> Vec<Effect> {
     let mut all = super::propose(&mut paxos, 1, "A");
     for tick in 0..500_u64 {
         all.extend(effects(&mut paxos, Paxos::on_tick));
-        // A marker, so that the time of events is compared too.
+        // Adds a marker event, so that the comparison also covers the tick at which each effect occurs.
         all.push(Effect::Notify(Event::Restarted { generation: tick }));
     }
     all

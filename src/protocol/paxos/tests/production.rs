@@ -11,7 +11,7 @@ use crate::paxos::learner::{Answer, Known};
 use crate::testing::archive::MockSource;
 use crate::testing::cluster::{Adapter, Cluster, Envelope, Node};
 
-/// One of three production nodes. Each seed gives another incarnation.
+/// Starts one node of a three-node production cluster. Different seeds give the node different incarnations.
 pub(super) fn start(id: u32, durable: Durable, seed: u64) -> Paxos {
     Paxos::new(node(id), members(3), Options::default().for_service(), durable, SeedableRng::seed_from_u64(seed))
 }

@@ -18,8 +18,8 @@ fn accept_value(effects: &[Effect]) -> Option<String> {
     })
 }
 
-/// In whatever order three promises arrive, and whatever this node has accepted itself, the highest accepted ballot
-/// decides.
+/// The proposer adopts the value of the highest accepted ballot. Neither the order of the three promises nor its own
+/// acceptance may change this rule.
 #[test]
 pub(crate) fn proposer_adopts_highest_accepted_value_in_any_order() {
     let orders = [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]];
@@ -59,7 +59,7 @@ pub(crate) fn proposer_adopts_highest_accepted_value_in_any_order() {
     }
 }
 
-/// Accept is sent on the promise that completes a majority, not before; also with an even number of members.
+/// The proposer sends Accept exactly when a majority has promised. The test covers odd and even cluster sizes.
 #[test]
 pub(crate) fn accept_is_sent_on_a_majority_of_promises() {
     for (count, needed) in [(2, 1), (3, 1), (4, 2), (5, 2), (6, 3), (7, 3)] {
@@ -69,8 +69,8 @@ pub(crate) fn accept_is_sent_on_a_majority_of_promises() {
             let done = step(&mut paxos, 8000 + others, promised("1.8000", None));
             assert_eq!(accept_value(&done).is_some(), others == needed, "{others} other promises of {count} nodes");
         }
-        // The decision follows the acceptance that completes a majority; the node's own counts only once it is
-        // reported.
+        // The value is decided exactly when a majority has accepted it. The node's own acceptance counts only after its
+        // Accepted message has arrived.
         for others in 1..=needed {
             let accepted = Message::Accepted { instance: Instance::default(), ballot: ballot("1.8000") };
             assert!(step(&mut paxos, 8000 + others, accepted).is_empty(), "{others} acceptances of {count} nodes");
@@ -107,7 +107,7 @@ fn backoff_grows_within_its_bounds() {
     }
 }
 
-/// A new ballot is above everything that its proposer knows: its own promise, and every rejection.
+/// A new ballot must exceed the proposer's own promise, and every ballot named in a rejection.
 #[test]
 pub(crate) fn new_ballot_exceeds_own_promise_and_all_rejections() {
     let mut paxos = first_of(5, Durable::default());

@@ -119,7 +119,7 @@ impl Interpreter for PaxosCluster {
                 }
             }
             "deliver-all" => self.deliver_all(&filter(args)?)?,
-            // All held messages are in flight again, after all others.
+            // Puts all held messages back in flight, behind the messages that are already there.
             "release" => self.in_flight.extend(self.held.drain(..)),
             "queue" => self.output.extend(self.in_flight.iter().map(|envelope| format::envelope(envelope) + "\n")),
             // Advances time until something happens.
@@ -172,7 +172,7 @@ impl Interpreter for PaxosCluster {
 }
 
 impl PaxosCluster {
-    /// Removes the matching messages. A script that selects no message is wrong.
+    /// Removes and returns the matching messages. Fails if none matches, because that is a mistake in the script.
     fn take(&mut self, args: &mut Args<'_>) -> Fallible<Vec<Envelope>> {
         let (taken, left): (Vec<_>, Vec<_>) = self.in_flight.drain(..).partition(filter(args)?);
         self.in_flight = left.into();

@@ -35,9 +35,9 @@ pub(crate) fn call_stays_indefinite_if_earlier_leader_may_have_it() {
     assert!(call.exposed);
 }
 
-/// Another leader has truncated this node's log, and a call still waits for its slot. When the node next steps down, it
-/// must not treat that call as unsent: it would fail it as definite, or submit it again, while another node commits its
-/// entry.
+/// Another leader has truncated this node's log, while a call still waits for a truncated slot. When the node next
+/// steps down, it must not treat that call as unsent. Otherwise it would report a definite failure, or resubmit the
+/// call, although another node may commit the original entry.
 #[test]
 pub(crate) fn deposed_leader_returns_only_unsent_calls() {
     let (earlier, unsent) = (RequestId(7), RequestId(8));
@@ -51,7 +51,7 @@ pub(crate) fn deposed_leader_returns_only_unsent_calls() {
             strong.log.resign();
             strong.log.take_notices().into_iter().for_each(|notice| strong.on_log_notice(notice, &mut out));
         }
-        // This fails both calls, each as definite or indefinite.
+        // The full disk fails both calls. The test then checks which failure is definite.
         strong.on_disk_full(length, &mut out);
         let ends = out.drain().filter_map(|effect| match effect {
             Effect::Notify(Event::Done { request, done }) => Some((request, done.applied())),
