@@ -514,7 +514,7 @@ impl Bully {
     }
 
     /// Whether all connected peers report this epoch or a later one.
-    pub(crate) fn all_follow(&self, epoch: Ballot) -> bool {
+    pub(crate) fn all_peers_follow(&self, epoch: Ballot) -> bool {
         self.connected_peers().all(|node| node == epoch.node || self.peers[&node].follows(epoch))
     }
 
@@ -889,7 +889,7 @@ impl Bully {
 
     /// Returns a member that does not support this command version. A member that has not reported its version yet
     /// counts as not supporting it.
-    pub(crate) fn older_than(&self, version: u8) -> Option<NodeId> {
+    pub(crate) fn member_older_than(&self, version: u8) -> Option<NodeId> {
         self.members.iter().find(|node| self.peers.get(node).map_or(self.version, |peer| peer.version) < version)
     }
 

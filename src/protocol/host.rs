@@ -241,14 +241,14 @@ impl Host {
     /// Checks the sender of a message, and saves any new information in its identity. A guest is not checked.
     fn screen(&mut self, sender: &Sender, message: &Message, out: &mut Out) -> Screening {
         let Some(generation) = sender.generation else { return Ok(()) };
-        self.follow_restore(sender, generation, out);
+        self.adopt_restored_generation(sender, generation, out);
         self.check_cluster(sender, message, out)?;
         self.record_caller(sender, message, out);
         self.check_membership(sender.from, message)?;
         self.check_generation(sender, message, out)?;
         self.check_restart_count(sender, message, out)?;
         self.check_boot_id(sender, message, out)?;
-        self.inquire_of_caller(sender.from, message, out);
+        self.reply_with_inquiry(sender.from, message, out);
         Ok(())
     }
 
@@ -419,7 +419,7 @@ impl Host {
 
     /// Whether this node is an acceptor, or may soon become one. If so, a client's call should wait instead of failing.
     fn may_decide(&self) -> bool {
-        let is_designated = |strong: &Strong| strong.is_member() && strong.acceptors_follow();
+        let is_designated = |strong: &Strong| strong.is_member() && strong.acceptors_track_members();
         self.decides()
             || self.strong.as_ref().is_some_and(|strong| self.state() != State::Voting || is_designated(strong))
     }

@@ -318,7 +318,7 @@ impl Strong {
     }
 
     /// Stops voting and leading, because the running node has detected a state loss.
-    pub(super) fn lose_log(&mut self, out: &mut Out) {
+    pub(super) fn on_log_lost(&mut self, out: &mut Out) {
         self.log.begin_recovery();
         self.settle(out);
     }
@@ -329,8 +329,8 @@ impl Strong {
     }
 
     /// Lets the log repair try `node` again, because it has responded to a recovery request.
-    pub(super) fn found_responsive(&mut self, node: NodeId) {
-        self.log.found_responsive(node);
+    pub(super) fn mark_responsive(&mut self, node: NodeId) {
+        self.log.mark_responsive(node);
     }
 
     /// Sets the nodes that this node must reach in addition to the members.
@@ -688,7 +688,7 @@ impl Strong {
     #[must_use]
     pub fn is_relieved(&self) -> bool {
         let is_replaced =
-            self.leader().is_some_and(|(leader, epoch)| leader != self.id && self.bully.all_follow(epoch));
+            self.leader().is_some_and(|(leader, epoch)| leader != self.id && self.bully.all_peers_follow(epoch));
         is_replaced && self.slots.is_empty() && self.log_reads.is_empty()
     }
 

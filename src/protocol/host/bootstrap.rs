@@ -114,7 +114,7 @@ impl Host {
             if self.recovery.record_caller(from, identity.life, out) {
                 self.void_votes(from);
             }
-            self.inquire_of_caller(from, message, out);
+            self.reply_with_inquiry(from, message, out);
         }
     }
 }

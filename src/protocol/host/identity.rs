@@ -136,7 +136,7 @@ impl Host {
         let ours = self.cluster();
         if let Some((own, other)) = ours.id.zip(theirs.id) {
             let is_other_generation = self.options.lab && own.generation != other.generation;
-            return own != other && !is_other_generation && !ours.succeeds(theirs) && !self.has_taken_part_in(theirs);
+            return own != other && !is_other_generation && !ours.succeeds(theirs) && !self.was_recovered_into(theirs);
         }
         let differs = ours.initial.as_ref().zip(theirs.initial.as_ref()).is_some_and(|(own, other)| own != other);
         differs && self.log().is_none_or(|log| log.durable().members_at(u64::MAX).is_none())
@@ -144,7 +144,7 @@ impl Host {
 
     /// Whether `theirs` was created by a forced recovery of this node's cluster, and that recovery included this node's
     /// state. A forced recovery includes every member. A learner, however, may have entries that the recovery dropped.
-    fn has_taken_part_in(&self, theirs: &Cluster) -> bool {
+    fn was_recovered_into(&self, theirs: &Cluster) -> bool {
         theirs.succeeds(self.cluster())
             && theirs.view_number() >= self.cluster().view_number()
             && self.strong.as_ref().is_none_or(|strong| strong.is_member() || !strong.log().durable().votes())

@@ -85,7 +85,7 @@ impl Host {
         match self.state() {
             State::Empty | State::Recovering if self.log().is_some_and(|log| log.has_lost_sources()) => {
                 self.recovery.withdraw_recovery(Part::Log, out);
-                self.strong.iter_mut().for_each(|strong| strong.lose_log(out));
+                self.strong.iter_mut().for_each(|strong| strong.on_log_lost(out));
             }
             State::Voting => {
                 if self.contacts.clear_referrals() {
@@ -162,7 +162,7 @@ impl Host {
         self.update_recovering();
         let losses = self.losses();
         self.registered.each_mut().for_each(|protocol| protocol.on_state_loss(losses, out));
-        self.strong.iter_mut().for_each(|strong| strong.lose_log(out));
+        self.strong.iter_mut().for_each(|strong| strong.on_log_lost(out));
     }
 
     /// Notifies each protocol whether it must abstain from voting.
@@ -223,7 +223,7 @@ impl Host {
     // Recovering from the responses.
 
     /// Sends an inquiry as the response to a call, because a recovering node may have no address of any current member.
-    pub(super) fn inquire_of_caller(&mut self, from: NodeId, message: &Message, out: &mut Out) {
+    pub(super) fn reply_with_inquiry(&mut self, from: NodeId, message: &Message, out: &mut Out) {
         let is_response = matches!(message, Message::Recovery(Recovery::Told(_)));
         if self.recovery.wants(Part::Log) && !is_response && !self.reachable().contains(from) {
             self.recovery.inquire(Part::Log, from, out);
@@ -245,14 +245,14 @@ impl Host {
             None => {}
         }
         if response.part == Part::Log || response.referral.is_some() {
-            self.follow_referral(from, &response, out);
+            self.apply_referral(from, &response, out);
         }
         self.update_page_request(from);
         if has_advanced && response.page.is_none() {
             self.recovery.inquire_again(Part::Single, from, out);
         }
         if response.part == Part::Log && self.is_repair_stuck() {
-            self.strong.iter_mut().for_each(|strong| strong.found_responsive(from));
+            self.strong.iter_mut().for_each(|strong| strong.mark_responsive(from));
             // Ignores a response from an earlier release, which has no referral. Such a peer responds even if its own
             // log has gaps.
             if response.referral.is_none() {
@@ -262,7 +262,7 @@ impl Host {
         self.recovery.take_page(from, response, out);
         if self.is_repair_stuck() && self.has_enough_responses(Part::Log) {
             self.recovery.give_up_log(out);
-            self.strong.iter_mut().for_each(|strong| strong.lose_log(out));
+            self.strong.iter_mut().for_each(|strong| strong.on_log_lost(out));
         }
         self.recover(out);
     }
@@ -277,7 +277,7 @@ impl Host {
     }
 
     /// Records the nodes that a response names, and whether the cluster has ever held client data.
-    fn follow_referral(&mut self, from: NodeId, response: &InquiryResponse, out: &mut Out) {
+    fn apply_referral(&mut self, from: NodeId, response: &InquiryResponse, out: &mut Out) {
         let Referral { members, initial, is_unused } = response.referral.as_deref().cloned().unwrap_or_default();
         let log = if let Some(Page::Log(log)) = &response.page { Some(log) } else { None };
         let in_log = log.into_iter().flat_map(|log| log.previous.iter().chain(&log.members));
@@ -314,7 +314,7 @@ impl Host {
             if is_enough {
                 self.strong.iter_mut().for_each(|strong| strong.inherit(self.recovery.logs(), out));
             }
-            if is_enough || self.force_log(out) {
+            if is_enough || self.force_log_recovery(out) {
                 self.recovery.recovered(Part::Log, out);
                 self.update_recovering();
             }

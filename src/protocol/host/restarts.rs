@@ -94,7 +94,7 @@ impl Host {
 
     /// Lets an empty production node adopt the generation of a restored cluster, unless the node's start options name a
     /// generation.
-    pub(super) fn follow_restore(&mut self, sender: &Sender, generation: u64, out: &mut Out) {
+    pub(super) fn adopt_restored_generation(&mut self, sender: &Sender, generation: u64, out: &mut Out) {
         if self.generation() == 1
             && (2..=MAX_GENERATION_LEAP).contains(&generation)
             && has_cluster_id(sender)

@@ -47,7 +47,7 @@ fn first_nodes(count: u32) -> Members {
 
 /// A disk in this generation, with or without a promise. `followed` means that the node adopted the generation from a
 /// peer.
-fn disk_in(generation: u64, followed: bool, has_promise: bool) -> Durable {
+fn generation_disk(generation: u64, followed: bool, has_promise: bool) -> Durable {
     let mut durable = Durable { generation, followed, ..Durable::default() };
     if has_promise {
         durable.apply(&Record::Promise { instance: Instance::default(), ballot: ballot(4, 1) });
@@ -75,7 +75,7 @@ fn sent_by(from: u32, generation: u64) -> Sender {
 
 /// Checks the generation after a message, whether the node has discarded its state, and its response.
 #[test]
-pub(crate) fn message_from_later_generation_is_followed_and_earlier_dropped() {
+pub(crate) fn node_adopts_later_generation_and_drops_messages_of_earlier_ones() {
     let elsewhere = Some(Message::Elsewhere);
     let promise = |accepted| {
         let (instance, ballot) = (Instance::default(), ballot(5, 2));
@@ -94,7 +94,7 @@ pub(crate) fn message_from_later_generation_is_followed_and_earlier_dropped() {
         (3, 4, Message::Elsewhere, (4, true, None)),
     ];
     for (own, other, message, (expected, discards, response)) in table {
-        let mut host = host(1, disk_in(own, false, true));
+        let mut host = host(1, generation_disk(own, false, true));
         let done = receive(&mut host, sent_by(2, other), message.clone());
         let case = format!("in {own}, receiving {message:?} from {other}");
         assert_eq!(host.generation(), expected, "{case}");
@@ -125,7 +125,7 @@ fn message_from_an_earlier_generation_changes_nothing() {
         }),
     ];
     for message in messages {
-        let mut host = host(1, disk_in(3, false, true));
+        let mut host = host(1, generation_disk(3, false, true));
         let before = host.paxos().instances().clone();
         let done = receive(&mut host, sent_by(2, 2), message.clone());
         assert_eq!(*host.paxos().instances(), before, "{message:?}");
@@ -135,8 +135,8 @@ fn message_from_an_earlier_generation_changes_nothing() {
 }
 
 #[test]
-pub(crate) fn non_member_is_not_followed_and_guest_needs_no_generation() {
-    let mut host = host(1, disk_in(3, false, true));
+pub(crate) fn generation_of_non_member_is_ignored_and_guest_needs_none() {
+    let mut host = host(1, generation_disk(3, false, true));
     let done = receive(&mut host, sent_by(9, 8), prepare(5, 2));
     assert!(matches!(done[..], [Effect::Notify(Event::Ignored { .. })]), "{done:?}");
     assert_eq!(host.generation(), 3);
@@ -147,7 +147,7 @@ pub(crate) fn non_member_is_not_followed_and_guest_needs_no_generation() {
 /// Each row: the generation, whether it was adopted from a peer, whether the node has a promise, and the generation
 /// after a restart.
 #[test]
-pub(crate) fn restart_advances_generation_unless_just_adopted() {
+pub(crate) fn restart_advances_generation_unless_node_has_just_adopted_it() {
     for (generation, followed, has_promise, expected) in [
         (1, false, false, 2),
         (1, false, true, 2),
@@ -156,7 +156,7 @@ pub(crate) fn restart_advances_generation_unless_just_adopted() {
         (4, true, false, 4),
         (4, false, false, 5),
     ] {
-        let mut host = host(1, disk_in(generation, followed, has_promise));
+        let mut host = host(1, generation_disk(generation, followed, has_promise));
         let done = effects(&mut host, Host::restart);
         let case = format!("generation {generation}, followed {followed}, promise {has_promise}");
         assert_eq!(host.generation(), expected, "{case}");
@@ -173,7 +173,7 @@ pub(crate) fn restart_advances_generation_unless_just_adopted() {
 #[test]
 fn restart_after_an_epoch_promise_advances_the_generation() {
     let options = Options { lab: true, strong: Some(strong::Options::default()), ..Options::default() };
-    let mut host = Host::new(node(1), first_nodes(3), options, disk_in(4, true, false), 7);
+    let mut host = Host::new(node(1), first_nodes(3), options, generation_disk(4, true, false), 7);
     let prepare = Message::Log(crate::log::Message::Prepare { epoch: ballot(1, 2) });
     receive(&mut host, sent_by(2, 4), prepare);
     effects(&mut host, Host::restart);
@@ -229,7 +229,7 @@ fn restarting_all_nodes_in_any_order_ends_in_one_generation() {
     for order in [[1, 2, 3], [1, 3, 2], [2, 1, 3], [2, 3, 1], [3, 1, 2], [3, 2, 1]] {
         // `deliveries` selects, after each step, which other nodes get a message from the node just restarted.
         for deliveries in 0..64_u32 {
-            let mut hosts: Vec<Host> = (1..=3).map(|id| host(id, disk_in(2, false, true))).collect();
+            let mut hosts: Vec<Host> = (1..=3).map(|id| host(id, generation_disk(2, false, true))).collect();
             for (turn, restarted) in order.into_iter().enumerate() {
                 effects(&mut hosts[restarted as usize - 1], Host::restart);
                 let sender = sent_by(restarted, hosts[restarted as usize - 1].generation());
@@ -264,7 +264,7 @@ fn restart_fails_each_waiting_call_once() {
 /// generation, so messages from before a restart would still take effect after it.
 #[test]
 fn forged_maximum_generation_is_ignored() {
-    let mut host = host(1, disk_in(3, false, true));
+    let mut host = host(1, generation_disk(3, false, true));
     receive(&mut host, sent_by(2, u64::MAX), Message::Elsewhere);
     assert_eq!(host.generation(), 3, "a leap is ignored");
     let before = host.generation();
@@ -278,7 +278,7 @@ fn forged_maximum_generation_is_ignored() {
 pub(crate) fn production_node_stays_in_its_generation() {
     let options = Options { lab: false, ..Options::default() };
     // Only an empty node reports the later generation: a node with state belongs to another cluster.
-    for (durable, later) in [(disk_in(1, false, true), None), (Durable::empty(), Some(2))] {
+    for (durable, later) in [(generation_disk(1, false, true), None), (Durable::empty(), Some(2))] {
         let mut host = Host::new(node(1), first_nodes(3), options, durable, 7);
         let done = receive(&mut host, sent_by(2, 2), prepare(5, 2));
         assert!(matches!(done[..], [Effect::Notify(Event::Ignored { .. })]), "{done:?}");
@@ -290,7 +290,7 @@ pub(crate) fn production_node_stays_in_its_generation() {
 /// the current generation rely on that promise, and the node could otherwise make a conflicting one.
 #[test]
 fn restart_with_a_stored_epoch_promise_advances_the_generation() {
-    let mut durable = disk_in(4, true, false);
+    let mut durable = generation_disk(4, true, false);
     durable.log.promised = Some(ballot(1, 2));
     let options = Options { lab: true, strong: Some(strong::Options::default()), ..Options::default() };
     let mut host = Host::new(node(1), first_nodes(3), options, durable, 7);

@@ -206,7 +206,7 @@ impl Log {
     }
 
     /// Makes `node` a candidate source for the repair again. The node had timed out, but has now responded.
-    pub(crate) fn found_responsive(&mut self, node: NodeId) {
+    pub(crate) fn mark_responsive(&mut self, node: NodeId) {
         self.repair.silent.remove(&node);
         if !self.repair.lacking.contains(&node) && self.sources().contains(&node) {
             (self.repair.exhausted_ticks, self.repair.stuck_ticks) = (None, 0);

@@ -187,7 +187,7 @@ impl Paxos {
     ) -> Option<&mut InstanceState> {
         let reason = if self.ext.recovering {
             "this node is recovering and may have lost promises"
-        } else if !may_use(from, ballot) {
+        } else if !may_use_ballot(from, ballot) {
             "the sender does not own the ballot"
         } else if !is_plausible(ballot, self.max_round(instance)) {
             "the ballot is too far above this acceptor's promise"
@@ -261,7 +261,7 @@ impl Paxos {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
 /// A node may use only its own ballots, so that proposers never share one. A guest of the lab may use any ballot.
-fn may_use(proposer: NodeId, ballot: Ballot) -> bool {
+fn may_use_ballot(proposer: NodeId, ballot: Ballot) -> bool {
     proposer == ballot.node || proposer == NodeId::GUEST || mutant!(AnyonesBallot)
 }
 

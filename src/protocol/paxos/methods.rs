@@ -263,7 +263,7 @@ fn check_learns(host: &Host) -> Result<(), Fault> {
             UNAVAILABLE.fault(format!("unavailable: {} is recovering; {NOTHING_READ}; call another node", host.id()))
         );
     }
-    let is_removed = host.strong().is_some_and(|strong| !strong.is_member() && strong.acceptors_follow());
+    let is_removed = host.strong().is_some_and(|strong| !strong.is_member() && strong.acceptors_track_members());
     if host.decides() && !is_removed { Ok(()) } else { Err(no_acceptor(host.id(), NOTHING_READ)) }
 }
 

@@ -33,7 +33,7 @@ fn value(text: &str) -> Value {
 }
 
 /// Node 8000 in a cluster of this size, with this durable state.
-fn first_of(count: u32, durable: Durable) -> Paxos {
+fn node_in_cluster(count: u32, durable: Durable) -> Paxos {
     first_with(count, Options::default(), durable, 1)
 }
 

@@ -113,7 +113,7 @@ mod tests {
     use crate::types::{Ballot, NodeId};
 
     #[test]
-    fn a_forced_recovery_names_the_losses_and_does_not_let_the_node_vote_yet() {
+    fn requesting_forced_recovery_lists_losses_and_keeps_node_from_voting() {
         let epoch = Ballot { round: 1, node: NodeId::new(1).unwrap() };
         let mut entries = Entries::default();
         (0..4).for_each(|_| entries.append(epoch, Command::Noop));

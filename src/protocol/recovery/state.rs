@@ -361,7 +361,7 @@ mod tests {
 
     /// Tries all ways to roll a disk back by some starts and then start it again several times.
     #[test]
-    fn rolled_back_boot_id_does_not_account_for_lost_boots() {
+    fn boot_id_after_rollback_is_inconsistent_with_lost_boots() {
         let random = |number: u64| number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let after =
             |life: BootId, starts: u64, from: u64| (0..starts).fold(life, |life, n| life.next(random(from + n), 0));
@@ -377,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn boot_id_after_total_state_loss_accounts_for_earlier_boots() {
+    fn boot_id_after_total_state_loss_is_consistent_with_earlier_boots() {
         let initial = BootId { start: 9, nonce: 9, ..BootId::default() };
         let of = |incarnation| BootId { incarnation, start: 1, ..BootId::default() };
         let renewed = |life: BootId, has_lost_all| of(BootId::renewed(life.incarnation, u64::MAX, has_lost_all));

@@ -82,7 +82,7 @@ mod tests {
     use crate::strong::snapshots::tests::SingleNode;
 
     /// A node whose keys need more than two chunks.
-    fn with_many_chunks() -> SingleNode {
+    fn node_with_many_keys() -> SingleNode {
         let mut alone = SingleNode::new();
         (0..20).for_each(|key| alone.put_key(&format!("key {key}")));
         alone
@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn backup_chunks_are_consistent_under_concurrent_writes() {
-        let mut alone = with_many_chunks();
+        let mut alone = node_with_many_keys();
         let before = alone.strong.services().clone();
         let (mut builder, mut chunk) = (Builder::default(), first_chunk(&mut alone));
         let mut chunks = 1;
@@ -113,7 +113,7 @@ mod tests {
 
     #[test]
     fn backup_ends_on_new_backup_or_idle_timeout() {
-        let mut alone = with_many_chunks();
+        let mut alone = node_with_many_keys();
         let old = first_chunk(&mut alone).next.unwrap();
         alone.put(1);
         let new = first_chunk(&mut alone).next.unwrap();
@@ -127,7 +127,7 @@ mod tests {
 
     #[test]
     fn backup_ends_at_maximum_age() {
-        let mut alone = with_many_chunks();
+        let mut alone = node_with_many_keys();
         let next = first_chunk(&mut alone).next.unwrap();
         let mut ticks = 0;
         // Requests the same chunk repeatedly.

@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_after_a_snapshot_advances_the_time() {
+    fn entry_after_a_snapshot_advances_the_log_time() {
         let epoch = |node| Ballot { round: 7, node: NodeId::new(node).unwrap() };
         let snapshot = Anchor { epoch: epoch(i32::MAX.cast_unsigned()), time_ms: 1000, local_ms: 1, is_private: true };
         let mut clock = Clock { known: Some(snapshot), ..Clock::default() };
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fast_clock_never_gets_ahead_of_the_leader() {
+    fn log_time_on_follower_with_fast_clock_never_exceeds_the_leaders() {
         let (mut clock, epoch) = (Clock::default(), Ballot { round: 1, node: NodeId::new(1).unwrap() });
         // A day with a heartbeat each second, and a clock that is 500 ppm fast.
         for time_ms in (0..86_400_000).step_by(1000) {

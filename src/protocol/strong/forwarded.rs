@@ -63,7 +63,7 @@ pub(crate) mod tests {
     use crate::strong::snapshots::tests::SingleNode;
 
     #[test]
-    pub(crate) fn a_call_that_arrives_twice_becomes_one_entry() {
+    pub(crate) fn forwarded_call_that_arrives_twice_is_appended_once() {
         let mut alone = SingleNode::new();
         let (peer, epoch) = (NodeId::new(2).unwrap(), alone.strong.log().leads().unwrap());
         let earlier = Ballot { round: epoch.round - 1, ..epoch };

@@ -143,7 +143,7 @@ pub(crate) mod tests {
         }
 
         /// Tries every sequence of this many transfers, each starting as soon as the previous one completes.
-        fn transfer_in_every_way(&self, transfers: usize) {
+        fn try_all_transfers(&self, transfers: usize) {
             let mut quiescent = self.clone();
             quiescent.run_ticks(2 * RETRY_TICKS);
             assert_eq!(quiescent.epoch(), self.epoch(), "leadership moved without a pending transfer");
@@ -152,7 +152,7 @@ pub(crate) mod tests {
                 let mut next = self.clone();
                 next.step(requester, |strong, out| strong.transfer(to, 500, out));
                 assert_eq!(next.epoch(), Ballot { round: self.epoch().round + 1, node: to });
-                next.transfer_in_every_way(transfers - 1);
+                next.try_all_transfers(transfers - 1);
             }
         }
     }
@@ -162,7 +162,7 @@ pub(crate) mod tests {
     /// heartbeat is recent.
     #[test]
     pub(crate) fn consecutive_transfers_take_one_epoch_each_and_are_stable() {
-        ThreeNodes::with_leader(1).transfer_in_every_way(3);
+        ThreeNodes::with_leader(1).try_all_transfers(3);
     }
 
     #[test]

@@ -192,7 +192,7 @@ impl Strong {
         let assigned = self.services.acceptors();
         let differs = |acceptors: &Membership| acceptors.members() != self.log.members();
         let current = || assigned.members().or_else(|| Some(self.log.initial_members().clone())).filter(differs);
-        assigned.previous().or_else(current).filter(|_| self.acceptors_follow())
+        assigned.previous().or_else(current).filter(|_| self.acceptors_track_members())
     }
 
     /// Whether a handoff of acceptor state is pending, and the current members can complete it on their own. If an
@@ -297,7 +297,7 @@ impl Strong {
 
 impl Strong {
     /// Whether the acceptor set tracks the membership, which requires that all members support the handoff.
-    pub(crate) fn acceptors_follow(&self) -> bool {
+    pub(crate) fn acceptors_track_members(&self) -> bool {
         (self.master.knows_initial || self.services.acceptors().number() > 0)
             && self.versions().all_support(V7)
             && !mutant!(AcceptorsStay)

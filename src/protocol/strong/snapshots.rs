@@ -237,7 +237,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn abandoned_snapshot_is_due_again() {
+    fn abandoned_snapshot_is_scheduled_again() {
         let mut alone = SingleNode::new();
         alone.put(EVERY);
         alone.strong.take_due().unwrap();
@@ -286,7 +286,7 @@ pub(super) mod tests {
     /// While the rows of a partly fetched snapshot are being written, normal replication may bring the log to the same
     /// slot. The partial state must not then be installed.
     #[test]
-    fn partial_state_is_not_installed_as_snapshot() {
+    fn partly_fetched_state_is_not_installed_as_snapshot() {
         let mut alone = SingleNode::new();
         alone.put(EVERY);
         let due = alone.strong.take_due().unwrap();
@@ -298,7 +298,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn unwritten_snapshot_is_due_again_after_restart() {
+    fn unwritten_snapshot_is_scheduled_again_after_restart() {
         let mut alone = SingleNode::new();
         alone.put(EVERY);
         let lost = alone.strong.take_due().unwrap();

@@ -57,7 +57,7 @@ impl Versions<'_> {
     /// A member that does not support the command version `wanted`; `None` if such commands may be appended.
     pub(super) fn too_old_for(&self, wanted: u8) -> Option<NodeId> {
         let is_reached = wanted <= self.services.version().max(1) || wanted <= self.first_version();
-        if is_reached { None } else { self.bully.older_than(wanted) }
+        if is_reached { None } else { self.bully.member_older_than(wanted) }
     }
 
     /// Whether the log may take commands of this version.
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn an_upgraded_cluster_raises_its_version_without_a_call() {
+    fn upgraded_cluster_raises_its_version_without_a_client_write() {
         let mut alone = SingleNode::new();
         alone.step(|strong, _| _ = strong.log.append(super::Command::Service(encoded(Action::Expire).into())));
         assert_eq!(alone.strong.services().version(), 0);

@@ -55,7 +55,7 @@ impl Cluster<DivergentLogs> {
 }
 
 /// Starts nodes, each with its members and the length of its log.
-fn with_logs(logs: &[(u32, &[u32], u64)]) -> Cluster<DivergentLogs> {
+fn start_with_logs(logs: &[(u32, &[u32], u64)]) -> Cluster<DivergentLogs> {
     let mut cluster = Cluster::new(DivergentLogs::default(), logs.iter().map(|(id, ..)| node(*id)), 0);
     for &(id, members, length) in logs {
         cluster.adapter.logs.insert(node(id), (Members::new(members.iter().copied().map(node)).unwrap(), length));
@@ -70,8 +70,8 @@ fn epoch(round: u64, id: u32) -> Ballot {
 
 /// Node 1 added node 3, and crashed before node 3 had the entry.
 #[test]
-pub(crate) fn new_member_completes_a_majority_before_it_has_the_change() {
-    let mut cluster = with_logs(&[(2, &[1, 2, 3], 2), (3, &[1, 2], 1)]);
+pub(crate) fn new_member_counts_in_election_before_it_has_its_membership_entry() {
+    let mut cluster = start_with_logs(&[(2, &[1, 2, 3], 2), (3, &[1, 2], 1)]);
     cluster.run(60);
     assert!(cluster.eligible(2) && !cluster.eligible(3), "only who is a member by its own log may stand");
     assert_eq!(cluster.winners(), [2]);
@@ -80,7 +80,7 @@ pub(crate) fn new_member_completes_a_majority_before_it_has_the_change() {
 /// Node 1 added node 3 and crashed; node 3 knows no other member.
 #[test]
 pub(crate) fn new_member_responds_to_an_unknown_member() {
-    let mut cluster = with_logs(&[(2, &[1, 2, 3], 2), (3, &[1], 0)]);
+    let mut cluster = start_with_logs(&[(2, &[1, 2, 3], 2), (3, &[1], 0)]);
     cluster.run(60);
     assert_eq!(cluster.winners(), [2]);
 }
@@ -88,7 +88,7 @@ pub(crate) fn new_member_responds_to_an_unknown_member() {
 /// Node 1 added node 3 as a member, and crashed before node 2 had the entry.
 #[test]
 pub(crate) fn member_follows_an_unknown_node_with_a_newer_log() {
-    let mut cluster = with_logs(&[(2, &[1, 2], 1), (3, &[1, 2, 3], 2)]);
+    let mut cluster = start_with_logs(&[(2, &[1, 2], 1), (3, &[1, 2, 3], 2)]);
     cluster.run(60);
     assert!(cluster.eligible(3) && !cluster.eligible(2), "by its own log node 2 has one of two");
     assert_eq!(cluster.winners(), [3]);
@@ -108,7 +108,7 @@ pub(crate) fn member_follows_an_unknown_node_with_a_newer_log() {
 /// Node 3 was removed and does not know it: its log is older, so the nodes with newer logs ignore it.
 #[test]
 pub(crate) fn removed_node_with_a_stale_log_is_ignored() {
-    let mut cluster = with_logs(&[(1, &[1, 2], 2), (2, &[1, 2], 2), (3, &[1, 2, 3], 1)]);
+    let mut cluster = start_with_logs(&[(1, &[1, 2], 2), (2, &[1, 2], 2), (3, &[1, 2, 3], 1)]);
     cluster.run(60);
     assert!(!cluster.eligible(3));
     assert!(cluster.nodes.values().all(|bully| bully.callers.is_empty()));
@@ -120,7 +120,7 @@ pub(crate) fn removed_node_with_a_stale_log_is_ignored() {
 /// responses.
 #[test]
 pub(crate) fn heartbeat_responses_do_not_loop() {
-    let mut cluster = with_logs(&[(1, &[2, 3], 2), (2, &[1, 3], 1), (3, &[1, 2, 3], 3)]);
+    let mut cluster = start_with_logs(&[(1, &[2, 3], 2), (2, &[1, 3], 1), (3, &[1, 2, 3], 3)]);
     cluster.run(100);
     let sent = &cluster.adapter.sent;
     assert!(sent.values().all(|&count| count < 100), "{sent:?}");
@@ -129,7 +129,7 @@ pub(crate) fn heartbeat_responses_do_not_loop() {
 /// A non-member stops being a peer when it falls silent, or when its log is no longer newer.
 #[test]
 pub(crate) fn non_member_peer_is_dropped_when_silent_or_its_log_is_not_newer() {
-    let mut cluster = with_logs(&[(2, &[1, 2], 1), (3, &[1, 2, 3], 2)]);
+    let mut cluster = start_with_logs(&[(2, &[1, 2], 1), (3, &[1, 2, 3], 2)]);
     cluster.run(10);
     assert_eq!(cluster.nodes[&node(2)].callers.len(), 1);
     let bully = cluster.nodes.remove(&node(3)).unwrap();

@@ -101,7 +101,7 @@ fn connected_cluster_elects_once() {
 
 #[test]
 #[ignore = "slow"]
-fn the_coordinator_dies_and_another_takes_over() {
+fn another_node_takes_over_when_the_coordinator_crashes() {
     for seed in 0..SEEDS {
         for silently in [false, true] {
             for count in [3, 5, 7] {
@@ -286,7 +286,7 @@ pub(crate) fn forced_elections_do_not_cascade() {
 /// After random link failures and crashes, the network heals. All nodes must then soon follow one coordinator.
 #[test]
 #[ignore = "slow"]
-fn any_sequence_of_cuts_and_crashes_heals() {
+fn one_coordinator_is_elected_after_random_partitions_and_crashes() {
     for seed in 0..10 * SEEDS {
         let mut cluster = running_cluster(5, seed);
         let all = cluster.ids();

@@ -29,7 +29,7 @@ impl Host {
 
     /// Adopts the most up-to-date log of any member, if the recovery is forced and all have responded. Returns whether
     /// it did.
-    pub(super) fn force_log(&mut self, out: &mut Out) -> bool {
+    pub(super) fn force_log_recovery(&mut self, out: &mut Out) -> bool {
         let Some(strong) = self.strong.as_ref().filter(|_| self.is_forced()) else { return false };
         let reported = self.recovery.all_logs().map(|(node, log)| (node, log.clone()));
         let logs: Vec<(NodeId, Log)> = reported.chain([(self.id, strong.log().salvage())]).collect();

@@ -29,7 +29,7 @@ fn production(id: u32, durable: Durable, seed: u64) -> Host {
 }
 
 /// The disk of a node during a handoff from node 1 to node 2, with this many learned values.
-fn in_handoff(count: u64) -> Durable {
+fn handoff_disk(count: u64) -> Durable {
     let mut durable = Durable::default();
     let acceptors = Configuration { members: members(&[2]), previous: Some(members(&[1])) };
     durable.recovery.cluster.cluster.view = Some(View { number: 7, acceptors });
@@ -47,7 +47,7 @@ fn deliver(from: &Host, done: Vec<Effect>, to: &mut Host) -> Vec<Effect> {
 
 /// Node 1, which has two learned values, and its responses to the first inquiries of node 2.
 fn response_to(new: &mut Host) -> (Host, Vec<Effect>) {
-    let mut old = production(1, in_handoff(2), 1);
+    let mut old = production(1, handoff_disk(2), 1);
     let inquiry = effects(new, Host::on_tick);
     let response = deliver(new, inquiry, &mut old);
     (old, response)
@@ -83,7 +83,7 @@ pub(crate) fn a_wiped_node_votes_only_after_it_has_every_instance() {
 /// The copy must be durable, because the old acceptors may be deleted as soon as the new acceptor reports it.
 #[test]
 pub(crate) fn a_handoff_syncs_the_copied_archive() {
-    let mut new = production(2, in_handoff(0), 2);
+    let mut new = production(2, handoff_disk(0), 2);
     let (old, response) = response_to(&mut new);
     let done = deliver(&old, response, &mut new);
     let mut after_values = done.iter().skip_while(|effect| **effect != Effect::Note(archived(1)));
@@ -95,8 +95,8 @@ pub(crate) fn a_handoff_syncs_the_copied_archive() {
 /// lost it in the crash.
 #[test]
 pub(crate) fn response_from_before_a_crash_does_not_complete_a_handoff() {
-    let (old, late) = response_to(&mut production(2, in_handoff(1), 2));
-    let mut restarted = production(2, in_handoff(0), 3);
+    let (old, late) = response_to(&mut production(2, handoff_disk(1), 2));
+    let mut restarted = production(2, handoff_disk(0), 3);
     effects(&mut restarted, Host::on_tick);
     deliver(&old, late, &mut restarted);
     assert!(!restarted.recovery.finish_copying(&members(&[1])));
@@ -143,9 +143,9 @@ fn non_acceptor_evicts_archived_instances() {
 /// yet.
 #[test]
 pub(crate) fn a_handoff_copies_the_retired_prefixes() {
-    let mut durable = in_handoff(0);
+    let mut durable = handoff_disk(0);
     durable.apply(&Record::Retire { prefix: name_of(1) });
-    let (mut old, mut new) = (production(1, durable, 1), production(2, in_handoff(0), 2));
+    let (mut old, mut new) = (production(1, durable, 1), production(2, handoff_disk(0), 2));
     let inquiry = effects(&mut new, Host::on_tick);
     let response = deliver(&new, inquiry, &mut old);
     assert!(deliver(&old, response, &mut new).contains(&Effect::Save(Record::Retire { prefix: name_of(1) })));

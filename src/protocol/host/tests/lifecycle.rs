@@ -72,7 +72,7 @@ pub(crate) fn node_with_a_corrupt_entry_sends_no_log_state() {
 }
 
 #[test]
-pub(crate) fn a_wiped_first_member_listens_for_its_peers() {
+pub(crate) fn wiped_first_member_waits_for_former_peers_before_bootstrap() {
     let mut cluster = HostCluster::of(&[1], 1);
     [2, 3].into_iter().for_each(|id| cluster.add(id, 1));
     assert!(cluster.put(1, "acknowledged"));
@@ -128,7 +128,7 @@ fn sole_acceptor_listens_for_former_peers_regardless_of_its_log() {
 }
 
 #[test]
-pub(crate) fn a_member_rolled_back_to_when_it_was_alone_does_not_lead() {
+pub(crate) fn member_rolled_back_to_single_node_cluster_does_not_lead() {
     let mut cluster = HostCluster::of(&[1], 1);
     let alone = cluster.disks[&node(1)].clone();
     cluster.boot(1, &[1]);
@@ -177,7 +177,7 @@ fn node_of_a_new_cluster_does_not_replace_a_member() {
 }
 
 #[test]
-fn an_empty_caller_is_not_taken_for_a_member() {
+fn empty_node_that_calls_with_a_members_id_is_refused() {
     use crate::recovery::Message::{Blank, Refused};
     for is_running in [true, false] {
         let (mut cluster, mut other) = (HostCluster::of(&THREE, 1), HostCluster::empty(2));

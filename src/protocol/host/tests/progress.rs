@@ -6,7 +6,7 @@ use super::*;
 use crate::log;
 
 /// A cluster whose leader has an entry that no other node has. Returns the leader too.
-pub(super) fn with_unreplicated_entry(members: &[u32]) -> (HostCluster, u32) {
+pub(super) fn cluster_with_unsent_entry(members: &[u32]) -> (HostCluster, u32) {
     let mut cluster = HostCluster::of(members, 1);
     assert!(cluster.put(1, "old"));
     cluster.run(50);
@@ -59,7 +59,7 @@ fn an_empty_member_joins_a_bootstrap_although_another_is_down() {
 }
 
 #[test]
-fn a_bootstrap_does_not_wait_for_joiners_that_only_its_peers_know() {
+fn bootstrap_does_not_wait_for_joiners_known_only_to_other_nodes() {
     let (mut cluster, all) = (HostCluster::empty(1), [1, 2]);
     for (member, joiner) in [(1, 3), (2, 4)] {
         cluster.boot(member, &all);
@@ -92,7 +92,7 @@ fn corrupt_log_is_repaired_from_a_member_added_in_the_corrupt_entries() {
 
 #[test]
 fn corrupt_entry_is_discarded_if_no_peer_has_a_copy() {
-    let (mut cluster, leader) = with_unreplicated_entry(&[1, 2]);
+    let (mut cluster, leader) = cluster_with_unsent_entry(&[1, 2]);
     let end = cluster.log(leader).durable().length();
     cluster.stop(&[leader]);
     cluster.corrupt(leader, end..=end);
@@ -117,7 +117,7 @@ fn corrupt_first_entry_is_discarded_if_no_peer_has_a_copy() {
 
 #[test]
 fn a_corrupt_entry_is_kept_while_too_few_members_respond() {
-    let (mut cluster, leader) = with_unreplicated_entry(&[1, 2, 3]);
+    let (mut cluster, leader) = cluster_with_unsent_entry(&[1, 2, 3]);
     let end = cluster.log(leader).durable().length();
     cluster.stop(&[leader, leader % 3 + 1]);
     cluster.corrupt(leader, end..=end);
@@ -129,7 +129,7 @@ fn a_corrupt_entry_is_kept_while_too_few_members_respond() {
 #[test]
 fn recovery_completes_after_the_only_holder_of_the_best_log_stops() {
     let all = [1, 2, 3, 4];
-    let (mut cluster, leader) = with_unreplicated_entry(&all);
+    let (mut cluster, leader) = cluster_with_unsent_entry(&all);
     let (wiped, late) = (leader % 4 + 1, (leader + 1) % 4 + 1);
     cluster.adapter.is_lost = Some(|message| matches!(message, Message::Log(_)));
     cluster.stop(&[wiped, late]);

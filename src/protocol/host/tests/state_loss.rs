@@ -67,7 +67,7 @@ fn corrupt_empty_node_votes_in_no_protocol() {
 
 /// Simulates a partial rollback: the disk page with the epochs is stale, but the page with the entries is current.
 #[test]
-pub(crate) fn an_epoch_older_than_the_entries_is_noticed_at_the_start() {
+pub(crate) fn startup_detects_accepted_epoch_older_than_log_entries() {
     let ballot = |round| Some(Ballot { round, node: node(2) });
     for (accepted, is_noticed) in [(ballot(2), false), (ballot(1), true)] {
         let mut durable = Durable::default();
@@ -115,19 +115,19 @@ fn entering_another_generation_clears_peer_boot_ids() {
 /// A promise from before a state loss does not count, because the recovered state may lack it.
 #[test]
 pub(crate) fn promises_from_before_a_state_loss_do_not_count() {
-    count_promises(&[(2, LOST, false)]);
+    check_promise_is_voided(&[(2, LOST, false)]);
 }
 
 #[test]
 pub(crate) fn state_loss_reported_by_a_third_node_voids_promises() {
-    count_promises(&[(4, 0, true)]);
+    check_promise_is_voided(&[(4, 0, true)]);
 }
 
 /// The protocols must be notified even though the message is ignored. The new incarnation is saved at once, so no later
 /// message would report it as new.
 #[test]
 pub(crate) fn state_loss_reported_in_an_ignored_message_voids_promises() {
-    count_promises(&[(5, LOST, false), (5, 0, true)]);
+    check_promise_is_voided(&[(5, LOST, false), (5, 0, true)]);
 }
 
 /// The sender of a message, in an incarnation; `knows_loss` is whether it knows that node 2 has lost its state.
@@ -139,7 +139,7 @@ fn sender_in(host: &Host, (from, incarnation, knows_loss): (u32, u64, bool)) -> 
 }
 
 /// Node 2 promises, and messages from `witnesses` then reveal its state loss. Checks that the promise no longer counts.
-fn count_promises(witnesses: &[(u32, u64, bool)]) {
+fn check_promise_is_voided(witnesses: &[(u32, u64, bool)]) {
     let mut host = Host::new(node(1), first_nodes(5), Options::default(), Durable::default(), 7);
     let ask = proposal(Instance::default(), "red");
     let mut sent = run_with_loopback(&mut host, |host, out| _ = host.ask(RequestId(1), ask, 1000, out));

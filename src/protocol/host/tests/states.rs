@@ -2,7 +2,7 @@
 
 use super::State::{Empty, Recovering, Repairing, Voting};
 use super::adapter::HostCluster;
-use super::progress::with_unreplicated_entry;
+use super::progress::cluster_with_unsent_entry;
 use super::*;
 
 /// Starts a node of a cluster of two, and returns the states through which it passes until it votes.
@@ -39,7 +39,7 @@ fn node_follows_the_documented_state_transitions() {
     cluster.wipe(1);
     assert_eq!(states_after_boot(&mut cluster, 1), [Empty, Recovering, Voting], "wipe");
 
-    let (mut cluster, leader) = with_unreplicated_entry(&[1, 2]);
+    let (mut cluster, leader) = cluster_with_unsent_entry(&[1, 2]);
     let end = cluster.log(leader).durable().length();
     cluster.stop(&[leader]);
     cluster.corrupt(leader, end..=end);

@@ -104,7 +104,7 @@ impl TestNode {
 }
 
 #[test]
-pub(crate) fn change_waits_for_commit_in_epoch_and_for_previous_change() {
+pub(crate) fn membership_change_waits_for_first_commit_of_epoch_and_previous_change() {
     let mut one = TestNode::elected(3, &[2]);
     assert_eq!(one.change(&remove(3)), Err(ChangeRefusal::Busy), "its own epoch has committed nothing");
     one.acknowledge(2);
@@ -179,7 +179,7 @@ pub(crate) fn leader_removing_itself_continues_without_its_own_vote() {
 }
 
 #[test]
-fn removed_node_is_replicated_to_until_it_learns_of_removal() {
+fn leader_sends_entries_to_removed_node_until_it_learns_of_its_removal() {
     let mut one = TestNode::elected(3, &[2, 3]);
     [2, 3].into_iter().for_each(|from| one.acknowledge(from));
     assert!(one.change(&remove(3)).is_ok());
@@ -358,7 +358,7 @@ pub(crate) fn fetch_from_unknown_leader_is_retried_on_its_next_message() {
 /// With only the new majority, nodes 1 and 3 could commit entries while node 2 does not know of node 3. If node 1 then
 /// lost its disk, it would recover from node 2 alone, and those entries would be lost.
 #[test]
-pub(crate) fn a_joint_configuration_commits_with_both_majorities() {
+pub(crate) fn commit_in_joint_configuration_needs_both_majorities() {
     let mut one = TestNode::elected(2, &[2]);
     one.acknowledge(2);
     assert_eq!(one.change(&add(3)), Ok(Begun::Preparing));
@@ -373,7 +373,7 @@ pub(crate) fn a_joint_configuration_commits_with_both_majorities() {
 }
 
 #[test]
-pub(crate) fn a_joint_configuration_elects_with_both_majorities() {
+pub(crate) fn election_in_joint_configuration_needs_both_majorities() {
     let mut one = TestNode::new(3);
     one.log.highest_round = 1;
     one.step(Log::campaign);

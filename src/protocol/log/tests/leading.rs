@@ -192,7 +192,7 @@ fn lag_of_followers_outside_quorum_is_bounded() {
 }
 
 #[test]
-fn late_follower_is_replaced_in_quorum_and_stays_out() {
+fn slow_follower_is_replaced_in_quorum_and_not_added_back() {
     let mut leader = Leader::new(thrifty());
     assert_eq!(leader.append(1), accepts(&[1, 2], 1, 1));
     leader.acknowledge(1, 2);

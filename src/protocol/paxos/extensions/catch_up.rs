@@ -168,7 +168,7 @@ impl Paxos {
 
     /// Builds the next page of learned values that the sender of `ask` may lack.
     pub(in crate::paxos) fn page(&self, ask: &Ask) -> Answer {
-        self.page_of(ask, PAGE_DECISIONS)
+        self.build_page(ask, PAGE_DECISIONS)
     }
 
     /// Builds the page that responds to a poll. The page is empty if this node is catching up and the polling peer is
@@ -176,10 +176,10 @@ impl Paxos {
     pub(super) fn polled_page(&self, ask: &Ask) -> Answer {
         let is_behind =
             self.now_ticks < self.ext.catch_up.behind_until_ticks && self.ext.sequence.summary().count < ask.count;
-        if is_behind { self.page_of(ask, 0) } else { self.page(ask) }
+        if is_behind { self.build_page(ask, 0) } else { self.page(ask) }
     }
 
-    fn page_of(&self, ask: &Ask, max_values: usize) -> Answer {
+    fn build_page(&self, ask: &Ask, max_values: usize) -> Answer {
         let last = self.ext.sequence.summary().last;
         let (mut decided, mut upto, mut bytes) = (Vec::new(), self.shared_prefix(ask), 0);
         for (number, known) in self.learned_after(upto).take(max_values) {

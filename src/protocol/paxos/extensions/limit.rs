@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn refused_change_sets_no_limit_and_unset_limit_takes_no_bytes() {
+    fn refused_change_sets_no_limit_and_unset_limit_is_not_encoded() {
         let mut expire = Command { request: None, time_ms: 0, author: 1, action: Action::Expire }.encode();
         raise(&mut expire);
         let unset = applied(&expire).0.snapshot();

@@ -17,7 +17,7 @@ fn check(promised: &str, accepted: &str, request: &str, expected: &[&str]) {
     if state != InstanceState::default() {
         durable.instances.insert(Instance::default(), state);
     }
-    let mut paxos = first_of(3, durable.clone());
+    let mut paxos = node_in_cluster(3, durable.clone());
     let instance = Instance::default();
     let (kind, rest) = request.split_once(' ').unwrap();
     let message = match kind {
@@ -105,7 +105,7 @@ pub(crate) fn ballot_far_above_the_promise_is_ignored() {
 
 #[test]
 fn ignored_request_creates_no_instance() {
-    let mut paxos = first_of(3, Durable::default());
+    let mut paxos = node_in_cluster(3, Durable::default());
     for round in [MAX_ROUND_LEAP + 1, u64::MAX] {
         let (instance, ballot) = (Instance::default(), Ballot { round, node: node(8001) });
         let message = Message::Prepare { instance, ballot };

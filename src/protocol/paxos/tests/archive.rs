@@ -142,6 +142,6 @@ fn gaps_in_sequence_numbers_are_skipped() {
 fn a_node_that_does_not_archive_loads_every_value() {
     let source = Arc::new(MockSource::default());
     ["c", "a", "b"].into_iter().for_each(|name| source.write(known(name, "A")));
-    let paxos = first_of(3, disk_with(&source));
+    let paxos = node_in_cluster(3, disk_with(&source));
     assert_eq!((cached(&paxos).as_str(), paxos.decided_count()), ("abc", 3));
 }

@@ -15,8 +15,8 @@ fn prepare(name: &str) -> Message {
 }
 
 #[test]
-fn a_peer_that_has_not_announced_batches_gets_plain_classic_calls() {
-    let mut cluster = ProductionCluster::of_three(1);
+fn peer_without_batch_support_gets_unbatched_classic_ballots() {
+    let mut cluster = ProductionCluster::start_three_nodes(1);
     cluster.nodes.insert(node(8001), {
         let rng = rand::SeedableRng::seed_from_u64(1);
         Paxos::new(node(8001), members(3), Options::default(), Durable::default(), rng)
@@ -85,7 +85,7 @@ fn a_batch_ends_at_1024_messages_or_512_kib() {
 }
 
 #[test]
-fn every_message_survives_encoding_and_no_truncation_decodes() {
+fn batch_encoding_round_trips_and_rejects_truncated_input() {
     let (instance, value) = (Instance::default, || value("<int>5</int>"));
     let (fast, ballot, higher) = (ballot("0.0"), ballot("2.8000"), ballot("18446744073709551615.2147483647"));
     let batch = Batch(vec![

@@ -39,7 +39,7 @@ fn catch_up(disk: &mut Durable, peer: &Paxos) -> Vec<usize> {
 
 #[test]
 fn a_restarted_node_receives_only_the_values_that_it_missed() {
-    let mut cluster = ProductionCluster::of_three(1);
+    let mut cluster = ProductionCluster::start_three_nodes(1);
     (0..20).for_each(|number| cluster.propose(8000, &format!("i{number}"), "A"));
     cluster.run(2);
     cluster.crash(node(8002));

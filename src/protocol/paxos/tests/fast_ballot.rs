@@ -16,7 +16,7 @@ fn offer(paxos: &mut Paxos) -> u64 {
 }
 
 /// Delivers the acceptances of these nodes; returns whether the value is chosen.
-fn is_chosen_by(paxos: &mut Paxos, voters: &[u32], tag: u64) -> bool {
+fn deliver_votes(paxos: &mut Paxos, voters: &[u32], tag: u64) -> bool {
     for from in voters {
         receive(paxos, *from, Message::Vote { instance: Instance::default(), tag, accepted: true });
     }
@@ -55,7 +55,7 @@ fn in_view(number: u64, acceptors: impl Into<Configuration>) -> Paxos {
 
 #[test]
 fn a_value_is_chosen_with_one_round_trip_and_one_save_per_node() {
-    let mut cluster = ProductionCluster::of_three(1);
+    let mut cluster = ProductionCluster::start_three_nodes(1);
     cluster.propose(8000, Instance::DEFAULT, "A");
     cluster.deliver_due();
     assert_eq!(
@@ -94,7 +94,7 @@ fn a_value_is_chosen_with_one_round_trip_and_one_save_per_node() {
 
 #[test]
 fn a_refusal_starts_a_classic_ballot_at_once() {
-    let mut cluster = ProductionCluster::of_three(1);
+    let mut cluster = ProductionCluster::start_three_nodes(1);
     cluster.write(node(8002), acceptance("0.0", "B"), true);
     cluster.start(node(8002));
     cluster.propose(8000, Instance::DEFAULT, "A");
@@ -104,7 +104,7 @@ fn a_refusal_starts_a_classic_ballot_at_once() {
 
 #[test]
 fn a_late_acceptor_causes_classic_ballots_until_it_responds() {
-    let mut cluster = ProductionCluster::of_three(1);
+    let mut cluster = ProductionCluster::start_three_nodes(1);
     cluster.paused.insert(node(8002));
     cluster.propose(8000, "a", "A");
     cluster.deliver_due();
@@ -124,7 +124,7 @@ fn a_late_acceptor_causes_classic_ballots_until_it_responds() {
 
 #[test]
 fn a_disconnect_ends_an_offer_without_a_timeout() {
-    let mut cluster = ProductionCluster::of_three(1);
+    let mut cluster = ProductionCluster::start_three_nodes(1);
     cluster.crash(node(8001));
     cluster.propose(8000, "a", "A");
     cluster.deliver_due();
@@ -147,7 +147,7 @@ fn a_disconnect_ends_an_offer_without_a_timeout() {
 /// The acceptors may have the value, so it may still be chosen.
 #[test]
 fn the_outcome_of_an_offer_without_votes_is_unknown() {
-    let mut cluster = ProductionCluster::of_three(1);
+    let mut cluster = ProductionCluster::start_three_nodes(1);
     cluster.paused.extend([8001, 8002].map(node));
     cluster.propose(8000, "a", "A");
     cluster.run(500);
@@ -159,7 +159,7 @@ fn the_outcome_of_an_offer_without_votes_is_unknown() {
 fn contending_proposers_agree_in_any_order_of_messages() {
     let mut winners = BTreeSet::new();
     for seed in 0..100 {
-        let mut cluster = ProductionCluster::of_three(seed);
+        let mut cluster = ProductionCluster::start_three_nodes(seed);
         cluster.propose(8000, Instance::DEFAULT, "A");
         cluster.propose(8001, Instance::DEFAULT, "B");
         while !cluster.in_flight.is_empty() {
@@ -195,15 +195,15 @@ pub(crate) fn an_acceptor_accepts_an_offer_only_in_a_new_instance() {
     let mut recovering = connected(Durable::default());
     recovering.set_recovering(true);
     assert_eq!(response(&mut recovering, "0.0"), [REFUSES]);
-    assert_eq!(response(&mut first_of(3, Durable::default()), "0.0"), [REFUSES], "a lab node");
+    assert_eq!(response(&mut node_in_cluster(3, Durable::default()), "0.0"), [REFUSES], "a lab node");
 }
 
 #[test]
 pub(crate) fn an_offer_needs_every_acceptor() {
     let mut paxos = connected(Durable::default());
     let tag = offer(&mut paxos);
-    assert!(!is_chosen_by(&mut paxos, &[8000, 8001, 8001, 9000], tag));
-    assert!(is_chosen_by(&mut paxos, &[8002], tag));
+    assert!(!deliver_votes(&mut paxos, &[8000, 8001, 8001, 9000], tag));
+    assert!(deliver_votes(&mut paxos, &[8002], tag));
 }
 
 /// Before a crash the node may have offered another value in the same ballot.
@@ -211,8 +211,8 @@ pub(crate) fn an_offer_needs_every_acceptor() {
 pub(crate) fn a_vote_counts_only_for_its_own_offer() {
     let mut paxos = connected(Durable::default());
     let tag = offer(&mut paxos);
-    assert!(!is_chosen_by(&mut paxos, &[8000, 8001, 8002], tag ^ 1));
-    assert!(is_chosen_by(&mut paxos, &[8000, 8001, 8002], tag));
+    assert!(!deliver_votes(&mut paxos, &[8000, 8001, 8002], tag ^ 1));
+    assert!(deliver_votes(&mut paxos, &[8000, 8001, 8002], tag));
 }
 
 #[test]
@@ -257,7 +257,7 @@ pub(crate) fn an_offer_ends_when_an_acceptor_loses_its_state() {
     let mut paxos = connected(Durable::default());
     let tag = offer(&mut paxos);
     paxos.renewed(node(8001));
-    assert!(!is_chosen_by(&mut paxos, &[8000, 8001, 8002], tag));
+    assert!(!deliver_votes(&mut paxos, &[8000, 8001, 8002], tag));
     (0..5).for_each(|_| _ = turn(&mut paxos, Paxos::on_tick));
     assert_eq!(paxos.running_ballot(&Instance::default()), Some(ballot("1.8000")));
 }

@@ -13,10 +13,10 @@ fn known(instance: Instance, of: &str, text: &str) -> Known {
 }
 
 /// A node that has learned these instances, with values of `bytes` bytes each.
-fn with_decisions(numbers: impl IntoIterator<Item = usize>, bytes: usize) -> Paxos {
+fn node_with_decisions(numbers: impl IntoIterator<Item = usize>, bytes: usize) -> Paxos {
     let decide =
         |n| Record::Decide { instance: name_of(n), ballot: ballot("1.8000"), value: value(&"x".repeat(bytes)) };
-    first_of(3, disk(numbers.into_iter().map(decide)))
+    node_in_cluster(3, disk(numbers.into_iter().map(decide)))
 }
 
 /// All messages to 8001 among some effects.
@@ -55,7 +55,7 @@ fn decisions_are_paged_by_count_and_size() {
         (5, 400_000, vec![3, 2]),
         (3, 3_000_000, vec![1, 1, 1]),
     ] {
-        let (mut peer, mut learner) = (with_decisions(0..count, bytes), first_of(3, Durable::default()));
+        let (mut peer, mut learner) = (node_with_decisions(0..count, bytes), node_in_cluster(3, Durable::default()));
         assert_eq!(pages(&mut peer, &mut learner), expected, "{count} decisions of {bytes} bytes");
         assert_eq!(learner.decided_count(), count);
     }
@@ -63,7 +63,7 @@ fn decisions_are_paged_by_count_and_size() {
 
 #[test]
 fn sequence_number_is_valid_only_in_one_peer_incarnation() {
-    let mut peer = with_decisions(0..3, 1);
+    let mut peer = node_with_decisions(0..3, 1);
     let ask = |life, after| Message::Learn(Ask { life, after, ..Ask::default() });
     let page = |effects: Vec<Effect>| match sent_to_peer(effects).pop() {
         Some(Message::Learned(answer)) => answer,
@@ -92,7 +92,7 @@ fn sequence_number_is_valid_only_in_one_peer_incarnation() {
 /// and returns whether node 8000 then learns the value.
 fn is_decided_by(reports: &[(u32, &str)]) -> bool {
     let record = Record::Accept { instance: Instance::default(), ballot: ballot("2.8001"), value: value("A") };
-    let mut paxos = first_of(5, disk([record]));
+    let mut paxos = node_in_cluster(5, disk([record]));
     for (from, of) in reports {
         let accepted = vec![known(Instance::default(), of, "A")];
         step(&mut paxos, *from, Message::Learned(Answer { accepted, ..Answer::default() }));
@@ -120,7 +120,7 @@ pub(crate) fn acceptances_count_once_per_node_and_within_one_ballot() {
 
 #[test]
 pub(crate) fn learned_from_non_member_is_ignored() {
-    let mut paxos = first_of(3, Durable::default());
+    let mut paxos = node_in_cluster(3, Durable::default());
     let decided = vec![known(Instance::default(), "1.8001", "X")];
     for from in [NodeId::GUEST, node(9000)] {
         let message = Message::Learned(Answer { decided: decided.clone(), ..Answer::default() });
@@ -172,7 +172,7 @@ fn poll_response_reports_state_of_open_instances() {
     durable.apply(&accept(1));
     durable.apply(&accept(2));
     durable.apply(&Record::Decide { instance: name_of(2), ballot: ballot("2.8001"), value: value("A") });
-    let mut paxos = first_of(3, durable);
+    let mut paxos = node_in_cluster(3, durable);
     let read = Ask { digest: 1, open: (0..4).map(name_of).collect(), ..Ask::default() };
     let Some(Message::Learned(answer)) = sent_to_peer(step(&mut paxos, 8001, Message::Learn(read))).pop() else {
         panic!("no Learned")
@@ -185,10 +185,10 @@ fn poll_response_reports_state_of_open_instances() {
 /// Two nodes with the same number of decisions may know different ones.
 #[test]
 fn catch_up_detects_different_decisions_with_equal_count() {
-    let mut peer = with_decisions(0..2, 1);
-    let mut learner = with_decisions([1, 2], 1);
+    let mut peer = node_with_decisions(0..2, 1);
+    let mut learner = node_with_decisions([1, 2], 1);
     assert_eq!(pages(&mut peer, &mut learner), [2]);
     assert_eq!(learner.decided_count(), 3);
     // If they know the same decisions, learned in any order, the page is empty.
-    assert_eq!(pages(&mut peer, &mut with_decisions([1, 0], 1)), [0]);
+    assert_eq!(pages(&mut peer, &mut node_with_decisions([1, 0], 1)), [0]);
 }

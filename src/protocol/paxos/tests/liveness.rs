@@ -4,7 +4,7 @@ use super::production::{ProductionCluster, connected, receive, request, sent_to,
 use super::*;
 
 #[test]
-fn a_distant_acceptor_is_not_awaited() {
+fn fast_ballot_is_skipped_if_one_acceptor_is_much_slower() {
     for (latencies, first_ballot) in [([1, 30], "1.8000"), ([30, 1], "1.8000"), ([30, 40], "0.0"), ([0, 2], "0.0")] {
         let mut paxos = connected(Durable::default());
         paxos.set_latencies(|peer| Some(latencies[peer.number() as usize - 8001]));
@@ -37,7 +37,7 @@ fn timeouts_grow_with_size_and_attempts() {
 
 #[test]
 fn values_whose_commits_are_lost_are_learned_within_two_seconds() {
-    let (mut cluster, text) = (ProductionCluster::of_three(1), "x".repeat(1000));
+    let (mut cluster, text) = (ProductionCluster::start_three_nodes(1), "x".repeat(1000));
     cluster.step(node(8000), |paxos, out| {
         (0..1000)
             .for_each(|at| paxos.propose(RequestId(at), production::proposal_in(&format!("i{at}"), &text), 500, out));
@@ -51,7 +51,7 @@ fn values_whose_commits_are_lost_are_learned_within_two_seconds() {
 
 #[test]
 fn value_is_sent_to_each_acceptor_only_once() {
-    let (mut cluster, text) = (ProductionCluster::of_three(1), "a value that is longer than its hash");
+    let (mut cluster, text) = (ProductionCluster::start_three_nodes(1), "a value that is longer than its hash");
     cluster.propose(8000, Instance::DEFAULT, text);
     cluster.deliver_due();
     cluster.run(1);
@@ -71,7 +71,7 @@ fn value_is_sent_to_each_acceptor_only_once() {
 
 #[test]
 fn large_values_queue_and_small_ones_bypass_them() {
-    let mut cluster = ProductionCluster::of_three(1);
+    let mut cluster = ProductionCluster::start_three_nodes(1);
     ["d", "c", "b", "a"].into_iter().for_each(|name| cluster.propose(8000, name, &"x".repeat(600_000)));
     cluster.propose(8000, "small", "x");
     assert_eq!(cluster.lines("runs"), ["8000 runs [d] 0.0", "8000 runs [c] 0.0", "8000 runs [small] 0.0"]);

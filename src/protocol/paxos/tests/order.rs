@@ -24,7 +24,7 @@ fn accepted(of: &str) -> Message {
 
 #[test]
 fn ballot_emits_effects_in_safe_order() {
-    let mut paxos = first_of(3, Durable::default());
+    let mut paxos = node_in_cluster(3, Durable::default());
     // The node's own promise is on disk before any message about the ballot leaves, so the ballot is never reused.
     assert_eq!(
         propose(&mut paxos, 1, "A"),
@@ -61,12 +61,12 @@ fn ballot_emits_effects_in_safe_order() {
 #[test]
 fn decision_is_synced_only_if_a_client_waits() {
     let commit = Message::Commit { instance: Instance::default(), ballot: ballot("1.8001"), value: value("B") };
-    let mut paxos = first_of(3, Durable::default());
+    let mut paxos = node_in_cluster(3, Durable::default());
     assert_eq!(
         deliver(&mut paxos, 8001, commit.clone()),
         ["notes decision 'B' in 1.8001", "8000 learns 'B' in 1.8001", "→ 8001 Committed 1.8001"]
     );
-    let mut paxos = first_of(3, Durable::default());
+    let mut paxos = node_in_cluster(3, Durable::default());
     propose(&mut paxos, 1, "A");
     assert_eq!(
         deliver(&mut paxos, 8001, commit),
@@ -81,7 +81,7 @@ fn decision_is_synced_only_if_a_client_waits() {
 
 #[test]
 fn single_node_cluster_chooses_a_value() {
-    let mut paxos = first_of(1, Durable::default());
+    let mut paxos = node_in_cluster(1, Durable::default());
     assert_eq!(propose(&mut paxos, 1, "A"), ["saves promise 1.8000", "8000 runs 1.8000", "→ 8000 Accept 1.8000 'A'"]);
     deliver(&mut paxos, 8000, accept("1.8000", "A"));
     assert_eq!(

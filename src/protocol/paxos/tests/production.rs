@@ -73,7 +73,7 @@ pub(super) struct ProductionAdapter {
 
 impl ProductionCluster {
     /// Three nodes that have polled each other once.
-    pub(super) fn of_three(seed: u64) -> Self {
+    pub(super) fn start_three_nodes(seed: u64) -> Self {
         let mut cluster = Self::new(ProductionAdapter::default(), members(3).iter(), seed);
         cluster.start_all();
         cluster.run(1);

@@ -45,7 +45,7 @@ pub(crate) fn proposer_adopts_highest_accepted_value_in_any_order() {
             durable
                 .apply(&Record::Promise { instance: Instance::default(), ballot: Ballot { round, node: node(8004) } });
             let running = format!("{}.8000", round + 1);
-            let mut paxos = first_of(7, durable);
+            let mut paxos = node_in_cluster(7, durable);
             propose(&mut paxos, 1, "mine");
             let steps: Vec<Vec<Effect>> =
                 order.iter().map(|&at| step(&mut paxos, 8001 + at as u32, promised(&running, reported[at]))).collect();
@@ -63,7 +63,7 @@ pub(crate) fn proposer_adopts_highest_accepted_value_in_any_order() {
 #[test]
 pub(crate) fn accept_is_sent_on_a_majority_of_promises() {
     for (count, needed) in [(2, 1), (3, 1), (4, 2), (5, 2), (6, 3), (7, 3)] {
-        let mut paxos = first_of(count, Durable::default());
+        let mut paxos = node_in_cluster(count, Durable::default());
         propose(&mut paxos, 1, "A");
         for others in 1..=needed {
             let done = step(&mut paxos, 8000 + others, promised("1.8000", None));
@@ -110,7 +110,7 @@ fn backoff_grows_within_its_bounds() {
 /// A new ballot must exceed the proposer's own promise, and every ballot named in a rejection.
 #[test]
 pub(crate) fn new_ballot_exceeds_own_promise_and_all_rejections() {
-    let mut paxos = first_of(5, Durable::default());
+    let mut paxos = node_in_cluster(5, Durable::default());
     let impatient = Proposal { impatient: 9, ..proposal("A") };
     effects(&mut paxos, |paxos, out| paxos.propose(RequestId(1), impatient, 500, out));
     for (promised, next) in [("1.8004", "2.8000"), ("9.8001", "10.8000"), ("10.8001", "11.8000")] {
@@ -130,7 +130,7 @@ pub(crate) fn new_ballot_exceeds_own_promise_and_all_rejections() {
 #[test]
 fn exhausted_rounds_preempt_the_client() {
     let last = Ballot { round: u64::MAX, node: node(8001) };
-    let mut paxos = first_of(3, disk([Record::Promise { instance: Instance::default(), ballot: last }]));
+    let mut paxos = node_in_cluster(3, disk([Record::Promise { instance: Instance::default(), ballot: last }]));
     assert!(effects(&mut paxos, |paxos, out| paxos.propose(RequestId(1), proposal("A"), 20, out)).is_empty());
     let all: Vec<Effect> = (0..20).flat_map(|_| effects(&mut paxos, Paxos::on_tick)).collect();
     let response = shown(&all).into_iter().find(|line| line.contains("answers")).unwrap();

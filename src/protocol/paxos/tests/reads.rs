@@ -11,7 +11,7 @@ fn read(cluster: &mut ProductionCluster, id: u32) {
 
 #[test]
 pub(crate) fn a_read_finds_a_chosen_value_that_no_running_node_has_learned() {
-    let mut cluster = ProductionCluster::of_three(1);
+    let mut cluster = ProductionCluster::start_three_nodes(1);
     cluster.propose(8000, Instance::DEFAULT, "A");
     cluster.deliver_due();
     cluster.crash(node(8000));
@@ -21,7 +21,7 @@ pub(crate) fn a_read_finds_a_chosen_value_that_no_running_node_has_learned() {
 
 #[test]
 fn read_reports_undecided_only_with_an_intact_majority_and_stores_nothing() {
-    let mut cluster = ProductionCluster::of_three(1);
+    let mut cluster = ProductionCluster::start_three_nodes(1);
     cluster.crash(node(8000));
     read(&mut cluster, 8001);
     assert_eq!(cluster.lines("answers"), ["8001 answers #9: undecided"]);

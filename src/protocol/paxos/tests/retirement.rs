@@ -7,7 +7,7 @@ use super::*;
 
 #[test]
 fn a_node_that_has_missed_a_retirement_cannot_choose_a_second_value() {
-    let mut cluster = ProductionCluster::of_three(1);
+    let mut cluster = ProductionCluster::start_three_nodes(1);
     cluster.crash(node(8002));
     for name in ["a", "b/1", "b/2", "b/\u{10ffff}!", "b0"] {
         cluster.propose(8000, name, "A");
@@ -50,7 +50,7 @@ fn a_value_that_was_sent_before_the_retirement_has_an_unknown_outcome() {
 
 #[test]
 fn a_read_at_a_node_that_has_missed_a_retirement_does_not_return_the_old_value() {
-    let mut cluster = ProductionCluster::of_three(1);
+    let mut cluster = ProductionCluster::start_three_nodes(1);
     let read = |cluster: &mut ProductionCluster| {
         cluster.output.clear();
         cluster.step(node(8002), |paxos, out| paxos.read(RequestId(9), "b/1".parse().unwrap(), 500, out));

@@ -18,7 +18,7 @@ fn epoch(round: u64, node: u32) -> Ballot {
 }
 
 #[test]
-pub(crate) fn call_stays_indefinite_if_earlier_leader_may_have_it() {
+pub(crate) fn call_outcome_stays_unknown_if_an_earlier_leader_may_have_appended_it() {
     let mut call = Call::new(Submission::Command(Vec::new().into()), true, 10);
     // The only leader that had the call has returned it: no log contains it, and it is not forwarded again in that
     // epoch.
@@ -39,7 +39,7 @@ pub(crate) fn call_stays_indefinite_if_earlier_leader_may_have_it() {
 /// steps down, it must not treat that call as unsent. Otherwise it would report a definite failure, or resubmit the
 /// call, although another node may commit the original entry.
 #[test]
-pub(crate) fn deposed_leader_returns_only_unsent_calls() {
+pub(crate) fn deposed_leader_resubmits_only_calls_whose_entries_were_never_sent() {
     let (earlier, unsent) = (RequestId(7), RequestId(8));
     for is_disk_full in [false, true] {
         let (mut strong, mut out) = (SingleNode::new().strong, Out::default());
@@ -81,7 +81,7 @@ fn duplicate_refusal_is_ignored_after_call_is_resent_in_later_epoch() {
 }
 
 #[test]
-fn commit_in_new_epoch_returns_only_calls_of_earlier_epochs() {
+fn commit_in_new_epoch_resubmits_only_calls_of_earlier_epochs() {
     let (mut strong, mut out) = (SingleNode::new().strong, Out::default());
     let rounds = [1, 2, 3];
     for round in rounds {
