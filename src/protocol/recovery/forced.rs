@@ -57,7 +57,8 @@ impl Durable {
         losses
     }
 
-    /// The records that declare this node's remaining state complete, for a new cluster of which it is the only member.
+    /// The records that declare this node's remaining state complete. They are used when the node becomes the only
+    /// member of a new cluster.
     #[doc(hidden)]
     #[must_use]
     pub fn declare_complete(&self, at: &str, random: u64) -> Vec<AnyRecord> {
@@ -112,7 +113,7 @@ mod tests {
     use crate::types::{Ballot, NodeId};
 
     #[test]
-    fn a_forced_recovery_names_the_losses_and_does_not_let_the_node_vote_yet() {
+    fn requesting_forced_recovery_lists_losses_and_keeps_node_from_voting() {
         let epoch = Ballot { round: 1, node: NodeId::new(1).unwrap() };
         let mut entries = Entries::default();
         (0..4).for_each(|_| entries.append(epoch, Command::Noop));

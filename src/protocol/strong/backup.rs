@@ -10,11 +10,13 @@ use synod_xmlrpc::{Bytes, any_u64};
 pub use crate::compat::in_strong_backup::*;
 use crate::service::Services;
 
-/// The size of a chunk; only its last row may exceed it. The node serves nothing else while it builds one.
+/// The target size of a backup chunk; the last row may go beyond it. Chunks are kept small, because the node serves no
+/// other call while it builds one.
 const CHUNK_BYTES: usize = if crate::config::TESTING { 50 } else { 256 << 10 };
 /// A backup is abandoned after this many ticks without a request for a chunk.
 const IDLE_TIMEOUT_TICKS: u64 = 6000;
-/// The maximum duration of a backup: the cost of its copy grows with the writes made meanwhile.
+/// The maximum duration of a backup, in ticks. It is limited because the backup's copy of the state grows with every
+/// write made meanwhile.
 const MAX_AGE_TICKS: u64 = if crate::config::TESTING { 3 * IDLE_TIMEOUT_TICKS } else { 60 * IDLE_TIMEOUT_TICKS };
 
 /// Serves the chunks of one backup at a time.
@@ -80,7 +82,7 @@ mod tests {
     use crate::strong::snapshots::tests::SingleNode;
 
     /// A node whose keys need more than two chunks.
-    fn with_many_chunks() -> SingleNode {
+    fn node_with_many_keys() -> SingleNode {
         let mut alone = SingleNode::new();
         (0..20).for_each(|key| alone.put_key(&format!("key {key}")));
         alone
@@ -92,7 +94,7 @@ mod tests {
 
     #[test]
     fn backup_chunks_are_consistent_under_concurrent_writes() {
-        let mut alone = with_many_chunks();
+        let mut alone = node_with_many_keys();
         let before = alone.strong.services().clone();
         let (mut builder, mut chunk) = (Builder::default(), first_chunk(&mut alone));
         let mut chunks = 1;
@@ -111,7 +113,7 @@ mod tests {
 
     #[test]
     fn backup_ends_on_new_backup_or_idle_timeout() {
-        let mut alone = with_many_chunks();
+        let mut alone = node_with_many_keys();
         let old = first_chunk(&mut alone).next.unwrap();
         alone.put(1);
         let new = first_chunk(&mut alone).next.unwrap();
@@ -125,7 +127,7 @@ mod tests {
 
     #[test]
     fn backup_ends_at_maximum_age() {
-        let mut alone = with_many_chunks();
+        let mut alone = node_with_many_keys();
         let next = first_chunk(&mut alone).next.unwrap();
         let mut ticks = 0;
         // Requests the same chunk repeatedly.

@@ -5,7 +5,8 @@ use crate::Out;
 use crate::log::Log;
 use crate::types::NodeId;
 
-/// The retry interval of a transfer request, in ticks: there may be no leader, or the target may not take over at once.
+/// How often a transfer request is repeated, in ticks. A request can fail because there is no leader, or because the
+/// target does not take over at once.
 pub(super) const RETRY_TICKS: u64 = 20;
 
 /// A transfer that this node keeps requesting until its target leads.
@@ -142,7 +143,7 @@ pub(crate) mod tests {
         }
 
         /// Tries every sequence of this many transfers, each starting as soon as the previous one completes.
-        fn transfer_in_every_way(&self, transfers: usize) {
+        fn try_all_transfers(&self, transfers: usize) {
             let mut quiescent = self.clone();
             quiescent.run_ticks(2 * RETRY_TICKS);
             assert_eq!(quiescent.epoch(), self.epoch(), "leadership moved without a pending transfer");
@@ -151,17 +152,17 @@ pub(crate) mod tests {
                 let mut next = self.clone();
                 next.step(requester, |strong, out| strong.transfer(to, 500, out));
                 assert_eq!(next.epoch(), Ballot { round: self.epoch().round + 1, node: to });
-                next.transfer_in_every_way(transfers - 1);
+                next.try_all_transfers(transfers - 1);
             }
         }
     }
 
-    /// Guards against two bugs. Nodes that keep requesting a completed transfer take leadership from each other for
-    /// seconds. And a deposed leader may report its predecessor as leader, because that node's last heartbeat is
-    /// recent.
+    /// Guards against two bugs. First, nodes that keep requesting a completed transfer take leadership from each other
+    /// for seconds. Second, a deposed leader may report its predecessor as leader, because the predecessor's last
+    /// heartbeat is recent.
     #[test]
     pub(crate) fn consecutive_transfers_take_one_epoch_each_and_are_stable() {
-        ThreeNodes::with_leader(1).transfer_in_every_way(3);
+        ThreeNodes::with_leader(1).try_all_transfers(3);
     }
 
     #[test]

@@ -29,7 +29,7 @@ impl Host {
 
     /// Adopts the most up-to-date log of any member, if the recovery is forced and all have responded. Returns whether
     /// it did.
-    pub(super) fn force_log(&mut self, out: &mut Out) -> bool {
+    pub(super) fn force_log_recovery(&mut self, out: &mut Out) -> bool {
         let Some(strong) = self.strong.as_ref().filter(|_| self.is_forced()) else { return false };
         let reported = self.recovery.all_logs().map(|(node, log)| (node, log.clone()));
         let logs: Vec<(NodeId, Log)> = reported.chain([(self.id, strong.log().salvage())]).collect();
@@ -54,8 +54,8 @@ impl Host {
         true
     }
 
-    /// Whether the recovery is forced, and all these nodes have responded about a part. Acknowledged writes may be lost then,
-    /// so the cluster gets a new ID.
+    /// Whether a forced recovery of this part can complete, because all nodes of `configuration` have responded.
+    /// Acknowledged writes may be lost in a forced recovery, so this also gives the cluster a new ID.
     pub(super) fn force(&mut self, part: Part, configuration: &Configuration, out: &mut Out) -> bool {
         let has_listened = self.clock.now_ticks >= LISTEN_TICKS || self.is_restoring();
         let nodes = configuration.nodes();

@@ -29,7 +29,7 @@ fn production(id: u32, durable: Durable, seed: u64) -> Host {
 }
 
 /// The disk of a node during a handoff from node 1 to node 2, with this many learned values.
-fn in_handoff(count: u64) -> Durable {
+fn handoff_disk(count: u64) -> Durable {
     let mut durable = Durable::default();
     let acceptors = Configuration { members: members(&[2]), previous: Some(members(&[1])) };
     durable.recovery.cluster.cluster.view = Some(View { number: 7, acceptors });
@@ -47,7 +47,7 @@ fn deliver(from: &Host, done: Vec<Effect>, to: &mut Host) -> Vec<Effect> {
 
 /// Node 1, which has two learned values, and its responses to the first inquiries of node 2.
 fn response_to(new: &mut Host) -> (Host, Vec<Effect>) {
-    let mut old = production(1, in_handoff(2), 1);
+    let mut old = production(1, handoff_disk(2), 1);
     let inquiry = effects(new, Host::on_tick);
     let response = deliver(new, inquiry, &mut old);
     (old, response)
@@ -61,7 +61,7 @@ fn chosen_in(cluster: &mut HostCluster, id: u32, number: u64) -> Ballot {
     }
 }
 
-/// Both the learned values and the open instances take several pages.
+/// There are enough learned values and enough open instances that each kind needs several pages.
 #[test]
 pub(crate) fn a_wiped_node_votes_only_after_it_has_every_instance() {
     let mut cluster = HostCluster::of(&THREE, 1);
@@ -80,10 +80,10 @@ pub(crate) fn a_wiped_node_votes_only_after_it_has_every_instance() {
     assert_eq!((paxos.decided_count(), paxos.instance_count()), (900, 1200));
 }
 
-/// The old acceptors may be deleted as soon as the new one reports that it has copied their state.
+/// The copy must be durable, because the old acceptors may be deleted as soon as the new acceptor reports it.
 #[test]
 pub(crate) fn a_handoff_syncs_the_copied_archive() {
-    let mut new = production(2, in_handoff(0), 2);
+    let mut new = production(2, handoff_disk(0), 2);
     let (old, response) = response_to(&mut new);
     let done = deliver(&old, response, &mut new);
     let mut after_values = done.iter().skip_while(|effect| **effect != Effect::Note(archived(1)));
@@ -91,11 +91,12 @@ pub(crate) fn a_handoff_syncs_the_copied_archive() {
     assert!(new.recovery.finish_copying(&members(&[1])));
 }
 
-/// The response skips a value that the node had not synced when it sent the inquiry.
+/// The response omits a value that the node had when it sent the inquiry. The node had not synced that value, and has
+/// lost it in the crash.
 #[test]
 pub(crate) fn response_from_before_a_crash_does_not_complete_a_handoff() {
-    let (old, late) = response_to(&mut production(2, in_handoff(1), 2));
-    let mut restarted = production(2, in_handoff(0), 3);
+    let (old, late) = response_to(&mut production(2, handoff_disk(1), 2));
+    let mut restarted = production(2, handoff_disk(0), 3);
     effects(&mut restarted, Host::on_tick);
     deliver(&old, late, &mut restarted);
     assert!(!restarted.recovery.finish_copying(&members(&[1])));
@@ -122,7 +123,8 @@ fn fast_ballot_resumes_in_a_new_view_once_instances_are_copied() {
     assert_eq!(chosen_in(&mut cluster, 4, 6), fast);
 }
 
-/// A node that joins copies every value before it becomes an acceptor, if it ever does.
+/// A joining node copies every value before it becomes an acceptor, and it may never become one. Its cache must shrink
+/// meanwhile.
 #[test]
 fn non_acceptor_evicts_archived_instances() {
     let source = Arc::new(MockSource::default());
@@ -137,12 +139,13 @@ fn non_acceptor_evicts_archived_instances() {
     assert_eq!((host.decides(), host.paxos().instances().len()), (false, 7));
 }
 
-/// The new acceptor's log may not have the retirement yet.
+/// The handoff itself must carry the retired prefixes, because the new acceptor's log may not contain the retirement
+/// yet.
 #[test]
 pub(crate) fn a_handoff_copies_the_retired_prefixes() {
-    let mut durable = in_handoff(0);
+    let mut durable = handoff_disk(0);
     durable.apply(&Record::Retire { prefix: name_of(1) });
-    let (mut old, mut new) = (production(1, durable, 1), production(2, in_handoff(0), 2));
+    let (mut old, mut new) = (production(1, durable, 1), production(2, handoff_disk(0), 2));
     let inquiry = effects(&mut new, Host::on_tick);
     let response = deliver(&new, inquiry, &mut old);
     assert!(deliver(&old, response, &mut new).contains(&Effect::Save(Record::Retire { prefix: name_of(1) })));

@@ -31,7 +31,8 @@ fn find_leader(cluster: &HostCluster) -> Option<&Host> {
     cluster.nodes.values().find(|host| host.log().unwrap().leads().is_some())
 }
 
-/// Five members that grew from three. Node 1 and the joiners have a write that 2 and 3 lack; all are stopped.
+/// A stopped cluster that has grown from three members to five. Nodes 2 and 3 lack a write that node 1 and the two new
+/// members have.
 fn grown_cluster() -> HostCluster {
     let mut cluster = HostCluster::of(&THREE, 1);
     assert!(cluster.put(1, "old"));
@@ -71,7 +72,7 @@ pub(crate) fn node_with_a_corrupt_entry_sends_no_log_state() {
 }
 
 #[test]
-pub(crate) fn a_wiped_first_member_listens_for_its_peers() {
+pub(crate) fn wiped_first_member_waits_for_former_peers_before_bootstrap() {
     let mut cluster = HostCluster::of(&[1], 1);
     [2, 3].into_iter().for_each(|id| cluster.add(id, 1));
     assert!(cluster.put(1, "acknowledged"));
@@ -127,7 +128,7 @@ fn sole_acceptor_listens_for_former_peers_regardless_of_its_log() {
 }
 
 #[test]
-pub(crate) fn a_member_rolled_back_to_when_it_was_alone_does_not_lead() {
+pub(crate) fn member_rolled_back_to_single_node_cluster_does_not_lead() {
     let mut cluster = HostCluster::of(&[1], 1);
     let alone = cluster.disks[&node(1)].clone();
     cluster.boot(1, &[1]);
@@ -176,7 +177,7 @@ fn node_of_a_new_cluster_does_not_replace_a_member() {
 }
 
 #[test]
-fn an_empty_caller_is_not_taken_for_a_member() {
+fn empty_node_that_calls_with_a_members_id_is_refused() {
     use crate::recovery::Message::{Blank, Refused};
     for is_running in [true, false] {
         let (mut cluster, mut other) = (HostCluster::of(&THREE, 1), HostCluster::empty(2));
@@ -260,7 +261,7 @@ fn empty_nodes_with_different_contact_lists_do_not_bootstrap() {
     assert!(THREE.into_iter().all(|id| !cluster.votes(id)));
 }
 
-/// The latency is not measured here, so only the back-off helps.
+/// This test does not set the measured latency, so only the election's back-off can lengthen the timeouts.
 #[test]
 pub(crate) fn elections_back_off_until_responses_arrive_in_time() {
     let mut cluster = HostCluster::of(&THREE, 1);
@@ -277,7 +278,7 @@ fn decisions_and_registers_survive_replacing_all_members() {
     cluster.call(1, register(Some("old"))).of::<Register>().unwrap().unwrap();
     assert_eq!(chosen(cluster.call(1, propose(0, "old"))), Some(Value::new("old")));
     cluster.boot(3, &THREE);
-    // The new members recover before the last write, so only the handoff can bring it to them.
+    // The new members finish recovery before the last write, so they can get that write only through the handoff.
     [4, 5, 6].into_iter().for_each(|id| cluster.boot(id, &[1]));
     cluster.run(200);
     cluster.call(1, register(Some("last"))).of::<Register>().unwrap().unwrap();

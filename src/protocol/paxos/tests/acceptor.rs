@@ -3,7 +3,8 @@
 use super::*;
 use crate::durable::InstanceState;
 
-/// Checks the effects of a message from 8001 on 8000 in the given state. `-` means none; a value follows its ballot.
+/// Delivers a message from node 8001 to node 8000, which has the given promise and acceptance, and checks the effects.
+/// `-` means no promise or no acceptance; an acceptance is written as `BALLOT VALUE`.
 fn check(promised: &str, accepted: &str, request: &str, expected: &[&str]) {
     let with_value = |text: &str| text.split_once(' ').map(|(b, v)| (ballot(b), value(v)));
     let state = InstanceState {
@@ -16,7 +17,7 @@ fn check(promised: &str, accepted: &str, request: &str, expected: &[&str]) {
     if state != InstanceState::default() {
         durable.instances.insert(Instance::default(), state);
     }
-    let mut paxos = first_of(3, durable.clone());
+    let mut paxos = node_in_cluster(3, durable.clone());
     let instance = Instance::default();
     let (kind, rest) = request.split_once(' ').unwrap();
     let message = match kind {
@@ -41,7 +42,7 @@ const OTHER: &str = "8000 ignores 8001: a different value was already accepted i
 #[test]
 pub(crate) fn prepare_is_promised_unless_ballot_is_lower() {
     let fresh: &[&str] = &["saves promise 2.8001", "→ 8001 Promise 2.8001"];
-    // A ballot above the promise, by round and then by owner, is promised.
+    // The acceptor promises a ballot above its current promise. Ballots compare by round, and then by owner.
     check("-", "-", "prepare 2.8001", fresh);
     check("1.8001", "-", "prepare 2.8001", fresh);
     check("1.8002", "-", "prepare 2.8001", fresh);
@@ -104,7 +105,7 @@ pub(crate) fn ballot_far_above_the_promise_is_ignored() {
 
 #[test]
 fn ignored_request_creates_no_instance() {
-    let mut paxos = first_of(3, Durable::default());
+    let mut paxos = node_in_cluster(3, Durable::default());
     for round in [MAX_ROUND_LEAP + 1, u64::MAX] {
         let (instance, ballot) = (Instance::default(), Ballot { round, node: node(8001) });
         let message = Message::Prepare { instance, ballot };

@@ -13,10 +13,10 @@ fn known(instance: Instance, of: &str, text: &str) -> Known {
 }
 
 /// A node that has learned these instances, with values of `bytes` bytes each.
-fn with_decisions(numbers: impl IntoIterator<Item = usize>, bytes: usize) -> Paxos {
+fn node_with_decisions(numbers: impl IntoIterator<Item = usize>, bytes: usize) -> Paxos {
     let decide =
         |n| Record::Decide { instance: name_of(n), ballot: ballot("1.8000"), value: value(&"x".repeat(bytes)) };
-    first_of(3, disk(numbers.into_iter().map(decide)))
+    node_in_cluster(3, disk(numbers.into_iter().map(decide)))
 }
 
 /// All messages to 8001 among some effects.
@@ -55,7 +55,7 @@ fn decisions_are_paged_by_count_and_size() {
         (5, 400_000, vec![3, 2]),
         (3, 3_000_000, vec![1, 1, 1]),
     ] {
-        let (mut peer, mut learner) = (with_decisions(0..count, bytes), first_of(3, Durable::default()));
+        let (mut peer, mut learner) = (node_with_decisions(0..count, bytes), node_in_cluster(3, Durable::default()));
         assert_eq!(pages(&mut peer, &mut learner), expected, "{count} decisions of {bytes} bytes");
         assert_eq!(learner.decided_count(), count);
     }
@@ -63,7 +63,7 @@ fn decisions_are_paged_by_count_and_size() {
 
 #[test]
 fn sequence_number_is_valid_only_in_one_peer_incarnation() {
-    let mut peer = with_decisions(0..3, 1);
+    let mut peer = node_with_decisions(0..3, 1);
     let ask = |life, after| Message::Learn(Ask { life, after, ..Ask::default() });
     let page = |effects: Vec<Effect>| match sent_to_peer(effects).pop() {
         Some(Message::Learned(answer)) => answer,
@@ -71,7 +71,8 @@ fn sequence_number_is_valid_only_in_one_peer_incarnation() {
     };
     let first = page(step(&mut peer, 8001, ask(None, 0)));
     assert_eq!((first.decided.len(), first.upto, first.more), (3, 3, false));
-    // Paging continues in the same incarnation, restarts in another, and never goes beyond the end.
+    // A cursor from the peer's current incarnation continues the paging, and one from another incarnation restarts it.
+    // No page goes beyond the end of the sequence.
     for (life, after, expected) in [
         (Some(first.life), 2, 1),
         (Some(first.life), 3, 0),
@@ -87,11 +88,11 @@ fn sequence_number_is_valid_only_in_one_peer_incarnation() {
     assert_ne!(page(step(&mut again, 8001, ask(None, 0))).life, first.life, "each start is a new incarnation");
 }
 
-/// Node 8000 of five has accepted 'A' in 2.8001 and gets these reports from others; returns whether they decide the
-/// instance.
+/// In a cluster of five, node 8000 has accepted 'A' in ballot 2.8001. Delivers these acceptance reports from its peers,
+/// and returns whether node 8000 then learns the value.
 fn is_decided_by(reports: &[(u32, &str)]) -> bool {
     let record = Record::Accept { instance: Instance::default(), ballot: ballot("2.8001"), value: value("A") };
-    let mut paxos = first_of(5, disk([record]));
+    let mut paxos = node_in_cluster(5, disk([record]));
     for (from, of) in reports {
         let accepted = vec![known(Instance::default(), of, "A")];
         step(&mut paxos, *from, Message::Learned(Answer { accepted, ..Answer::default() }));
@@ -101,16 +102,16 @@ fn is_decided_by(reports: &[(u32, &str)]) -> bool {
 
 #[test]
 pub(crate) fn acceptances_count_once_per_node_and_within_one_ballot() {
-    // This node and two others are three of five.
+    // This node and two peers form a majority of the five nodes.
     assert!(is_decided_by(&[(8001, "2.8001"), (8002, "2.8001")]));
     assert!(!is_decided_by(&[(8001, "2.8001")]));
-    // The same node twice.
+    // Two reports from the same node count as one.
     assert!(!is_decided_by(&[(8001, "2.8001"), (8001, "2.8001")]));
-    // Different ballots, in any order.
+    // Acceptances of different ballots form no majority, in any order.
     assert!(!is_decided_by(&[(8001, "1.8001"), (8002, "2.8001")]));
     assert!(!is_decided_by(&[(8001, "3.8001"), (8002, "2.8001")]));
     assert!(!is_decided_by(&[(8001, "3.8001"), (8002, "3.8001")]));
-    // A majority without this node.
+    // Three peers form a majority even without this node.
     assert!(is_decided_by(&[(8001, "3.8001"), (8002, "3.8001"), (8003, "3.8001")]));
     // Of two reports by the same node only the last counts.
     assert!(!is_decided_by(&[(8001, "2.8001"), (8001, "3.8001"), (8002, "2.8001")]));
@@ -119,7 +120,7 @@ pub(crate) fn acceptances_count_once_per_node_and_within_one_ballot() {
 
 #[test]
 pub(crate) fn learned_from_non_member_is_ignored() {
-    let mut paxos = first_of(3, Durable::default());
+    let mut paxos = node_in_cluster(3, Durable::default());
     let decided = vec![known(Instance::default(), "1.8001", "X")];
     for from in [NodeId::GUEST, node(9000)] {
         let message = Message::Learned(Answer { decided: decided.clone(), ..Answer::default() });
@@ -140,7 +141,7 @@ fn node_at_instance_limit_learns_only_existing_instances() {
     assert_eq!(paxos.decided_count(), 1);
 }
 
-/// An instance is named as open only a while after its acceptance, and no longer once it is decided.
+/// A poll lists an instance as open only some time after the acceptance, and stops listing it once it is decided.
 #[test]
 fn poll_names_open_instance_after_20_ticks() {
     let open_after = |ticks: u64| {
@@ -171,7 +172,7 @@ fn poll_response_reports_state_of_open_instances() {
     durable.apply(&accept(1));
     durable.apply(&accept(2));
     durable.apply(&Record::Decide { instance: name_of(2), ballot: ballot("2.8001"), value: value("A") });
-    let mut paxos = first_of(3, durable);
+    let mut paxos = node_in_cluster(3, durable);
     let read = Ask { digest: 1, open: (0..4).map(name_of).collect(), ..Ask::default() };
     let Some(Message::Learned(answer)) = sent_to_peer(step(&mut paxos, 8001, Message::Learn(read))).pop() else {
         panic!("no Learned")
@@ -184,10 +185,10 @@ fn poll_response_reports_state_of_open_instances() {
 /// Two nodes with the same number of decisions may know different ones.
 #[test]
 fn catch_up_detects_different_decisions_with_equal_count() {
-    let mut peer = with_decisions(0..2, 1);
-    let mut learner = with_decisions([1, 2], 1);
+    let mut peer = node_with_decisions(0..2, 1);
+    let mut learner = node_with_decisions([1, 2], 1);
     assert_eq!(pages(&mut peer, &mut learner), [2]);
     assert_eq!(learner.decided_count(), 3);
     // If they know the same decisions, learned in any order, the page is empty.
-    assert_eq!(pages(&mut peer, &mut with_decisions([1, 0], 1)), [0]);
+    assert_eq!(pages(&mut peer, &mut node_with_decisions([1, 0], 1)), [0]);
 }

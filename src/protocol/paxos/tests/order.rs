@@ -24,24 +24,25 @@ fn accepted(of: &str) -> Message {
 
 #[test]
 fn ballot_emits_effects_in_safe_order() {
-    let mut paxos = first_of(3, Durable::default());
+    let mut paxos = node_in_cluster(3, Durable::default());
     // The node's own promise is on disk before any message about the ballot leaves, so the ballot is never reused.
     assert_eq!(
         propose(&mut paxos, 1, "A"),
         ["saves promise 1.8000", "8000 runs 1.8000", "→ 8001 Prepare 1.8000", "→ 8002 Prepare 1.8000"]
     );
-    // The messages to other nodes come first, so that they write at the same time. No save precedes them.
+    // The Accepts to the peers come first, with no save before them, so that all acceptors write to disk in parallel.
     assert_eq!(
         deliver(&mut paxos, 8001, promise("1.8000")),
         ["→ 8001 Accept 1.8000 'A'", "→ 8002 Accept 1.8000 'A'", "→ 8000 Accept 1.8000 'A'"]
     );
-    // The node's own acceptor responds only after its write, like any other.
+    // Like any other acceptor, the node's own acceptor responds only after it has saved the acceptance.
     assert_eq!(
         deliver(&mut paxos, 8000, accept("1.8000", "A")),
         ["saves acceptance 1.8000 'A'", "→ 8000 Accepted 1.8000"]
     );
     assert!(deliver(&mut paxos, 8000, accepted("1.8000")).is_empty());
-    // The Commits depend on records that the acceptors have saved, so they need not wait; the client's response must.
+    // The Commits are sent before the decision is saved, because the acceptors' saved records already imply it. The
+    // client's response waits for the save.
     assert_eq!(
         deliver(&mut paxos, 8002, accepted("1.8000")),
         [
@@ -60,12 +61,12 @@ fn ballot_emits_effects_in_safe_order() {
 #[test]
 fn decision_is_synced_only_if_a_client_waits() {
     let commit = Message::Commit { instance: Instance::default(), ballot: ballot("1.8001"), value: value("B") };
-    let mut paxos = first_of(3, Durable::default());
+    let mut paxos = node_in_cluster(3, Durable::default());
     assert_eq!(
         deliver(&mut paxos, 8001, commit.clone()),
         ["notes decision 'B' in 1.8001", "8000 learns 'B' in 1.8001", "→ 8001 Committed 1.8001"]
     );
-    let mut paxos = first_of(3, Durable::default());
+    let mut paxos = node_in_cluster(3, Durable::default());
     propose(&mut paxos, 1, "A");
     assert_eq!(
         deliver(&mut paxos, 8001, commit),
@@ -80,7 +81,7 @@ fn decision_is_synced_only_if_a_client_waits() {
 
 #[test]
 fn single_node_cluster_chooses_a_value() {
-    let mut paxos = first_of(1, Durable::default());
+    let mut paxos = node_in_cluster(1, Durable::default());
     assert_eq!(propose(&mut paxos, 1, "A"), ["saves promise 1.8000", "8000 runs 1.8000", "→ 8000 Accept 1.8000 'A'"]);
     deliver(&mut paxos, 8000, accept("1.8000", "A"));
     assert_eq!(
@@ -99,7 +100,7 @@ fn isolated_run(seed: u64) -> Vec<Effect> {
     let mut all = super::propose(&mut paxos, 1, "A");
     for tick in 0..500_u64 {
         all.extend(effects(&mut paxos, Paxos::on_tick));
-        // A marker, so that the time of events is compared too.
+        // Adds a marker event, so that the comparison also covers the tick at which each effect occurs.
         all.push(Effect::Notify(Event::Restarted { generation: tick }));
     }
     all

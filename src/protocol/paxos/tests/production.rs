@@ -11,7 +11,7 @@ use crate::paxos::learner::{Answer, Known};
 use crate::testing::archive::MockSource;
 use crate::testing::cluster::{Adapter, Cluster, Envelope, Node};
 
-/// One of three production nodes. Each seed gives another incarnation.
+/// Starts one node of a three-node production cluster. Different seeds give the node different incarnations.
 pub(super) fn start(id: u32, durable: Durable, seed: u64) -> Paxos {
     Paxos::new(node(id), members(3), Options::default().for_service(), durable, SeedableRng::seed_from_u64(seed))
 }
@@ -73,7 +73,7 @@ pub(super) struct ProductionAdapter {
 
 impl ProductionCluster {
     /// Three nodes that have polled each other once.
-    pub(super) fn of_three(seed: u64) -> Self {
+    pub(super) fn start_three_nodes(seed: u64) -> Self {
         let mut cluster = Self::new(ProductionAdapter::default(), members(3).iter(), seed);
         cluster.start_all();
         cluster.run(1);

@@ -18,8 +18,8 @@ fn accept_value(effects: &[Effect]) -> Option<String> {
     })
 }
 
-/// In whatever order three promises arrive, and whatever this node has accepted itself, the highest accepted ballot
-/// decides.
+/// The proposer adopts the value of the highest accepted ballot. Neither the order of the three promises nor its own
+/// acceptance may change this rule.
 #[test]
 pub(crate) fn proposer_adopts_highest_accepted_value_in_any_order() {
     let orders = [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]];
@@ -45,7 +45,7 @@ pub(crate) fn proposer_adopts_highest_accepted_value_in_any_order() {
             durable
                 .apply(&Record::Promise { instance: Instance::default(), ballot: Ballot { round, node: node(8004) } });
             let running = format!("{}.8000", round + 1);
-            let mut paxos = first_of(7, durable);
+            let mut paxos = node_in_cluster(7, durable);
             propose(&mut paxos, 1, "mine");
             let steps: Vec<Vec<Effect>> =
                 order.iter().map(|&at| step(&mut paxos, 8001 + at as u32, promised(&running, reported[at]))).collect();
@@ -59,18 +59,18 @@ pub(crate) fn proposer_adopts_highest_accepted_value_in_any_order() {
     }
 }
 
-/// Accept is sent on the promise that completes a majority, not before; also with an even number of members.
+/// The proposer sends Accept exactly when a majority has promised. The test covers odd and even cluster sizes.
 #[test]
 pub(crate) fn accept_is_sent_on_a_majority_of_promises() {
     for (count, needed) in [(2, 1), (3, 1), (4, 2), (5, 2), (6, 3), (7, 3)] {
-        let mut paxos = first_of(count, Durable::default());
+        let mut paxos = node_in_cluster(count, Durable::default());
         propose(&mut paxos, 1, "A");
         for others in 1..=needed {
             let done = step(&mut paxos, 8000 + others, promised("1.8000", None));
             assert_eq!(accept_value(&done).is_some(), others == needed, "{others} other promises of {count} nodes");
         }
-        // The decision follows the acceptance that completes a majority; the node's own counts only once it is
-        // reported.
+        // The value is decided exactly when a majority has accepted it. The node's own acceptance counts only after its
+        // Accepted message has arrived.
         for others in 1..=needed {
             let accepted = Message::Accepted { instance: Instance::default(), ballot: ballot("1.8000") };
             assert!(step(&mut paxos, 8000 + others, accepted).is_empty(), "{others} acceptances of {count} nodes");
@@ -107,10 +107,10 @@ fn backoff_grows_within_its_bounds() {
     }
 }
 
-/// A new ballot is above everything that its proposer knows: its own promise, and every rejection.
+/// A new ballot must exceed the proposer's own promise, and every ballot named in a rejection.
 #[test]
 pub(crate) fn new_ballot_exceeds_own_promise_and_all_rejections() {
-    let mut paxos = first_of(5, Durable::default());
+    let mut paxos = node_in_cluster(5, Durable::default());
     let impatient = Proposal { impatient: 9, ..proposal("A") };
     effects(&mut paxos, |paxos, out| paxos.propose(RequestId(1), impatient, 500, out));
     for (promised, next) in [("1.8004", "2.8000"), ("9.8001", "10.8000"), ("10.8001", "11.8000")] {
@@ -130,7 +130,7 @@ pub(crate) fn new_ballot_exceeds_own_promise_and_all_rejections() {
 #[test]
 fn exhausted_rounds_preempt_the_client() {
     let last = Ballot { round: u64::MAX, node: node(8001) };
-    let mut paxos = first_of(3, disk([Record::Promise { instance: Instance::default(), ballot: last }]));
+    let mut paxos = node_in_cluster(3, disk([Record::Promise { instance: Instance::default(), ballot: last }]));
     assert!(effects(&mut paxos, |paxos, out| paxos.propose(RequestId(1), proposal("A"), 20, out)).is_empty());
     let all: Vec<Effect> = (0..20).flat_map(|_| effects(&mut paxos, Paxos::on_tick)).collect();
     let response = shown(&all).into_iter().find(|line| line.contains("answers")).unwrap();
