@@ -46,7 +46,8 @@ pub enum Space {
 }
 
 impl Space {
-    /// The namespaces that rules can name, each with its name in rules and its noun in faults.
+    /// The namespaces that an access rule can name. Each tuple holds the namespace, its spelling in a rule, and the
+    /// noun that fault messages use for it.
     const ALL: [(Self, &'static str, &'static str); 9] = [
         (Self::Kv, "kv", "key"),
         (Self::Files, "files", "file"),
@@ -136,11 +137,11 @@ fn shorten(name: &str) -> impl Display + '_ {
         .escape_debug()
 }
 
-/// A parameter that determines which names a call accesses. A method that accesses several names has a parameter type
-/// with its own implementation.
+/// A parameter type that determines which names (keys, locks and so on) a call accesses, for access control. If a
+/// method accesses several names, its parameter type has its own implementation of this trait.
 #[doc(hidden)]
 pub trait Concerns {
-    /// The names, each with its kind of access.
+    /// The names that the call accesses through this parameter, each with its kind of access.
     fn objects(&self, space: Space, usage: Use) -> Vec<Object<'_>>;
 }
 
@@ -257,12 +258,13 @@ pub fn allows(rules: &Rules, object: &Object<'_>) -> bool {
     rules.as_ref().is_none_or(|rules| rules.iter().any(|rule| rule.allows(object)))
 }
 
-/// Whether a caller with these rules may read a lock that its call does not name.
+/// Whether a caller with these rules may read the lock `name`. Used for locks that a call reveals without naming them.
 pub(crate) fn may_read_lock(rules: &Rules, name: &str) -> bool {
     allows(rules, &Object { space: Space::Lock, name: Cow::Borrowed(name), usage: Use::Read })
 }
 
-/// Checks that a caller with these rules may use all these objects; `None` is access that rules cannot express.
+/// Checks that a caller with these rules may use all these objects. `None` for the objects means that rules cannot
+/// express the call's access.
 ///
 /// # Errors
 /// A message that names the missing permission, and the command that grants it.

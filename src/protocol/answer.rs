@@ -17,14 +17,16 @@ use super::types::{Ballot, Instance, NodeId, Value};
 use super::values::MAX_VALUE_BYTES;
 use super::{Members, Message};
 
-/// Whether every value that the receiver forwards without parsing is valid and within the size limit.
+/// Checks the values that the receiver of a message stores or forwards without parsing them: they must be valid and
+/// within the size limit.
 pub(crate) fn has_valid_values(message: &Message) -> bool {
     let Message::Registered(message) = message else { return true };
     let is_value = |value: &Value| value.as_str().len() <= MAX_VALUE_BYTES && from_fragment(value.as_str()).is_ok();
     message.values().into_iter().all(is_value)
 }
 
-/// Builds a method's message from members that were already decoded as an untyped value.
+/// Builds the message of the RPC method `method` from its fields, which were already decoded as an untyped XML-RPC
+/// value.
 #[doc(hidden)]
 pub fn message(method: &str, members: xmlrpc::Value) -> Result<Message, String> {
     let message =
@@ -36,7 +38,7 @@ pub fn message(method: &str, members: xmlrpc::Value) -> Result<Message, String> 
     }
 }
 
-/// Decodes a method's members directly as its message, without an intermediate untyped value.
+/// Deserializes the fields of an RPC method directly into that method's message, without an intermediate untyped value.
 #[doc(hidden)]
 pub struct MessageOf<'a>(pub &'a str);
 
@@ -104,7 +106,8 @@ pub struct Answer {
     pub late_ms: Option<u32>,
 }
 
-/// A response message, as a struct of its method and its members; `None` if this version does not know the method.
+/// A response message, encoded as a struct with a method name and the message's fields. It is `None` if this version
+/// does not know the method.
 #[derive(Debug, Clone, PartialEq)]
 #[doc(hidden)]
 pub struct ResponseMessage(Option<Message>);
@@ -141,7 +144,7 @@ impl<'de> Deserialize<'de> for ResponseMessage {
                         ("members", Some(method)) if Message::methods().any(|known| known == method) => {
                             message = Some(parts.next_value_seed(MessageOf(method))?);
                         }
-                        // An unknown response does not invalidate the other responses.
+                        // Skips a response of an unknown method, so that the other responses can still be decoded.
                         _ => _ = parts.next_value::<IgnoredAny>()?,
                     }
                 }
@@ -163,7 +166,8 @@ impl Answer {
         }
     }
 
-    /// Converts this response to the request `asked` into a message; `None` if the receiver ignored the request.
+    /// Converts this response into a protocol message. `asked` is the request that it responds to. Returns `None` if
+    /// the receiver ignored the request.
     #[doc(hidden)]
     pub fn understood(self, asked: &Message) -> Option<Message> {
         match (self, asked) {
@@ -178,7 +182,8 @@ impl Answer {
 #[doc(hidden)]
 pub type Refusal = fn(&mut Answer);
 
-/// The [`Refusal`] for the response to this request.
+/// Returns the function that marks the response to the request `asked` as refused. Only Paxos requests have one that
+/// does anything.
 #[doc(hidden)]
 pub const fn refusal(asked: &Message) -> Refusal {
     match asked {

@@ -23,7 +23,8 @@ pub enum Ask {
     Command {
         /// A [`Command`](crate::service::command::Command), encoded.
         command: Vec<u8>,
-        /// Whether it carries a request ID, so that it is applied once however often it is appended.
+        /// Whether the command carries a request ID. Such a command is applied only once, even if it is appended to the
+        /// log several times.
         keyed: bool,
     },
     /// Changes the membership. Ends in [`Done::Applied`].
@@ -32,7 +33,8 @@ pub enum Ask {
     Read,
     /// A read of the services that may be stale by at most this many milliseconds. Ends in [`Done::Readable`].
     ReadWithin(u64),
-    /// A linearizable read that also renews sessions. The state then shows which of them are open.
+    /// A linearizable read that also renews sessions. Afterwards the local state shows which of these sessions are
+    /// still open.
     Renew {
         /// The sessions.
         sessions: SessionIds,
@@ -44,7 +46,8 @@ pub enum Ask {
     /// Reads a Paxos instance linearizably. Ends in [`Done::Chosen`].
     #[doc(hidden)]
     ReadInstance(Instance),
-    /// Announces a committed retirement to the acceptors. Ends in [`Done::Chosen`].
+    /// Notifies the acceptors that the log has committed the retirement of the instances with this prefix. Ends in
+    /// [`Done::Chosen`].
     #[doc(hidden)]
     AnnounceRetirement(Instance),
 }
@@ -58,7 +61,8 @@ pub enum Done {
     Applied {
         /// The state machine's reply, or the reason why there is none.
         result: Result<Reply, Failure>,
-        /// The log index of the applied entry, if this node appended it and no other leader ever received the call.
+        /// The log index of the applied entry. Present only if this node appended the entry and no other leader ever
+        /// received the call.
         entry: Option<u64>,
     },
     /// The local state may be read, or the read failed.

@@ -37,7 +37,7 @@ pub const MAX_LEAP: u64 = 1 << 40;
 /// The highest count, well within the range of XML-RPC's integers.
 const MAX: u64 = 1 << 62;
 
-/// The higher of two counts; the local one if the received one is implausibly far ahead.
+/// Returns the higher of the two counts, but ignores a received count that is implausibly far ahead of the local one.
 const fn merge_counts(mine: u64, theirs: u64) -> u64 {
     if theirs > mine && theirs - mine <= MAX_LEAP && theirs <= MAX { theirs } else { mine }
 }
@@ -64,7 +64,8 @@ impl Lamport {
         self.0 = (self.0 + 1).min(MAX);
     }
 
-    /// Takes the higher number of the two. The receiver of a message does this before it counts the receipt.
+    /// Raises this clock to `theirs` if that is higher. The receiver of a message merges first, and then ticks for the
+    /// receive event.
     pub const fn merge(&mut self, theirs: Self) {
         self.0 = merge_counts(self.0, theirs.0);
     }
@@ -142,7 +143,8 @@ impl VectorClock {
         }
     }
 
-    /// Takes the higher value of each entry without a limit; the caller has checked the other clock.
+    /// Raises each entry to the other clock's, without a plausibility check. The caller must have validated the other
+    /// clock.
     pub fn join(&mut self, other: &Self) {
         other.0.iter().for_each(|&(node, count)| self.raise_to(node, count));
     }
@@ -179,7 +181,7 @@ impl VectorClock {
     }
 }
 
-/// `8000:12,8001:4`; empty for a clock without events.
+/// Formats the clock as `8000:12,8001:4`. A clock without events is the empty string.
 impl fmt::Display for VectorClock {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (at, (node, count)) in self.iter().enumerate() {
@@ -209,7 +211,7 @@ impl FromStr for VectorClock {
     }
 }
 
-/// Both clocks of a node at one event; a message carries those of its send. Cheap to clone.
+/// A node's Lamport clock and vector clock at one event. A message carries the stamp of its send event. Cheap to clone.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Stamp {
     /// Lamport's clock.
@@ -218,7 +220,7 @@ pub struct Stamp {
     pub vector: Arc<VectorClock>,
 }
 
-/// `17 8000:12,8001:4`.
+/// Formats the stamp as `17 8000:12,8001:4`: the Lamport clock, then the vector clock.
 impl fmt::Display for Stamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.lamport, self.vector)
@@ -326,8 +328,8 @@ mod tests {
         assert_eq!(last.number(), MAX);
     }
 
-    /// Simulates a run with one event per step; returns the node of each, the send that a receipt belongs to, and the
-    /// stamp.
+    /// Simulates a run with one event per step. For each event, returns its node, the index of the matching send if it
+    /// is a receive, and its stamp.
     fn simulate(steps: &[(u8, Option<u8>)]) -> Vec<(NodeId, Option<usize>, Stamp)> {
         let mut clocks: Vec<Clocks> = (1..=4).map(|id| Clocks::new(node(id))).collect();
         let mut events: Vec<(NodeId, Option<usize>, Stamp)> = Vec::new();
@@ -344,8 +346,8 @@ mod tests {
     }
 
     proptest! {
-        /// Compares the clocks with the definition of causality: the order on each node, and from each send to its
-        /// receipt.
+        /// Compares the vector clocks with the definition of happened-before: the events on one node are ordered, and
+        /// each send precedes its receive.
         #[test]
         fn vector_clocks_capture_causality_exactly(steps in prop::collection::vec(any::<(u8, Option<u8>)>(), 1..40)) {
             let events = simulate(&steps);

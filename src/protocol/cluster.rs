@@ -1,7 +1,8 @@
 //! A cluster's identity and its acceptor configuration, which every node stores and every message carries.
 //!
-//! The design is in `synod::guide::membership`. All three parts only ever become known or newer, so a node merges what it
-//! receives ([`Cluster::merged`]) and saves the result before it handles the message.
+//! The design is in `synod::guide::membership`. A [`Cluster`] has three fields: the ID, the initial members and the
+//! acceptors. A field only changes from unknown to known, or to a newer value. So a node merges the fields that it
+//! receives ([`Cluster::merged`]), and saves the result before it handles the message.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,14 +17,14 @@ use super::types::{Malformed, NodeId, digits};
 pub struct ClusterId {
     /// The random part.
     pub random: u64,
-    /// The generation in which it was chosen.
+    /// The generation in which the cluster chose this ID.
     pub generation: u64,
 }
 
 /// The acceptors of Paxos instances and registers, as assigned by one log entry.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct View {
-    /// The index of that entry.
+    /// The log index of the entry that assigned these acceptors.
     pub number: u64,
     /// The acceptors; joint during a handoff.
     pub acceptors: Configuration,
@@ -33,16 +34,16 @@ pub struct View {
 /// 1,2,3 17 1,2,4 1,2,3`; `-` is an unknown ID or list, and absent parts at the end are left out.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Cluster {
-    /// Unknown until the entry that chooses it is committed.
+    /// The cluster ID. It is `None` until the log entry that chooses the ID is committed.
     pub id: Option<ClusterId>,
     /// The initial members. Unknown on an empty node, and on one that joined with an earlier release.
     pub initial: Option<Members>,
-    /// `None` as long as the initial members are the acceptors.
+    /// The current acceptors. It is `None` as long as the initial members are the acceptors.
     pub view: Option<View>,
 }
 
 impl ClusterId {
-    /// The ID after a forced recovery that keeps the members.
+    /// The ID that the cluster gets after a forced recovery that keeps its members.
     pub(crate) fn successor(self) -> Self {
         Self { random: xxhash_rust::xxh3::xxh3_64(&self.random.to_le_bytes()), ..self }
     }
@@ -78,13 +79,13 @@ impl Cluster {
 /// The persistent form of [`Cluster`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Stored {
-    /// The part that messages carry.
+    /// The cluster's ID, initial members and acceptors, which messages also carry.
     pub cluster: Cluster,
     /// The generation to which the view belongs.
     pub generation: u64,
     /// The addresses of the initial members, as far as known.
     pub addresses: BTreeMap<NodeId, Arc<str>>,
-    /// Whether a peer has reported client data, so that the cluster is past its bootstrap.
+    /// Whether a peer has reported that it holds client data. If so, the cluster has finished bootstrapping.
     pub is_used: bool,
 }
 

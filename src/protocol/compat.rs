@@ -299,7 +299,7 @@ impl Ask {
     }
 }
 
-/// Defines the former name of each of these methods.
+/// Defines a deprecated alias with the former name for each of these renamed methods.
 macro_rules! renamed {
     ($($owner:ty: $([$const:tt])? $old:ident => $new:ident($this:ident: $receiver:ty $(, $name:ident: $type:ty)*) $(-> $result:ty)?;)*) => {$(
         impl $owner {

@@ -1,4 +1,5 @@
 //! Compile-time configuration.
 
-/// Whether this build is for tests only. It then has every mutant, and sizes so small that short runs exceed them.
+/// Whether this build is for tests only. A test build includes every mutant, and uses size limits so small that short
+/// runs reach them.
 pub(crate) const TESTING: bool = cfg!(any(test, feature = "testing"));

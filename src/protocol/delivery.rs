@@ -32,9 +32,11 @@ pub enum Kind {
     Accept,
     Commit,
     Learn,
-    /// Any other call, by its method: of the election, the log or forwarded calls, for example.
+    /// Any other call, identified by its method name. Examples are election messages, log messages and forwarded client
+    /// calls.
     Strong(&'static str),
-    /// Any kind. A gate for `All` holds back the messages that no more specific gate holds.
+    /// Matches every kind. A gate (the lab's message filter) for `All` holds back the messages that no more specific
+    /// gate holds.
     All,
     /// A response, which returns on the request's connection. No gate holds it.
     Answer,

@@ -132,7 +132,8 @@ struct StoredFacts {
     ballot: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     value: Option<String>,
-    /// The value with the quotes or type tag that disambiguate it, if it needs any. `value` omits them.
+    /// The value with the quotes or type tag that make it unambiguous. Present only if it differs from `value`, which
+    /// omits quotes and tags.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     exact_value: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -219,7 +220,7 @@ impl From<&Description> for Facts {
 }
 
 impl Facts {
-    /// The full description after the name: `Promise(3.8001, accepted 'red' in 1.8000) in default`.
+    /// Formats the event's name and all its details: `Promise(3.8001, accepted 'red' in 1.8000) in default`.
     #[must_use]
     pub fn words(&self, name: Option<&str>) -> String {
         let mut parts: Vec<String> = self.ballot.iter().cloned().collect();

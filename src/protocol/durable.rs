@@ -27,7 +27,8 @@ pub struct Durable {
     pub followed: bool,
     /// The restarts and resets in this generation, as in [`Record::Restart`].
     pub restarts: u64,
-    /// The learned values that the store has left on disk. They precede `decided`, and are not in `instances`.
+    /// The learned values that stay on disk instead of being loaded. The node learned them before those in `decided`,
+    /// and `instances` does not contain them.
     pub archive: Archive,
     /// This node's catch-up position in each peer's sequence of learned values.
     pub cursors: BTreeMap<NodeId, Cursor>,
@@ -124,7 +125,8 @@ impl Durable {
                 self.apply_recovery(record);
             }
             Record::Generation { generation, followed } => {
-                // A restart discards the data, but keeps the recovery state and whether the log was intact.
+                // A new generation discards the data. It keeps the recovery state, and the flag for whether the
+                // log is complete.
                 let log = DurableState { proven: self.log.proven, ..DurableState::default() };
                 let mut recovery = std::mem::take(&mut self.recovery);
                 recovery.cluster.enter(*generation);
@@ -169,7 +171,8 @@ impl Durable {
         !self.instances.is_empty() || self.archive.loaded.count > 0
     }
 
-    /// Whether there is nothing to lose: the disk is empty, or the node has lost all state and recovered none yet.
+    /// Whether the node has no data that it could lose: its disk is empty, or it has lost all state and recovered none
+    /// yet.
     #[must_use]
     pub fn is_blank(&self) -> bool {
         let has_lost_all = self.recovery.forgotten.len() == recovery::state::Part::ALL.len();
@@ -177,9 +180,11 @@ impl Durable {
         has_no_votes && !self.has_instances() && self.log.length() == 0
     }
 
-    /// The records that move the node to another generation, where it recovers from its peers; `None` if it has data to
-    /// lose. The result equals an empty disk in that generation. The stored boot IDs are dropped, because nodes of the
-    /// earlier generation may have the IDs of nodes in this one, which would then appear rolled back.
+    /// The records that move the node to another generation, where it recovers from its peers. Returns `None` if the
+    /// node has data that it would lose.
+    ///
+    /// The resulting state equals an empty disk in that generation. The peers' stored boot IDs are dropped: a node of
+    /// the new generation may reuse a node ID from the old one, and the old boot ID would make it appear rolled back.
     #[must_use]
     pub fn begin_in(&self, generation: u64) -> Option<Vec<Record>> {
         use recovery::state::{Part, PeerState, Record as RecoveryRecord};

@@ -126,7 +126,7 @@ pub const MAX_LEAP: u64 = 1 << 20;
 /// The maximum clock value.
 pub const MAX_CLOCK: u64 = 1 << 61;
 
-/// The clock advance per state loss, which skips stamps that the node may have used.
+/// How far the clock advances after each state loss, so that it skips the stamps that the node may have used before.
 const STATE_LOSS_LEAP: u64 = 1 << 12;
 
 /// The maximum number of [`STATE_LOSS_LEAP`] clock advances at once; together they stay below [`MAX_LEAP`].
@@ -143,13 +143,14 @@ pub struct Options {
     pub page: usize,
     /// The maximum text size per page, in bytes.
     pub page_bytes: usize,
-    /// The maximum number of tombstones; beyond it, even unacknowledged ones are collected.
+    /// The maximum number of tombstones. Beyond this limit, the node collects tombstones even if some members have not
+    /// seen their deletes.
     pub tombstones: usize,
     /// The longest text, in bytes.
     pub text_bytes: usize,
-    /// The number of entries, tombstones included, up to which posts are accepted.
+    /// The maximum number of entries, tombstones included. The node rejects posts beyond it.
     pub entries: usize,
-    /// The total size of texts, in bytes, up to which posts and modifications are accepted.
+    /// The maximum total size of all texts, in bytes. The node rejects posts and modifications beyond it.
     pub bytes: usize,
     /// The factor by which operations from other nodes may exceed `entries` and `bytes`.
     pub merged: usize,
@@ -205,14 +206,16 @@ pub struct Eventual {
     known: BTreeMap<NodeId, Have>,
     /// The running repairs, by peer.
     repairs: BTreeMap<NodeId, Repair>,
-    /// The highest clock of this node's own operations that peers know but it has lost; `None` if it has lost none.
+    /// Set if this node has lost operations that it issued itself: the highest clock among them, as reported by peers.
     lost: Option<u64>,
-    /// The peers that have sent this node their full state; `Some` until enough have, after a join or state loss.
+    /// The peers that have sent this node their full state since it joined or lost its state. It becomes `None` once
+    /// enough peers have done so.
     newcomer: Option<BTreeSet<NodeId>>,
-    /// The number of state losses for which the clock must still advance, once recovery completes.
+    /// The number of state losses that the clock has not yet been advanced for. The clock advances when recovery
+    /// completes.
     pending_leaps: u64,
-    /// A number that restarts running state transfers when it changes. It is raised when a tombstone is collected
-    /// early, and when the members change.
+    /// A change of this number makes peers restart the state transfers that they are receiving from this node. The
+    /// number is raised when a tombstone is collected early, and when the members change.
     era: u64,
     /// The stable version vector and the number of remaining tombstones at the last collection.
     last_collection: (VectorClock, usize),
@@ -235,7 +238,7 @@ impl Steps for Eventual {
         self.repair(peer, out);
     }
 
-    /// A non-member does not take part.
+    /// Updates the members. A node that is not a member does not take part in replicating the board.
     fn meet(&mut self, members: &Members, out: &mut Out) {
         if !self.is_new_membership(members) {
             return;
@@ -245,13 +248,14 @@ impl Steps for Eventual {
         self.known.retain(|peer, _| members.contains(*peer));
         self.repairs.retain(|peer, _| members.contains(*peer));
         self.abandon_unrecoverable(out);
-        // Tombstones are collected without waiting for a removed node, so if it rejoins, its repair must restart.
+        // Tombstone collection no longer waits for a removed node. If that node rejoins, it may have missed deletes, so
+        // its running repair must restart.
         self.era += 1;
         self.poll_at = self.now_ticks + 1;
         self.collect_tombstones(out);
     }
 
-    /// No request is ever pending: clients get their response at once.
+    /// There are no pending requests to abandon, because clients get their response at once.
     fn abandon(&mut self, _: &mut Out) {}
 
     fn is_blank(&self) -> bool {
@@ -293,17 +297,18 @@ impl Protocol for Eventual {
             pending_leaps: 0,
             era: rng.random::<u64>() >> 2,
             last_collection: Default::default(),
-            // Random, so that a response to an earlier incarnation does not match.
+            // Repair IDs start at random, so that a response meant for an earlier incarnation matches no repair.
             next_repair: rng.random::<u64>() >> 2,
             next_peer: rng.random_range(0..members.len()),
             now_ticks: 0,
             poll_at: rng.random_range(1..=options.gossip_ticks.max(1)),
             members: members.clone(),
         };
-        // A possibly incomplete board needs a transfer from peers before it accepts client writes. An empty disk may be
-        // a wiped one.
+        // If the board may be incomplete, the node needs a state transfer from its peers before it accepts client
+        // writes. This includes an empty disk, because it may have been wiped.
         if recovery.forgotten.contains(&Part::Board) || !recovery.is_founded {
-            // The store has already reset the version vector; entries received since then are kept.
+            // The store has already reset the version vector. The entries that the node has received since then are
+            // kept.
             eventual.await_full_state(recovery.life.count());
         } else if !founders.contains(id) {
             eventual.await_board_if_blank();
@@ -401,8 +406,9 @@ impl Recoverable for Eventual {
         self.era += 1;
     }
 
-    /// A restart must not make this node reuse a lost stamp. It advances its clock at once, but persists that only once
-    /// it has recovered its own operations: see `reissue_operations`.
+    /// Recovery is complete only once this node has its own operations again. The node advances its clock at once, but
+    /// persists the new clock only at that point (see `reissue_operations`). If recovery ended earlier, a restart could
+    /// make the node reuse a lost stamp.
     fn recovered(&mut self, _: u64, _: &mut Out) -> bool {
         self.is_recovery_complete()
     }
@@ -504,7 +510,8 @@ impl Eventual {
         let own = have.versions.of(self.id).min(self.clock);
         if own > self.board.durable().versions.of(self.id) {
             if self.lost.is_none() {
-                // The running repairs would let this node cover operations that it did not receive completely.
+                // Cancels the running repairs. Completing them would advance the version vector past operations that
+                // this node has not received.
                 self.repairs.clear();
             }
             self.lost = self.lost.max(Some(own));
@@ -625,9 +632,9 @@ impl Eventual {
         let can_go = |tombstone: &&Tombstone| is_collectable(tombstone, &last_collection.0);
         let going: BTreeSet<Tombstone> = self.board.tombstones().iter().filter(can_go).copied().collect();
         let (left, most) = (self.board.tombstones().len() - going.len(), self.options.tombstones);
-        // Above the limit, the oldest tombstones are collected even if peers lack their deletes. This node must cover
-        // their posts, so that it recognises later operations on them as obsolete. It collects a batch at a time,
-        // because each early collection restarts all full state transfers.
+        // Above the limit, the oldest tombstones are collected even if peers lack their deletes. This node's version
+        // vector must include the post of such an entry, so that the node recognises later operations on the entry as
+        // obsolete. It collects a batch at a time, because each early collection restarts all full state transfers.
         let too_many = if left > most { left - most + most / 4 } else { 0 };
         let versions = &self.board.durable().versions;
         let known = |tombstone: &&Tombstone| versions.covers(tombstone.id) && versions.covers(tombstone.stamp);
@@ -640,7 +647,7 @@ impl Eventual {
         }
         self.last_collection = (last_collection.0, self.board.tombstones().len());
         if let Some(record) = self.board.take_record() {
-            // This need not be durable: after a crash the tombstone simply exists again.
+            // The removal of tombstones need not be durable: after a crash they simply exist again.
             out.note(Self::to_save(record));
         }
     }
@@ -665,15 +672,15 @@ impl Eventual {
         self.newcomer.is_some() && (self.pending_leaps > 0 || self.members.len() > 1)
     }
 
-    /// Counts a completed transfer from a peer. After enough of them this node accepts writes again.
+    /// Records that a peer has sent its full state. Once enough peers have done so, this node accepts writes again.
     fn on_full_state(&mut self, from: NodeId) {
         let needed = crate::recovery::needed(&self.members);
         let Some(received) = &mut self.newcomer else { return };
         received.insert(from);
         if received.iter().filter(|node| self.members.contains(**node)).count() >= needed {
             self.newcomer = None;
-            // This node may have used stamps unknown to its peers. The clock skips them, and also the stamps used after
-            // any earlier state loss.
+            // This node may have used stamps that its peers do not know. Advances the clock past those stamps, with one
+            // jump for each state loss.
             let leap = std::mem::take(&mut self.pending_leaps) * STATE_LOSS_LEAP;
             self.clock = self.clock.saturating_add(leap).min(MAX_CLOCK);
         }
@@ -684,7 +691,7 @@ impl Eventual {
         self.lost.is_some() || self.pending_leaps > 0
     }
 
-    /// The highest clock up to which another node has reported that it covers this node's operations.
+    /// The highest clock of this node's own operations, according to the version vectors that its peers have reported.
     fn own_clock_at_peers(&self) -> Option<u64> {
         self.known.values().map(|have| have.versions.of(self.id)).max()
     }
@@ -700,7 +707,8 @@ impl Eventual {
     }
 
     /// After recovery, gives new stamps to the operations that this node accepted before it detected its state loss.
-    /// Otherwise its next operation would make peers appear to cover them, and they would never be requested.
+    /// Otherwise its next operation would advance the peers' version vectors past the old stamps, and the peers would
+    /// never request those operations.
     fn reissue_operations(&mut self, out: &mut Out) {
         let durable = self.board.durable();
         let covered = durable.versions.of(self.id);
@@ -714,8 +722,8 @@ impl Eventual {
         self.save(out);
     }
 
-    /// Whether a peer has the same version vector but a different board. Then one of the two has lost state, and covers
-    /// operations that it does not have.
+    /// Whether a peer has the same version vector but a different board. In that case one of the two nodes has lost
+    /// state: its version vector includes operations that it no longer has.
     fn disagrees_with(&self, peer: NodeId) -> bool {
         let mine = self.progress();
         self.known.get(&peer).is_some_and(|have| have.versions == mine.versions && have.digest != mine.digest)
@@ -724,31 +732,34 @@ impl Eventual {
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
-/// A tombstone is unnecessary once every member covers both the delete and the post.
+/// A tombstone can be collected once every member's version vector includes both the delete and the original post.
 fn is_collectable(tombstone: &Tombstone, everywhere: &VectorClock) -> bool {
     let is_stable = everywhere.covers(tombstone.stamp) && everywhere.covers(tombstone.id);
     is_stable || mutant!(ForgetsTooSoon) || mutant!(ForgetsThatItForgot)
 }
 
 impl Eventual {
-    /// Lamport's clock condition: a new operation is ordered after all that its server has seen.
+    /// Lamport's clock condition: a new operation gets a higher stamp than every operation that this node has seen.
     fn next_stamp(&self) -> Stamp {
         let seen = if !mutant!(ClockSeesNothing) { self.clock } else { self.board.durable().versions.of(self.id) };
         Stamp { clock: seen + 1, server: self.id }
     }
 
-    /// The clock follows received clocks, but no single message may exhaust it.
+    /// Raises the local clock towards a received clock. The increase is limited, so that no single message can exhaust
+    /// the clock.
     fn advance_clock(&mut self, received: u64) {
         let leap = if !mutant!(ClockLeaps) { MAX_LEAP } else { MAX_CLOCK };
         self.clock = self.clock.max(received.min(self.clock + leap)).min(MAX_CLOCK);
     }
 
-    /// A node covers a server's operations in order, so a missing predecessor needs a repair.
+    /// Whether this node lacks the server's operation before the one just received. The version vector advances only in
+    /// order, so such a gap needs a repair.
     fn has_gap(&self, server: NodeId, previous: u64) -> bool {
         self.board.durable().versions.of(server) < previous && !mutant!(GapsIgnored)
     }
 
-    /// The board follows every membership change in the replicated log.
+    /// Whether `members` differs from the board's members. The board must follow every membership change in the
+    /// replicated log.
     fn is_new_membership(&self, members: &Members) -> bool {
         *members != self.members && !mutant!(FoundersForEver)
     }
@@ -774,7 +785,8 @@ impl Eventual {
         (self.lost.is_some() || lacks) && !mutant!(NeverAstray)
     }
 
-    /// A node that has lost operations of its own must not issue new ones, which would appear to cover them.
+    /// Whether this node has lost operations that it issued. It must not issue new ones then, because that would
+    /// advance its version vector past the lost ones.
     fn lacks_own_operations(&self) -> bool {
         self.lost.is_some() && !mutant!(NeverAstray)
     }

@@ -18,8 +18,8 @@ pub struct FaultKind {
     pub meaning: &'static str,
 }
 
-/// The advice in an [`UNAVAILABLE`] fault. A protocol cannot distinguish a crash from a partition, so the server
-/// replaces this if it knows more.
+/// The default advice in the message of an [`UNAVAILABLE`] fault. A protocol cannot distinguish a crash from a
+/// partition, so the server replaces this text if it knows the cause.
 #[doc(hidden)]
 pub const START_NODES: &str = "start the nodes that are down";
 
@@ -127,7 +127,7 @@ pub const NOT_FOUND: FaultKind = FaultKind {
 /// The file already exists.
 pub const EXISTS: FaultKind =
     FaultKind { code: 118, name: "exists", definite: true, meaning: "the file already exists; it was not changed." };
-/// The token's grant has ended.
+/// The fencing token no longer holds its lock.
 pub const FENCED: FaultKind = FaultKind {
     code: 119,
     name: "fenced",
@@ -143,7 +143,7 @@ pub const NOT_HOLDER: FaultKind = FaultKind {
     meaning: "the owner neither holds nor is waiting for the lock, or its lease on the queue item has ended; nothing \
               was changed.",
 };
-/// A later call of the client was applied.
+/// The request is stale: the cluster has already applied a later request of the same client.
 pub const SUPERSEDED: FaultKind = FaultKind {
     code: 121,
     name: "superseded",
@@ -232,7 +232,7 @@ pub const APART: FaultKind = FaultKind {
     meaning: "these read and write quorums need not intersect, so a read could miss a write; nothing was changed. Only \
               a lab node accepts such sizes.",
 };
-/// The position belongs to another history.
+/// The watch position belongs to another history, such as another cluster's log.
 pub const OTHER_HISTORY: FaultKind = FaultKind {
     code: 132,
     name: "other history",
@@ -272,7 +272,7 @@ pub const NO_KEY: FaultKind = FaultKind {
     definite: true,
     meaning: "the key was not found in the reachable part of the overlay; nothing was changed.",
 };
-/// The overlay's nodes could not be reached, and no message was sent that changes anything.
+/// The overlay's nodes could not be reached. The call sent no write, so nothing has changed.
 pub const NOT_REACHED: FaultKind = FaultKind {
     code: 141,
     name: "not reached",

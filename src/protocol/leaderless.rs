@@ -1,8 +1,10 @@
-//! The state outside the replicated log, as rows for a backup: Paxos instances, quorum registers and the eventual board.
+//! The state outside the replicated log, as rows for a backup: Paxos instances, quorum registers and the eventual
+//! board.
 //!
-//! No single node need have all of it. But a majority of the acceptors has every acknowledged value, so a backup reads a
-//! majority and keeps the highest [`Row`] of each name. That is phase 1 of Paxos without the promise, and the query phase
-//! of a register. A write whose outcome was still unknown may be included; after a restore it counts as done.
+//! A single node may lack some of this state. But every acknowledged value is on a majority of the acceptors, so a
+//! backup reads a majority and keeps the highest [`Row`] of each name. This works like phase 1 of Paxos without the
+//! promise, and like the query phase of a register. The backup may include a write whose outcome was still unknown;
+//! after a restore that write has taken effect.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
@@ -23,7 +25,8 @@ use crate::service::kv;
 use crate::service::limits::Limits;
 use crate::types::{Ballot, Instance, NodeId, Value};
 
-/// By how much a restore advances the eventual board's clock. A node that joins later catches up in one message.
+/// How far a restore advances the eventual board's clock. The jump is small enough that a node that joins later can
+/// catch up with one message.
 const CLOCK_SKIP: u64 = 1_000_000;
 const _: () = assert!(CLOCK_SKIP < eventual::MAX_LEAP);
 
@@ -40,12 +43,13 @@ pub enum Name {
     Clock,
 }
 
-/// One node's copy. Of two rows with the same name, the greater one wins.
+/// One node's copy of an instance, a register or a post. Of two rows with the same name, a backup keeps the greater
+/// one.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Row {
     /// The name.
     pub name: Name,
-    /// Whether no later write can replace it: a value is learned, or a post deleted.
+    /// Whether no later write can replace this row. That is so for a learned value and for a deleted post.
     is_final: bool,
     /// The ballot or timestamp: a number and a node.
     version: (u64, u32),
@@ -58,7 +62,7 @@ impl Row {
         Self { name, is_final, version: (number, node.number()), content: content.to_owned() }
     }
 
-    /// Whether it only marks a deleted post.
+    /// Whether this row only marks a deleted post.
     #[must_use]
     pub const fn is_tombstone(&self) -> bool {
         self.is_final && matches!(self.name, Name::Post(..))
@@ -71,7 +75,7 @@ impl Row {
 pub struct Supplement {
     /// The local time at which each instance was learned, where known.
     pub times: BTreeMap<String, String>,
-    /// The prefixes whose instances the rows may lack.
+    /// The retired prefixes of Paxos instances. The rows may lack instances with these prefixes.
     pub retired: BTreeSet<Instance>,
 }
 
@@ -82,7 +86,7 @@ impl Supplement {
         Ok((value, if rest.is_empty() { Self::default() } else { postcard::from_bytes(rest)? }))
     }
 
-    /// A node's retired prefixes that overlap the names of its page.
+    /// Builds the supplement of a node's page. It lists the retired prefixes that overlap the page's range of names.
     pub fn of_page(host: &Host, after: Option<&Name>, page: &Page) -> Self {
         let overlaps = |prefix: &&Instance| {
             let first = Name::Instance(prefix.to_string());
@@ -106,7 +110,7 @@ pub struct Page {
 }
 
 impl Page {
-    /// A running node's rows after a name; `None` if it may have lost some.
+    /// Returns the page of a running node's rows that follows the name `after`; `None` if the node may have lost rows.
     #[must_use]
     pub fn of_host(host: &Host, after: Option<&Name>) -> Option<Self> {
         let (registers, board) =
@@ -126,7 +130,8 @@ impl Page {
     /// Merges the pages that several nodes returned for the same position.
     #[must_use]
     pub fn merge(pages: &[Self]) -> Self {
-        // Beyond the end of the shortest page, some node's rows are missing.
+        // The merged page ends where the shortest page does, because later rows of that page's node have not been read
+        // yet.
         let end = pages.iter().filter_map(|page| page.next.clone()).min();
         let mut rows: Vec<&Row> = pages.iter().flat_map(|page| &page.rows).collect();
         rows.retain(|row| end.as_ref().is_none_or(|end| row.name <= *end));
@@ -188,8 +193,9 @@ fn stamp((clock, node): (u64, u32)) -> Stamp {
     Stamp { clock, server: NodeId::new(node).unwrap_or(NodeId::GUEST) }
 }
 
-/// The records that give a node of a new cluster these rows; `None` if a name is invalid. The board's clock skips ahead
-/// at `member`, so that new posts do not reuse the IDs that the old cluster issued after the backup.
+/// The records that store these rows on a node of a new cluster; `None` if a name is invalid. The records also advance
+/// the eventual board's clock for the node `member`, so that new posts do not reuse IDs that the old cluster issued
+/// after the backup.
 #[must_use]
 pub fn records(rows: Vec<Row>, member: NodeId) -> Option<Vec<Record>> {
     let (mut records, mut put, mut versions) = (Vec::new(), Vec::new(), VectorClock::default());

@@ -116,7 +116,8 @@ pub enum Message {
     Recovery(recovery::Message),
     /// A protocol of the [`registry`].
     Registered(registry::Message),
-    /// The response to a message of an earlier generation. The envelope carries the sender's later generation.
+    /// The response to a message from an earlier generation. Its envelope carries the sender's current
+    /// generation.
     Elsewhere,
 }
 
@@ -131,7 +132,8 @@ macro_rules! methods {
                 own.into_iter().flatten().copied().chain(registry::Message::methods())
             }
 
-            /// The method of this message; `None` for one that is only ever the result of a call.
+            /// The RPC method that carries this message; `None` for a message that is only ever sent as the result of a
+            /// call.
             #[doc(hidden)] pub fn method(&self) -> Option<&'static str> {
                 match self {
                     $(Self::$Protocol(message) => Some(wire::name(message)),)+
@@ -184,8 +186,8 @@ impl Message {
         }
     }
 
-    /// Whether it carries or requests the same bulk data as an earlier message. Copies would congest a slow link, so a
-    /// transport drops it while the earlier one is pending.
+    /// Whether this message carries or requests the same bulk data as `earlier`. A transport drops such a message while
+    /// the earlier one is pending, because duplicates would congest a slow link.
     #[doc(hidden)]
     pub fn repeats(&self, earlier: &Self) -> bool {
         match (self, earlier) {
@@ -208,7 +210,7 @@ impl Message {
     }
 }
 
-/// The members of a message.
+/// Serializes the fields of a message as a struct.
 #[doc(hidden)]
 pub struct Members<'a>(pub &'a Message);
 
@@ -243,7 +245,7 @@ pub enum Event {
         /// The value.
         value: Value,
     },
-    /// This node deleted its Paxos instances; if the generation is new, all its other state too.
+    /// This node deleted its Paxos instances. If it entered a new generation, it also deleted all its other state.
     Restarted {
         /// The node's current generation.
         generation: u64,
@@ -300,8 +302,9 @@ pub enum Record {
         /// The chosen value.
         value: Value,
     },
-    /// A production node learned the chosen value. This replaces its other records of the instance, and of all
-    /// instances with a [`Record::Decide`]: see [`paxos::archive`]. It may be repeated.
+    /// A production node learned the chosen value, and moves it to the archive: see [`paxos::archive`]. This record
+    /// replaces the node's other records of the instance. It also replaces the records of all instances that have a
+    /// [`Record::Decide`]. It may be repeated.
     Archive {
         /// The instance.
         instance: Instance,
@@ -314,7 +317,7 @@ pub enum Record {
     Cursor {
         /// The peer.
         peer: NodeId,
-        /// The position in its sequence.
+        /// How far this node has read the peer's sequence of learned values.
         cursor: paxos::catch_up::Cursor,
     },
     /// A record of the replicated log.
@@ -323,15 +326,15 @@ pub enum Record {
     Recovery(recovery::state::Record),
     /// A record of a protocol of the [`registry`].
     Registered(Box<registry::Record>),
-    /// Earlier records of single-decree Paxos are void: all after a restart, those of the instance `default` after a
-    /// reset (see [`host`]).
+    /// Discards earlier records of single-decree Paxos. A restart discards all of them; a reset discards only those of
+    /// the instance `default` (see [`host`]).
     Restart {
-        /// The restarts in this generation (lower 32 bits) and the resets since the last one (upper 32 bits). The record
-        /// is a reset if the latter are not 0.
+        /// The lower 32 bits count the restarts in this generation, and the upper 32 bits count the resets since the
+        /// last restart. The record is a reset if the upper bits are not 0.
         restarts: u64,
     },
-    /// Voids all earlier records and begins a generation; or, after a restart request, marks an adopted generation as
-    /// the node's own (see [`host`]).
+    /// Begins a new generation, and discards all earlier records. If the node has already adopted this generation from
+    /// a peer and now gets the restart request, the record only marks the generation as the node's own (see [`host`]).
     Generation {
         /// Its number.
         generation: u64,

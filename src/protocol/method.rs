@@ -109,7 +109,7 @@ pub trait Definition: Sized + Send + 'static {
     /// Decodes the parameters; optional ones may be missing.
     fn read<'de, D: Deserializer<'de>>(parameters: D) -> Result<Self, D::Error>;
 
-    /// Refuses parameters above their [`limits`].
+    /// Refuses the call if a parameter exceeds its size limit: see [`limits`].
     fn check(&self) -> Result<(), Fault> {
         Ok(())
     }
@@ -134,7 +134,7 @@ pub trait Method: Definition {
     /// Returns the call's plan, or a fault if the call is refused.
     fn start(self, node: &Self::Node, caller: &Caller<'_>) -> Result<Plan<Self::Answer>, Fault>;
 
-    /// Whether the call must be abandoned if the caller disconnects while it waits. A thread then watches the
+    /// Whether the call must be cancelled if the caller disconnects while the call waits. If so, a thread monitors the
     /// connection.
     fn is_given_up(&self) -> bool {
         false
@@ -179,14 +179,15 @@ pub enum Plan<A> {
     Answer(Result<A, Fault>),
     /// Makes a request that involves other nodes, with a deadline in ticks, and continues with its result.
     Ask { ask: Ask, deadline_ticks: u64, then: Then<A> },
-    /// Changes this node's state without other nodes. The response is sent when all records are saved. If the disk is
-    /// full, nothing was done, and `disk_full_result` runs instead.
+    /// Changes this node's state without involving other nodes. The response is sent once all records are saved. If the
+    /// disk is full, the change has no effect, and `disk_full_result` provides the result instead.
     Act { act: MutateFn<A>, disk_full_result: Box<Self> },
     /// Reads this node's saved state.
     Look(Read<A>),
-    /// Checks the state after every change of the topic, for this many ticks, until the plan can continue.
+    /// Waits for up to `ticks`. The watcher checks the state after every change of the topic, until it returns the next
+    /// plan.
     Watch { topic: Topic, ticks: u64, watcher: Box<dyn Watcher<A>> },
-    /// Takes one of the node's request ID slots, and continues with it.
+    /// Reserves a [`Slot`], which generates request IDs for a call without one, and passes it to the function.
     WithSlot(Box<dyn FnOnce(Slot) -> Self + Send>),
     /// Runs the first plan in the background, and the second for the caller.
     Beside(Box<Plan<()>>, Box<Self>),
@@ -213,8 +214,8 @@ pub enum Topic {
 }
 
 impl Topic {
-    /// Whether a call that waits for this topic may return early, with no events and a position to resume from. Calls
-    /// on other topics wait for a result.
+    /// Whether a watch on this topic may return early with no events, and only a position to resume from. A call that
+    /// waits on any other topic must wait for its result.
     #[doc(hidden)]
     pub const fn is_followed(&self) -> bool {
         matches!(self, Self::Keys(_) | Self::Board | Self::Registry)
@@ -230,10 +231,10 @@ pub(crate) type Read<A> = Box<dyn FnOnce(&Host) -> Result<A, Fault> + Send>;
 /// Runs in a thread that may block.
 pub(crate) type Wait<A> = Box<dyn FnOnce() -> Result<A, Fault> + Send>;
 
-/// A call that waits for a change. Its runner calls one method at a time.
+/// A call that waits for a change. The runner never calls two of its methods concurrently.
 #[doc(hidden)]
 pub trait Watcher<A>: Send {
-    /// Returns the next plan if the state allows it. The last check must return one.
+    /// Returns the next plan, or `None` if the call must keep waiting. If `is_last` is set, it must return a plan.
     fn check(&mut self, host: &Host, is_last: bool) -> Option<Plan<A>>;
 
     /// Whether the runner must call [`Watcher::cancel`] if the caller disconnects.
@@ -241,7 +242,8 @@ pub trait Watcher<A>: Send {
         false
     }
 
-    /// Returns the plan that cleans up after a caller that has disconnected. Checks may still follow.
+    /// Returns the plan that cleans up after a caller that has disconnected. The runner may still call `check`
+    /// afterwards.
     fn cancel(&mut self) -> Plan<()> {
         Plan::Answer(Ok(()))
     }
@@ -254,7 +256,8 @@ impl<A, F: FnMut(&Host, bool) -> Option<Plan<A>> + Send> Watcher<A> for F {
 }
 
 impl<A> Plan<A> {
-    /// Makes a request, and continues with its result but without the host.
+    /// Makes a request to the protocols, and passes its result to `then`. Unlike in `Plan::Ask`, `then` does not get
+    /// the host.
     pub(crate) fn ask(ask: Ask, deadline_ticks: u64, then: impl FnOnce(Done) -> Self + Send + 'static) -> Self {
         Self::Ask { ask, deadline_ticks, then: Box::new(|_, done| then(done)) }
     }
@@ -316,7 +319,8 @@ pub(crate) fn timeout(ms: u32) -> Result<u64, Fault> {
 pub struct Parameter {
     /// The name, for documentation; calls identify parameters only by position.
     pub name: &'static str,
-    /// How many positions it takes: two values that belong together are one parameter.
+    /// How many positional arguments the parameter takes. A pair of values that belong together counts as one
+    /// parameter.
     pub places: usize,
     /// The XML-RPC types that it may have; also [`ANY`] and [`BALLOT`].
     pub types: &'static [&'static str],
@@ -331,7 +335,7 @@ impl Parameter {
         Self { name, places: 1, types: T::TYPES, is_optional: T::IS_OPTIONAL }
     }
 
-    /// The name of each position.
+    /// The name of each positional argument that this parameter takes.
     pub fn names(&self) -> impl Iterator<Item = &'static str> + use<> {
         self.name.split(", ")
     }
@@ -426,7 +430,7 @@ pub trait Options: Default {
         None
     }
 
-    /// The names that the options make the call access.
+    /// The names that the call accesses because of these options, for access control.
     fn objects(&self) -> Vec<Object<'_>> {
         Vec::new()
     }
@@ -525,7 +529,7 @@ macro_rules! __method {
             }
         }
     };
-    // An empty array for methods without parameters, so that any parameter is rejected.
+    // A method without parameters decodes them as an empty array, so that a call with any parameter is rejected.
     (@read $parameters:ident) => {
         <[u8; 0] as serde::Deserialize>::deserialize($parameters).map(|_| Self {})
     };
@@ -606,7 +610,7 @@ pub struct Entry {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct Shapes {
-    /// An array with an element for each position.
+    /// The shape of the parameters: an array with one element for each positional argument.
     #[doc(hidden)]
     pub parameters: Shape,
     #[doc(hidden)]
@@ -641,7 +645,7 @@ impl Entry {
     }
 }
 
-/// All methods of a protocol: a value is one of them with its parameters.
+/// An enum of all RPC methods of a protocol. A value is a call to one method, with its parameters.
 #[doc(hidden)]
 pub trait Methods: Sized + Send + 'static {
     /// The data about the node that these methods need.
@@ -668,14 +672,14 @@ pub trait Methods: Sized + Send + 'static {
 /// Runs plans with any result type.
 #[doc(hidden)]
 pub trait Runner {
-    /// The immediate result.
+    /// The value that `run` returns at once, possibly before the plan has completed.
     type Started;
 
     /// Runs this plan.
     fn run<A: Serialize + Send + 'static>(self, plan: Result<Plan<A>, Fault>) -> Self::Started;
 }
 
-/// Lists the methods of a protocol, and the type of the data about their node.
+/// Defines the enum of a protocol's RPC methods, and names the type of node data that they need.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __methods {

@@ -60,7 +60,7 @@ impl Mutant {
         TESTING || self.is_in_museum() || (cfg!(debug_assertions) && self.is_single_decree())
     }
 
-    /// Whether an exhibit of `synod::sim::museum` needs it.
+    /// Whether an exhibit of `synod::sim::museum` uses this mutant.
     pub const fn is_in_museum(self) -> bool {
         matches!(
             self,
@@ -93,7 +93,7 @@ impl Mutant {
         )
     }
 
-    /// The mutants of single-decree Paxos come first in the list.
+    /// Whether this is a mutant of single-decree Paxos. These come first in the list, so it compares discriminants.
     const fn is_single_decree(self) -> bool {
         self as usize <= Self::ServiceFollows as usize
     }
@@ -106,7 +106,7 @@ thread_local! {
     static SHOWN: Cell<&'static [Mutant]> = const { Cell::new(&[]) };
 }
 
-/// The mutant of this process, which is a lab node.
+/// The mutant that is enabled for the whole process. Only a lab node can have one.
 #[cfg(debug_assertions)]
 static PROCESS_MUTANT: std::sync::OnceLock<Mutant> = std::sync::OnceLock::new();
 
@@ -127,7 +127,8 @@ pub fn is_active(mutant: Mutant) -> bool {
     mutant_under_test().or_else(process_mutant) == Some(mutant) || SHOWN.get().contains(&mutant)
 }
 
-/// Whether a mutant is enabled to demonstrate its consequences, which debug assertions must not pre-empt.
+/// Whether a mutant is enabled for a demonstration. Debug assertions must not fire then, or they would stop the run
+/// before the defect's consequences show.
 pub(crate) fn is_shown() -> bool {
     process_mutant().is_some() || !SHOWN.get().is_empty()
 }
@@ -210,7 +211,7 @@ fn set_during<V: Copy, T>(variable: &'static LocalKey<Cell<V>>, value: V, run: i
     run()
 }
 
-/// Applies the ordering mutants to a step's effects: drops the affected `Save`, or moves it to the end.
+/// Applies the mutants that break the order of a step's effects: they drop a `Save`, or move it to the end.
 pub(crate) fn tamper(effects: &mut Vec<Effect>) {
     if mutant_under_test().is_none() && !is_shown() {
         return;

@@ -69,7 +69,8 @@ pub const MAX_HOPS: usize = 64;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key(Bounded);
 
-/// A string, or an upper bound above all strings that marks the end of an arc.
+/// The content of a key: a string, or a sentinel that sorts above all strings. The sentinel is the upper bound in range
+/// queries.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Bounded {
     Text(Arc<str>),
@@ -101,7 +102,7 @@ impl Key {
         Position::of_key(self.as_str())
     }
 
-    /// The upper bound of all keys at a position.
+    /// A sentinel that sorts above all keys at this ring position, for use as a range bound.
     const fn highest(at: Position) -> (Position, Self) {
         (at, Self(Bounded::End))
     }
@@ -128,7 +129,8 @@ impl<'de> Deserialize<'de> for Key {
 /// Orders the versions of a key: by `counter`, and then by the node that created them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Stamp {
-    /// Higher than that of the replaced version, and than all numbers that the node has used before.
+    /// A sequence number. It is higher than the number of the replaced version, and than every number that the node has
+    /// used before.
     pub counter: u64,
     /// The node that created the version.
     pub node: NodeId,
@@ -156,7 +158,8 @@ impl Version {
     }
 }
 
-/// Between nodes a value is sent as the bytes of its stored text, which need no escapes and so stay small.
+/// Sends a value between nodes as the raw bytes of its stored text. Bytes need no XML escapes, so the message stays
+/// small.
 mod as_bytes {
     use super::{Deserializer, Serializer, Value, fmt};
 
@@ -377,7 +380,8 @@ pub struct Overlay {
     chord: Chord,
     flood: Flood,
     index: Index,
-    /// Whether this node may have lost its reserved sequence numbers; it then issues none.
+    /// Whether this node may have lost the record of the sequence numbers that it has used. While this is set, it
+    /// issues no new numbers.
     recovering: bool,
 }
 
@@ -418,7 +422,8 @@ impl Recoverable for Overlay {
         Some(Part::Overlay)
     }
 
-    /// The copies stay valid, and the sequence numbers are advanced in [`Recoverable::recovered`].
+    /// A state loss needs no action here: the stored keys stay valid, and [`Recoverable::recovered`] advances the
+    /// sequence numbers.
     fn on_state_loss(&mut self, _: u64, _: &mut Out) {}
 
     /// A recovering node issues no sequence numbers.
@@ -456,7 +461,8 @@ impl Protocol for Overlay {
         Self {
             chord: Chord::new(id, others.clone(), options.chord, &mut durable, seeded()),
             flood: Flood::new(id, others, options.flood, &mut durable, seeded()),
-            // Any member could have the index, as long as all nodes select the same one.
+            // The index is on the initial member with the lowest ID. Any member would do, as long as all nodes select
+            // the same one.
             index: Index::new(id, founders.iter().next().unwrap_or(id), &mut durable, seeded()),
             recovering: false,
         }
@@ -490,7 +496,8 @@ impl Protocol for Overlay {
     }
 
     fn withheld(done: Self::Done, _: bool) -> Self::Done {
-        // Indefinite even on a single node: the change may have been saved before the disk filled up.
+        // The outcome is unknown even in a single-node cluster, because the change may have been saved before the disk
+        // filled up.
         done.and(Err(Failure::Restarted))
     }
 

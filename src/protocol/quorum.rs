@@ -59,7 +59,7 @@ impl Members {
 pub struct Configuration {
     /// The members.
     pub members: Members,
-    /// The members before a change that is not complete.
+    /// The previous members, while a membership change is in progress.
     pub previous: Option<Members>,
 }
 

@@ -173,7 +173,8 @@ pub struct Register {
     recovering: bool,
     /// Whether the node has ever lost its state: see [`Register::next_sequence`].
     renewed: bool,
-    /// The registers whose timestamps this node has advanced by a random gap since its start or its last state loss.
+    /// The registers whose timestamps have already skipped a random gap. Cleared when the node starts or loses its
+    /// state.
     with_gap: BTreeSet<Arc<str>>,
     rng: Pcg64Mcg,
 }
@@ -222,7 +223,8 @@ impl Register {
         self.sizes.unwrap_or(QuorumSizes { read: majority, write: majority })
     }
 
-    /// Whether `has` holds for `size` of the acceptors, and for a majority of the previous ones.
+    /// Whether the nodes for which `has` returns true form a quorum: `size` of the current acceptors, and a majority of
+    /// the previous ones.
     fn is_quorum(&self, size: usize, has: impl Fn(&NodeId) -> bool) -> bool {
         let count = |members: &Members| members.iter().filter(&has).count();
         let Configuration { members, previous } = &self.acceptors;
@@ -311,7 +313,8 @@ impl Register {
             }
         };
         if !self.is_quorum(write, |node| stored.contains(node)) {
-            // Stored locally first, so that the timestamp is never reused.
+            // Stores the value locally before sending it, so that this node never reuses the timestamp, even after a
+            // crash.
             self.store(name.clone(), held.clone(), out);
             stored.insert(self.id);
             for to in self.members.others(self.id).filter(|to| !stored.contains(to)) {
@@ -346,8 +349,8 @@ impl Register {
         timestamp.counter <= MAX_COUNTER && timestamp.counter.saturating_sub(mine) <= MAX_LEAP
     }
 
-    /// Whether a value with this name fits within the limits. Values from other nodes may exceed them by the factor
-    /// `times`, so that a write accepted elsewhere does not fail here halfway.
+    /// Whether a value with this name fits within the limits, multiplied by `times`. Values from other nodes get a
+    /// higher factor, so that a write that its coordinator has accepted does not fail on a replica.
     fn has_capacity(&self, name: &str, value: &Value, times: usize) -> bool {
         let fits = name.len() <= MAX_NAME_BYTES && value.as_str().len() <= MAX_VALUE_BYTES;
         let bytes = self.bytes + name.len() + value.as_str().len();
@@ -380,7 +383,7 @@ impl Register {
                 (Operation::Write(_), Phase::Storing(held, _)) => {
                     kept.registers.get(&call.name).is_some_and(|kept| kept.timestamp >= held.timestamp)
                 }
-                // The value that a read writes back was written before.
+                // These calls have sent no new value. A read only writes back a value that an earlier write has stored.
                 (Operation::Read, _) | (_, Phase::Querying(_)) => false,
             };
             let (request, failure) = (call.request, if may_have_left { call.failure() } else { Failure::NoRoom });
@@ -413,8 +416,8 @@ impl Steps for Register {
         }
     }
 
-    /// Restarts the pending queries under new call numbers. A response that a node sent before it inherited the
-    /// previous acceptors' values must not count.
+    /// Sets the acceptors, and restarts the pending queries under new call numbers. This discards earlier responses,
+    /// because a new acceptor may have sent one before it had copied the previous acceptors' values.
     fn set_acceptors(&mut self, acceptors: &Configuration, out: &mut Out) {
         (self.members, self.acceptors, self.sizes) = (acceptors.nodes(), acceptors.clone(), None);
         for (_, mut call) in std::mem::take(&mut self.calls) {
@@ -489,14 +492,15 @@ impl Recoverable for Register {
     fn inherit(&mut self, page: &Page, out: &mut Out) {
         let Page::Held { rows, .. } = page else { return };
         for (name, held) in rows {
-            // `MAX_LEAP` does not apply: the page counts as received, so a skipped value would be lost.
+            // Accepts the timestamp even if it exceeds `MAX_LEAP`. The page is not requested again, so a skipped value
+            // would be lost.
             if held.timestamp.counter <= MAX_COUNTER {
                 self.store(name.clone(), held.clone(), out);
             }
         }
     }
 
-    /// Advances the pending calls, in whose quorums this node now counts.
+    /// Advances the pending calls, because this node now counts towards their quorums.
     fn recovered(&mut self, _: u64, out: &mut Out) -> bool {
         self.recovering = false;
         let waiting: Vec<u64> = self.calls.keys().copied().collect();
@@ -522,7 +526,8 @@ impl Protocol for Register {
     type Memory = DurableState;
 
     fn new(Start { id, founders, .. }: Start<'_>, options: Options, durable: DurableState, mut rng: Pcg64Mcg) -> Self {
-        // Random, so that responses to an earlier incarnation do not count.
+        // Call numbers start at a random value, so that a response meant for an earlier incarnation matches no current
+        // call.
         let next_call = rng.random::<u64>() >> 2;
         let bytes = durable.registers.iter().map(|(name, held)| weight(name, held)).sum();
         Self {
@@ -589,7 +594,7 @@ impl Protocol for Register {
     }
 
     fn withheld(done: Self::Done, is_alone: bool) -> Self::Done {
-        // Other nodes may have stored the value.
+        // The outcome is unknown unless this is the only node, because other nodes may have stored the value.
         done.and(Err(if is_alone { Failure::NoRoom } else { Failure::Restarted }))
     }
 
@@ -620,7 +625,7 @@ fn weight(name: &str, held: &Timestamped) -> usize {
     name.len() + held.value.as_str().len()
 }
 
-/// Omits timing and randomness, for the model checker.
+/// Hashes the state for the model checker. Timers and the random generator are left out.
 #[cfg(feature = "testing")]
 impl std::hash::Hash for Register {
     fn hash<H: std::hash::Hasher>(&self, hasher: &mut H) {
@@ -655,16 +660,19 @@ impl Register {
         reported.map(|(&node, _)| node).chain(self.members.iter().filter(|_| mutant!(ReadsDoNotWriteBack))).collect()
     }
 
-    /// A write must exceed both the query's result and the local copy, which concurrent writes may have raised since.
+    /// The highest sequence number that a write must exceed. It considers the query's result and also the local copy,
+    /// because a concurrent write may have raised that since the query.
     fn highest_sequence(&self, name: &str, found: Option<&Timestamped>) -> u64 {
         let found = found.filter(|_| !mutant!(WritesWithoutAsking));
         let own = self.durable.registers.get(name).filter(|_| !mutant!(OwnTimestampForgotten));
         found.into_iter().chain(own).map(|held| held.timestamp.counter).max().unwrap_or(0)
     }
 
-    /// The timestamp `counter` for a new value, above all that the query found. A node that has lost state may have
-    /// used higher ones for writes that reached too few nodes, so it skips a random gap. It does so only once per
-    /// register: a gap per write would soon exceed [`MAX_LEAP`], and a node that was down could not catch up.
+    /// The sequence number for the timestamp of a new value: higher than all that the query found.
+    ///
+    /// A node that has lost state may have used higher numbers, for writes that reached too few nodes. So it skips a
+    /// random gap. It does so only once per register: a gap per write would soon add up to more than [`MAX_LEAP`], and
+    /// a node that was down would then reject the timestamps.
     fn next_sequence(&mut self, name: &Arc<str>, top: u64) -> u64 {
         let is_first = self.renewed && (self.with_gap.insert(name.clone()) || mutant!(GapAtEveryWrite));
         top.saturating_add(1 + if is_first { self.rng.random_range(0..1 << STATE_LOSS_GAP_BITS) } else { 0 })
@@ -712,7 +720,8 @@ mod recovery_tests {
         Register::new(start, Options::default(), DurableState::default(), Pcg64Mcg::seed_from_u64(1))
     }
 
-    /// If the value were skipped, the node would report the register as never written.
+    /// A recovering node must copy a value whatever its timestamp. If it skipped the value, it would report the
+    /// register as never written.
     #[test]
     fn recovering_node_inherits_any_valid_timestamp() {
         for counter in [1, MAX_LEAP + 1, MAX_COUNTER] {
@@ -723,7 +732,7 @@ mod recovery_tests {
         }
     }
 
-    /// With a gap for each write, 140,000 writes would exceed `MAX_LEAP`.
+    /// If every write skipped a gap, the gaps of 140,000 writes would add up to more than `MAX_LEAP`.
     #[test]
     fn timestamps_skip_once_per_register_after_state_loss() {
         let mut register = first_node_of(1);

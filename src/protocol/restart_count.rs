@@ -1,10 +1,10 @@
 //! The number of restarts and resets of a lab's single-decree Paxos. [`super::host`] has the rules.
 
-/// How often a lab has deleted Paxos state in one generation. The derived order is the order in time.
+/// How often a lab has deleted Paxos state in one generation. A later count compares as greater.
 ///
-/// Messages and the store carry it as one `u64` with the resets in the upper half, so resets need no new message or
-/// database format. To a release without resets such a number is an implausible restart count: its nodes do not follow
-/// it, and exchange no Paxos messages with the nodes that were reset.
+/// Messages and the store carry the count as one `u64`, with the resets in the upper half. Resets therefore need no new
+/// message or database format. A release that does not know resets sees such a number as an implausibly high restart
+/// count. Its nodes do not adopt the number, and exchange no Paxos messages with the nodes that were reset.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 #[doc(hidden)]
 pub struct RestartCount {

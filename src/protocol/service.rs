@@ -111,7 +111,7 @@ pub use crate::compat::in_service::*;
 /// another thread.
 #[derive(Debug, Clone, Default)]
 pub struct Services {
-    /// Boxed, so that a record that holds a copy is no larger than other records.
+    /// The state is boxed, so that a record that contains `Services` is no larger than other records.
     state: Box<State>,
     limits: Limits,
 }
@@ -130,8 +130,9 @@ struct State {
     ext: Extensions,
 }
 
-/// The command version, and the state that command versions 3 and later added. Before version 3 it adds nothing to a
-/// snapshot that earlier releases cannot read. A snapshot stores its tables with those of [`State`].
+/// The cluster's command version, and the state that command versions 3 and later added. Before version 3 a snapshot
+/// contains nothing of this that earlier releases cannot read. A snapshot stores the tables of this struct together
+/// with those of [`State`].
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Extensions {
     /// The newest version of any applied command; 0 while all have version 1. It must stay the first field, because a
@@ -139,10 +140,10 @@ struct Extensions {
     version: u8,
     learners: Learners,
     sessions: Sessions,
-    /// In a snapshot, encoded after the state that command version 6 added.
+    /// The assigned acceptors. A snapshot encodes them after the state that command version 6 added.
     #[serde(skip)]
     acceptors: Acceptors,
-    /// The limit on Paxos instances. Before version 9 it is encoded last, and only once it is set.
+    /// The limit on Paxos instances. Before command version 9, a snapshot encodes it last, and only if it is set.
     #[serde(skip)]
     instance_limit: Option<u64>,
     #[serde(skip)]
@@ -191,7 +192,8 @@ impl Services {
         if let Some(session) = command.action.session().filter(|key| self.state.ext.sessions.of(key).is_ok()) {
             self.state.ext.sessions.renewed(session.id, at);
         }
-        // Before deduplication, because this entry may retry a lock request whose wait has just ended.
+        // Updates the cached replies of ended waits before deduplication, because this entry may retry a lock request
+        // whose wait has just ended.
         self.complete_waits(&mut ended, notices);
         let reply = self.apply_once(&command, action_bytes, &mut ended, notices);
         self.complete_waits(&mut ended, notices);
@@ -216,8 +218,8 @@ impl Services {
         }
     }
 
-    /// The delay between a deadline and the expiry. Log time is rounded down to milliseconds, so at the deadline itself
-    /// a fraction of a millisecond may remain.
+    /// How long after its deadline an object expires. Log time is rounded down to milliseconds, so at the deadline
+    /// itself a fraction of a millisecond of the TTL may remain.
     fn grace_ms(&self) -> u64 {
         u64::from(self.version() >= V6)
     }
@@ -236,7 +238,8 @@ impl Services {
             RequestStatus::Duplicate(reply) => reply,
             RequestStatus::New => {
                 let reply = self.execute(command, ended, notices);
-                // No reply is cached under an invalid client name: a retry is refused again anyway.
+                // No reply is cached for an invalid client name. A retry needs no cached reply, because it is refused
+                // for the same reason.
                 if self.limits.name(reply::Resource::Client, request.client).is_ok() {
                     let State { applied, dedup, ext, .. } = &mut *self.state;
                     if ext.version >= V6 {
@@ -255,7 +258,7 @@ impl Services {
         checked.and_then(|()| self.execute_checked(command, ended, notices)).unwrap_or_else(Reply::Refused)
     }
 
-    /// Applies a command that has passed [`Command::check`], or an operation of such a transaction.
+    /// Applies a command, or one operation of a transaction. The command must have passed [`Command::check`].
     fn execute_checked(
         &mut self,
         command: &Command<'_>,
@@ -600,7 +603,7 @@ impl Services {
         self.state.locks.has_session(session)
     }
 
-    /// The position at which a request waits for a lock; `None` if it does not wait.
+    /// A request's position in the queue of a lock; `None` if the request is not waiting.
     #[must_use]
     pub fn lock_place(&self, name: &str, request: &RequestKey<'_>) -> Option<u64> {
         self.state.locks.queue_position(name, &self.stored_id(request))
@@ -622,7 +625,8 @@ impl Services {
         self.state.dedup.last_request(client, self.version())
     }
 
-    /// The ID under which a request is stored. It lacks the user name if only the first release's unscoped ID is known.
+    /// The ID under which the deduplication table stores a request. It normally includes the user name. It does not if
+    /// the table only has the client's record from the first release, which stored no user names.
     fn stored_id<'a>(&self, request: &RequestKey<'a>) -> RequestKey<'a> {
         let is_legacy = |client: &&str| self.last_request(client).is_some_and(|last| last.may_be_legacy);
         let legacy =

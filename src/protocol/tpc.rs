@@ -181,12 +181,13 @@ pub struct Tpc {
     members: Members,
     initial_members: Members,
     durable: DurableState,
-    /// Whether some rows cannot be decoded. They have passed their checksums, so they are left untouched.
+    /// Whether some stored rows cannot be decoded. Their checksums are valid, so the node leaves them untouched.
     is_corrupt: bool,
     lost: Lost,
     /// Whether the node started without rows and must recover everything: it is new, or it was wiped.
     started_empty: bool,
-    /// Rows to write with the next record. If the node crashes first, it derives them again at startup.
+    /// Rows that will be written together with the next record. If the node crashes before then, it derives them again
+    /// at startup.
     deferred: BTreeMap<Arc<str>, Option<Arc<str>>>,
     /// Participant: the prepared transactions whose coordinator has reported that it lost the outcome.
     outcome_lost: BTreeSet<TransactionId>,
@@ -301,7 +302,8 @@ impl Tpc {
         let is_new = !self.durable.prepared.contains_key(&id);
         let refusal = if is_new { self.reason_to_vote_no(&changes) } else { None };
         if is_new && refusal.is_none() {
-            // Durable before the vote is sent: the coordinator may commit on it, even if this node crashes.
+            // The prepare record must be durable before the vote is sent, because the coordinator may commit based on
+            // the vote even if this node crashes.
             self.save(&Record::Prepared { id, changes }, out);
             self.since.insert(id, self.now_ticks);
         }
@@ -328,7 +330,7 @@ impl Tpc {
         let voting = self.voting.get_mut(&id).filter(|voting| voting.changes.contains_key(&from));
         let Some(voting) = voting else { return self.send_decision(from, id, out) };
         if let Some(refusal) = refusal {
-            // A participant that voted no has nothing to undo.
+            // Sends no Abort to the participant that voted no, because it has nothing to undo.
             voting.changes.remove(&from);
             return self.abort(id, Failure::Refused(id, from, refusal), out);
         }
@@ -376,7 +378,7 @@ impl Tpc {
             self.outcome_lost.remove(&id);
             let record = Record::Ended { id, commits };
             // An abort need not be durable: after a crash this node inquires again, and gets the same decision. A
-            // commit is acknowledged, and so must be durable.
+            // commit must be durable, because this node acknowledges it and the coordinator then stops resending it.
             if commits { self.save(&record, out) } else { self.save_unsynced(&record, out) }
         }
         if commits && self.is_reachable(id.coordinator) {
@@ -493,7 +495,7 @@ impl Tpc {
 
 impl Steps for Tpc {
     fn on_tick(&mut self, out: &mut Out) {
-        // An initial member that starts without rows was wiped.
+        // If an initial member starts without any rows, its disk must have been wiped.
         if self.started_empty && self.initial_members.contains(self.id) {
             self.mark_lost();
             out.save(self.take_deferred());
@@ -575,7 +577,8 @@ impl Recoverable for Tpc {
         let incarnation = BootId::renewed(losses.saturating_sub(1) << 32, self.rng.random(), true);
         self.close_accounts(incarnation);
         out.save(self.take_deferred());
-        // No Abort is sent: the lost history may have committed other transactions under the same IDs.
+        // Drops the undecided transactions without sending Abort. Before the state loss, this node may have committed
+        // other transactions with the same IDs.
         self.voting.clear();
         self.abandon(out);
     }
@@ -614,7 +617,8 @@ impl Protocol for Tpc {
             voting: BTreeMap::new(),
             clients: BTreeMap::new(),
             since: durable.committed.keys().chain(durable.prepared.keys()).map(|&id| (id, 0)).collect(),
-            // Random, so that nodes that start together do not all inquire in the same tick.
+            // The tick count starts at a random offset, so that nodes that start together do not all send their
+            // inquiries in the same tick.
             now_ticks: rng.random_range(0..RESEND_TICKS),
             durable,
             rng,
@@ -660,15 +664,16 @@ fn is_unanimous(voting: &Voting) -> bool {
     voting.prepared.len() == voting.changes.len() || mutant!(TpcCommitsWithoutAll)
 }
 
-/// An abort is final, but on a full disk its ID is not reported: the reservation may be unsaved, so a later transaction
-/// may reuse the ID.
+/// Removes the transaction ID from an abort that is reported while the disk is full. The abort is final, but the ID's
+/// reservation may be unsaved, so a later transaction may reuse the ID.
 fn hide_unsaved_id(failure: Failure) -> Failure {
     let has_id = matches!(failure, Failure::Refused(..) | Failure::Unavailable(..));
     if has_id && !mutant!(TpcReportsUnsavedId) { Failure::NoRoom } else { failure }
 }
 
 impl Tpc {
-    /// A participant never votes again on an ended transaction, which could apply it twice.
+    /// Whether a `Prepare` is for a transaction that has already ended here. Voting on it again could apply the
+    /// transaction twice.
     fn is_late_prepare(&self, id: TransactionId) -> bool {
         self.durable.has_ended(id) && !mutant!(TpcVotesAgain)
     }

@@ -23,7 +23,8 @@ impl Message {
         }
     }
 
-    /// The full content, if the description omits some of it. A failed simulation run is debugged from these lines.
+    /// The message's full content, if its description omits some of it. Developers need this to debug a failed
+    /// simulation run.
     #[must_use]
     pub fn in_full(&self) -> Option<String> {
         match self {
@@ -103,7 +104,8 @@ impl Event {
             Self::Restarted { generation } => {
                 Description::named("Restarted", format!("entered generation {generation}"))
             }
-            // Named `Restarted`, because trace readers begin a new run at that name.
+            // A reset is traced under the name `Restarted`, because programs that read a trace start a new run at that
+            // name.
             Self::Reset { instance } => Description::named("Restarted", format!("has reset the instance {instance}")),
             Self::Ignored { from, reason } => Description::named("Ignored", format!("from {from}: {reason}")),
         }

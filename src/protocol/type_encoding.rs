@@ -59,7 +59,8 @@ impl Serialize for Ballot {
     }
 }
 
-/// A ballot is `"3.8000"`, a struct of `round` and `node`, or a bare number, which is a guest's round.
+/// A ballot is accepted in three forms: the string `"3.8000"`, a struct with `round` and `node`, or a bare number. A
+/// bare number is the round of a guest (a caller that is not a member).
 impl<'de> Deserialize<'de> for Ballot {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct BallotVisitor;
@@ -107,7 +108,7 @@ impl Serialize for Value {
     }
 }
 
-/// Any value without nil, which standard clients could not read back.
+/// Accepts any value that contains no nil, because standard XML-RPC clients could not read a nil back.
 impl<'de> Deserialize<'de> for Value {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let value = xmlrpc::Value::deserialize(deserializer)?;

@@ -14,7 +14,8 @@ impl NodeId {
     /// vote.
     pub const GUEST: Self = Self(0);
 
-    /// A member's ID; `None` for 0, which is the guest's, and for a number beyond an XML-RPC `<int>`.
+    /// Creates a member's ID. Returns `None` for 0, which is reserved for [`NodeId::GUEST`], and for a number that does
+    /// not fit into an XML-RPC `<int>`.
     #[must_use]
     pub fn new(id: u32) -> Option<Self> {
         (id != 0 && i32::try_from(id).is_ok()).then_some(Self(id))
@@ -84,7 +85,7 @@ impl FromStr for Ballot {
 pub struct Instance(Arc<str>);
 
 impl Instance {
-    /// Short enough for a file name even if every byte is escaped as three.
+    /// The maximum length of a name. The name then fits into a file name, even if every byte is escaped as three bytes.
     pub const MAX_BYTES: usize = 80;
     /// The name of the default instance.
     pub const DEFAULT: &str = "default";

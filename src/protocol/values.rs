@@ -12,10 +12,11 @@ use super::types;
 /// The longest XML-RPC form of a value, so that a call with it stays well below the HTTP body limit.
 pub const MAX_VALUE_BYTES: usize = 1 << 20;
 
-/// Refuses a value whose XML-RPC form is too long; `nothing` describes the outcome for the call.
+/// Refuses a value whose XML-RPC form is too long. The fault's message includes the text `nothing`, such as "nothing
+/// was written".
 ///
-/// The limit applies to the encoded form: all nodes store and send that form, and both earlier versions and the body
-/// limit refuse a longer one. So the fault names both lengths.
+/// The limit applies to the encoded form, because all nodes store and send that form. Earlier versions and the HTTP
+/// body limit also refuse a longer one. The fault therefore reports both the plain and the encoded length.
 #[doc(hidden)]
 pub fn check_size(value: &types::Value, nothing: &str) -> Result<(), Fault> {
     let bytes = value.as_str().len();
@@ -65,7 +66,7 @@ pub fn shown_value(value: &Value) -> String {
     }
 }
 
-/// Like [`shown`], for traces and streams, where the other values are not known in advance. Bytes and dates are tagged,
+/// Like [`shown`], but values of different types never look alike; for traces and streams. Bytes and dates are tagged,
 /// and a string is in double quotes if it could be mistaken for another value: `5`, `"5"`, `red`, `base64(aGk=)`.
 #[doc(hidden)]
 #[must_use]
@@ -81,7 +82,7 @@ pub fn unambiguous(value: &types::Value) -> String {
     }
 }
 
-/// Puts a result of [`unambiguous`] in single quotes for a sentence, unless it has its own.
+/// Puts a result of [`unambiguous`] in single quotes for use in a sentence, unless it is already quoted.
 #[doc(hidden)]
 #[must_use]
 pub fn quoted(text: &str) -> String {
@@ -101,7 +102,7 @@ fn untagged(text: &str) -> Option<&str> {
     ["base64(", "date("].iter().find_map(|tag| text.strip_prefix(tag))?.strip_suffix(')')
 }
 
-/// Whether a string looks like a value of another type, or like another string.
+/// Whether a string, if shown without quotes, could be mistaken for a value of another type or for a different string.
 fn is_ambiguous(text: &str) -> bool {
     let is_enclosed = |(open, close)| text.starts_with(open) && text.ends_with(close);
     matches!(text, "" | "true" | "false" | "nil")
@@ -113,7 +114,7 @@ fn is_ambiguous(text: &str) -> bool {
         || text.contains(char::is_control)
 }
 
-/// The codec limits the depth of values, and so this recursion.
+/// Writes a value recursively. The recursion is bounded, because the codec limits the depth of values.
 fn write_nested(value: &Value, out: &mut String) {
     // Writing to a String cannot fail.
     _ = match value {

@@ -141,7 +141,8 @@ impl<'de> Deserializer<'de> for Names {
     }
 }
 
-/// Generates methods that refuse everything except a variant with fields.
+/// Generates the `Serializer` methods that return an error, because only an enum variant with fields is a valid
+/// message.
 macro_rules! only_variants {
     () => {
         only_variants! {
@@ -283,7 +284,7 @@ impl<S: SerializeStruct> SerializeStructVariant for Members<S> {
     }
 }
 
-/// Reads a struct of fields as the variant that a method names.
+/// Deserializes a struct of fields as a message. The method name selects the enum variant.
 struct Variant<'a, D> {
     method: &'a str,
     members: D,
@@ -388,7 +389,8 @@ pub(crate) mod signed {
 /// Generates a module for a struct whose only member has this name.
 macro_rules! alone {
     ($($name:ident),+) => {
-        /// For `#[serde(with = …)]`: a variant that is sent as a struct whose only member has the name of the module.
+        /// For `#[serde(with = …)]`: sends a variant as a struct with one member. The member has the same name as this
+        /// module.
         pub(crate) mod alone {
             $(pub(crate) mod $name {
                 use serde::{Deserialize, Deserializer, Serialize, Serializer};

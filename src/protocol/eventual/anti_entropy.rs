@@ -34,7 +34,8 @@ struct Target {
 }
 
 impl Eventual {
-    /// Starts a repair from a peer, or resends its pending request, because either message may be lost.
+    /// Starts a repair from a peer. If one is running, resends its request, because the request or the response may
+    /// have been lost.
     pub(super) fn repair(&mut self, peer: NodeId, out: &mut Out) {
         if !self.repairs.contains_key(&peer) {
             self.next_repair += 1;
@@ -51,8 +52,9 @@ impl Eventual {
     pub(super) fn on_ask(&mut self, from: NodeId, ask: Ask, out: &mut Out) {
         let whole = self.must_send_full_state(&ask);
         if self.needs_full_state_from(from) && !whole {
-            // If both nodes need a full state transfer, each still serves the other's request, and neither removes an
-            // entry that it should keep.
+            // This node is too far behind the peer to serve an incremental repair. It does serve a full state transfer,
+            // so that two nodes that need one from each other both get it. Neither then removes an entry that it should
+            // keep.
             out.ignore(from, "this node is too far behind and needs a full state transfer first");
         } else {
             out.send(from, Message::Tell(self.build_page(&ask, whole)));
@@ -110,13 +112,14 @@ impl Eventual {
         }
     }
 
-    /// Completes a repair after its last page: this node now covers what the peer covered.
+    /// Completes a repair after its last page, by merging the peer's version vector into this node's.
     fn finish_repair(&mut self, from: NodeId) {
         let Some(Repair { whole, target: Some(target), received, .. }) = self.repairs.remove(&from) else { return };
         let Target { versions, forgotten, .. } = target;
         if whole {
             let durable = self.board.durable();
-            // Entries that the other node covers but does not have were deleted there.
+            // If the peer's version vector includes an entry's post, but the peer did not send the entry, then the peer
+            // has deleted it.
             let gone = durable.entries.keys().filter(|id| versions.covers(**id) && !received.contains(id));
             let gone: Vec<Stamp> = gone.copied().collect();
             self.era += u64::from(!gone.is_empty());
@@ -151,15 +154,16 @@ impl Repair {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
 impl Eventual {
-    /// A peer gets the full state on request, or if it does not cover the deletes whose tombstones were collected.
+    /// A peer gets the full state if it requests it, or if it may have missed a delete whose tombstone this node has
+    /// collected.
     fn must_send_full_state(&self, ask: &Ask) -> bool {
         (ask.whole || !ask.have.versions.covers_all(&self.board.durable().forgotten)) && !mutant!(NeverAstray)
     }
 }
 
-/// Whether to send a peer the operation with this stamp: only if the peer does not cover it. While the boards differ,
-/// this includes operations that neither node covers, because their server may have failed permanently while
-/// propagating them.
+/// Whether the peer may lack the operation with this stamp. The peer's version vector must not include the stamp. An
+/// operation beyond both nodes' version vectors is sent while the boards differ, because the node that issued it may
+/// have failed permanently while propagating it.
 fn may_lack(peer: &Have, own: &Have, stamp: Stamp) -> bool {
     let differs = own.digest != peer.digest && !mutant!(UncoveredUntold);
     !peer.versions.covers(stamp) && (differs || own.versions.covers(stamp))
@@ -175,7 +179,8 @@ fn is_same_era(target: &Target, tell: &Tell) -> bool {
     target.era == tell.era || mutant!(ErasIgnored)
 }
 
-/// Only a transfer that covers all of a node's lost operations restores them.
+/// Whether this node still lacks some of its own lost operations. A transfer restores them only if it reaches the
+/// highest lost clock.
 fn is_still_lost(lost_clock: u64, transferred_clock: u64) -> bool {
     transferred_clock < lost_clock && !mutant!(LossForgiven)
 }

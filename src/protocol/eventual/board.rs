@@ -80,9 +80,11 @@ impl Board {
         board
     }
 
-    /// Merges an operation. It wins unless the stored operation beats it, or its entry was deleted and the tombstone
-    /// collected. Merging is commutative and idempotent. During a full state transfer local state is distrusted, so the
-    /// stored operation also yields to a different one with the same stamp, which was used twice.
+    /// Merges an operation into the board; merging is commutative and idempotent. The operation is ignored if the
+    /// stored operation beats it, or if its entry was deleted and the tombstone collected.
+    ///
+    /// During a full state transfer the local state is distrusted. The new operation then also replaces a different
+    /// stored operation with the same stamp, which can exist if a node has reused a stamp.
     pub(super) fn put(&mut self, operation: &Operation, is_distrusted: bool) {
         let Operation { id, stamp, text } = operation;
         match self.durable.entries.get(id) {
@@ -283,7 +285,8 @@ fn hash(id: Stamp, entry: &Entry) -> u64 {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
 impl Board {
-    /// An absent entry whose post is covered was deleted, and must not reappear.
+    /// Whether an entry that is absent from the board was deleted: that is so if the version vector includes its post.
+    /// A deleted entry must not reappear.
     fn was_deleted(&self, absent: Stamp) -> bool {
         self.durable.versions.covers(absent) && !mutant!(CoveredComesBack)
     }

@@ -49,7 +49,8 @@ pub struct Spread {
 pub struct Ask {
     /// The sender's progress.
     pub have: Have,
-    /// The sender's ID for this repair, by which it ignores responses to earlier repairs.
+    /// The sender's ID for this repair. Responses repeat the ID, so that the sender can ignore responses to earlier
+    /// repairs.
     pub repair: u64,
     /// Whether the sender needs a full state transfer, because it cannot determine what it lacks.
     pub whole: bool,
@@ -65,14 +66,15 @@ pub struct Tell {
     pub have: Have,
     /// The number of the repair.
     pub repair: u64,
-    /// The `after` of the request, by which the receiver recognises a late response to an earlier request of the same
-    /// repair.
+    /// The `after` field of the request. The receiver uses it to recognise a late response to an earlier request of the
+    /// same repair.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<Stamp>,
-    /// Changes when the sender restarts, or removes entries whose deletes the receiver may not know. If it differs from
-    /// the previous page's, the repair restarts.
+    /// A number that changes when the sender restarts, or when it removes entries whose deletes the receiver may not
+    /// know. If the number differs from that of the previous page, the receiver restarts the repair.
     pub era: u64,
-    /// Whether the pages contain all entries, and not only those that the receiver does not cover.
+    /// Whether this is a full state transfer. Otherwise the pages contain only the operations beyond the receiver's
+    /// version vector.
     pub whole: bool,
     /// The winning operations, ordered by entry.
     pub operations: Vec<Operation>,

@@ -43,7 +43,7 @@ pub struct EntryRow {
     /// The logical clock of its last operation.
     #[serde(deserialize_with = "any_u64")]
     pub clock: u64,
-    /// The server of its last operation.
+    /// The node that accepted the entry's last operation from a client.
     pub server: u32,
 }
 
@@ -184,7 +184,8 @@ pub struct Changes {
     pub events: Vec<ChangeRow>,
     /// The change number from which to resume on this node.
     pub next: u64,
-    /// `next` as a position, which also identifies this node's process. Present only if `since` was a string.
+    /// The field `next` as a position string, which also identifies this node's process. Present only if the client
+    /// passed `since` as a string.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub position: Option<String>,
 }
@@ -273,9 +274,9 @@ pub struct BoardStatus {
     pub digest: String,
     /// The number of visible entries.
     pub posts: u64,
-    /// The number of deleted entries whose delete some member is not known to have.
+    /// The number of deleted entries whose delete has not been confirmed by every member.
     pub tombstones: u64,
-    /// The number of winning operations that some member is not known to have.
+    /// The number of stored operations that have not been confirmed by every member.
     pub pending: u64,
     /// The number of the last local change, from which a watch can start.
     pub changes: u64,
@@ -304,13 +305,13 @@ impl Method for Status {
     }
 }
 
-/// The board for reads; a fault if this node is not a member.
+/// Returns the board for a read, or a fault if this node is not a member.
 fn readable_board(me: NodeId, host: &Host) -> Result<&Eventual, Fault> {
     let eventual = host.protocol::<Eventual>().ok_or_else(no_board)?;
     if eventual.is_member() { Ok(eventual) } else { Err(to_fault(me, &Refusal::NoMember)) }
 }
 
-/// The board for writes, which check membership themselves.
+/// Returns the board for a write. It does not check that this node is a member, because the write operations do.
 fn board_mut(host: &mut Host) -> Result<&mut Eventual, Fault> {
     host.protocol_mut().ok_or_else(no_board)
 }

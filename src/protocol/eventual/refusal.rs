@@ -33,7 +33,7 @@ pub enum Refusal {
     /// This node has joined, and no other node has sent it the board yet.
     #[error("this node has just joined the cluster and must first receive the eventual board from another member")]
     Newcomer,
-    /// This node has no board state: it is new or has lost its state, and cannot distinguish the two.
+    /// This node has no board state. It is either new or has lost its state, and it cannot tell which.
     #[error("this node is new or has lost state, and must first receive the eventual board from other members")]
     Blank,
     /// Like [`Self::Blank`], but there is no other member to recover from.
@@ -45,7 +45,7 @@ pub enum Refusal {
     /// This node is not a member of the cluster.
     #[error("this node is not a cluster member, so it does not replicate the eventual board")]
     NoMember,
-    /// The clocks are exhausted.
+    /// The logical clock has reached its maximum, so no new stamp can be issued.
     #[error("this node's logical clock is exhausted")]
     Spent,
 }

@@ -17,7 +17,7 @@ use crate::wire::as_numbered;
 /// clock and then by server, so no two operations have the same one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Stamp {
-    /// The logical clock of the operation: one above the highest that its server had seen.
+    /// The operation's logical clock: one above the highest clock that the issuing node had seen.
     pub clock: u64,
     /// The node that accepted the operation from a client.
     pub server: NodeId,
@@ -25,7 +25,8 @@ pub struct Stamp {
 
 as_numbered!(Stamp { clock, server }, "an entry ID: expected clock.server, such as 7.8000");
 
-/// A client's operation on an entry. A modification contains the whole text, so it does not depend on others.
+/// A client's operation on an entry. A modification contains the whole new text, so it does not depend on earlier
+/// operations.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Operation {
     /// The entry, identified by its post's stamp.
@@ -58,7 +59,7 @@ pub struct DurableState {
     pub entries: BTreeMap<Stamp, Entry>,
     /// The version vector.
     pub versions: VectorClock,
-    /// The deletes whose tombstones were removed.
+    /// A version vector that includes every delete whose tombstone was removed.
     pub forgotten: VectorClock,
     /// The number of visible changes on this node; it never decreases, even when the lab restarts.
     pub changes: u64,
@@ -73,7 +74,7 @@ pub struct Record {
     pub gone: Vec<Stamp>,
     /// The new version vector.
     pub versions: VectorClock,
-    /// The deletes whose tombstones were removed so far.
+    /// The new value of [`DurableState::forgotten`].
     pub forgotten: VectorClock,
     /// The new number of changes.
     pub changes: u64,
@@ -182,8 +183,8 @@ impl DurableState {
         self.entries.is_empty() && self.versions == none && self.forgotten == none
     }
 
-    /// The number of the last change after the board is cleared. Clearing counts as a change that no watch reports, so
-    /// a client that resumes from an earlier number learns that it has missed something.
+    /// The change number that the board will have after it is cleared. Clearing uses up one number, which no watch
+    /// reports. A client that resumes from an earlier number thus learns that it has missed changes.
     #[must_use]
     pub fn changes_once_forgotten(&self) -> u64 {
         self.changes + u64::from(!self.is_blank())

@@ -15,13 +15,13 @@ use crate::service::txn;
 use crate::values::MAX_VALUE_BYTES;
 use crate::{overlay, register};
 
-// These three equal the defaults of `service::limits::Limits`.
+// `NAME_BYTES`, `KEY_BYTES` and `TEXT_BYTES` equal the defaults of `service::limits::Limits`.
 const NAME_BYTES: usize = 255;
 const KEY_BYTES: usize = 1024;
 const TEXT_BYTES: usize = 64 << 10;
-/// A client's name, a slash and a 64-bit number.
+/// The maximum length of a request ID: a client's name, a slash and a 64-bit number.
 const REQUEST_BYTES: usize = NAME_BYTES + 1 + 20;
-/// The lowest limit. Most parameters are smaller, and so need no lookup.
+/// No limit in the table is lower than this. Most parameters are smaller, so their check skips the table lookup.
 const LOWEST: usize = 128;
 
 /// What a limit counts.
@@ -82,7 +82,7 @@ pub const LIMITS: &[Limit] = &[
     bytes(&["validator1."], &["text", "string", "bytes"], "a string", MAX_VALUE_BYTES),
     bytes(&[], &["lock"], "a lock name", NAME_BYTES),
     bytes(&[], &["request"], "a request ID", REQUEST_BYTES),
-    // Longer than a key, because clients build a range bound by appending to a key.
+    // These limits are higher than that of a key, because clients build a range bound by appending to a key.
     bytes(&[], &["prefix", "also", "after", "from", "until"], "a prefix or bound", 2 * KEY_BYTES),
     ANY_STRING,
     elements(&["kv.watch"], &["also"], "a list of prefixes", 256),

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use crate::types::NodeId;
 
-/// The slots of one node. The runner of plans owns them.
+/// The pool of one node's request ID slots. The component that runs the plans owns the pool.
 #[derive(Debug, Default)]
 pub struct Slots {
     /// The free slots, each with its last sequence number.
@@ -16,11 +16,11 @@ pub struct Slots {
     highest: u64,
 }
 
-/// A slot in use. Dropping it frees it.
+/// A request ID slot that a call is using. Dropping the value returns the slot to the pool.
 pub struct Slot {
     number: u64,
     sequence: u64,
-    /// `None` if no other call may use the slot.
+    /// The callback that returns the slot to the pool; `None` if the slot must never be reused.
     release: Option<Box<dyn FnOnce(FreeSlot) + Send>>,
 }
 
@@ -54,7 +54,8 @@ impl Slot {
         format!("{node}-waits-{process:016x}-{}/{}", self.number, self.sequence)
     }
 
-    /// Prevents the slot's reuse, because the cluster may still associate a grant with its client name.
+    /// Prevents the slot from being reused, because the cluster may still record the slot's client name as the holder
+    /// of a lock.
     pub(crate) fn retire(mut self) {
         self.release = None;
     }

@@ -5,9 +5,11 @@
 pub enum Finder {
     /// The seeded simulation runs of single-decree Paxos.
     Seeds,
-    /// The seeded simulation runs, through the invariant that no effect is visible before its record is durable.
+    /// The seeded simulation runs, which catch the mutant by checking that no effect is visible before its record is
+    /// durable.
     SeedsByDisk,
-    /// Golden scripts and table-driven tests, for a defect that never shows among correct peers.
+    /// Golden scripts and table-driven tests. They catch defects that have no effect as long as all peers behave
+    /// correctly.
     Scripts,
     /// The golden scripts and property tests of leader election.
     Elections,
@@ -21,8 +23,8 @@ pub enum Finder {
     ElectionSeeds,
     /// The seeded simulation runs of the replicated log.
     LogSeeds,
-    /// The seeded simulation runs of the replicated log, through the invariant that no effect is visible before its
-    /// record is durable.
+    /// The seeded simulation runs of the replicated log, which catch the mutant by checking that no effect is visible
+    /// before its record is durable.
     LogSeedsByDisk,
     /// The golden scripts and unit tests of the overlays.
     Overlays,

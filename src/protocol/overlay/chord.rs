@@ -109,7 +109,7 @@ use crate::types::{NodeId, RequestId};
 pub const PERIOD_TICKS: u64 = 100;
 /// How long a predecessor may be silent before it is dropped.
 const SILENT_TICKS: u64 = 3 * PERIOD_TICKS;
-/// How long a predecessor may be silent before any other candidate replaces it.
+/// If a predecessor has been silent for this long, any other candidate may replace it, even one that is farther away.
 const LATE_TICKS: u64 = PERIOD_TICKS + PERIOD_TICKS / 2;
 /// How long a suspected node stays out of the routing tables, even if other nodes still list it.
 const SUSPECT_TICKS: u64 = 3 * PERIOD_TICKS;
@@ -117,8 +117,8 @@ const SUSPECT_TICKS: u64 = 3 * PERIOD_TICKS;
 const JOINING_TICKS: u64 = 20;
 /// The response timeout, after which a node is suspected.
 const TIMEOUT_TICKS: u64 = 100;
-/// The stabilisation rounds between two checks for a split ring. Each check looks up the next of this node's positions
-/// through another member. Once two rings have met at one position, stabilisation merges the rest.
+/// The number of stabilisation rounds between two checks for a split ring. Each check asks another member to look up
+/// one of this node's positions, in turn. Once two rings are linked at one position, stabilisation merges the rest.
 const RING_CHECK_ROUNDS: u64 = 4;
 /// The rounds between two replica comparisons; a change of owners triggers one at once.
 const COMPARE_ROUNDS: u64 = 4;
@@ -167,7 +167,7 @@ pub enum Phase {
 #[derive(Debug, Clone)]
 pub struct Chord {
     me: NodeId,
-    /// The members through which lookups from outside the ring start.
+    /// The members at which this node starts a lookup when it does not use its own routing tables, for example to join.
     contacts: Vec<NodeId>,
     options: Options,
     phase: Phase,
@@ -188,7 +188,7 @@ pub struct Chord {
     own: VecDeque<Message>,
     rng: Pcg64Mcg,
     now: u64,
-    /// Nothing is due before this tick, unless a message arrives.
+    /// The next tick at which a timer is due. Earlier ticks need no work, unless a message arrives.
     due: u64,
     /// The tick at which the node joined the ring.
     joined_at: u64,
@@ -197,7 +197,8 @@ pub struct Chord {
     next_id: u64,
     /// The requests that wait for the join, with their deadlines.
     pending_joins: Vec<(RequestId, u64)>,
-    /// How many more partial replica comparisons may continue immediately in this stabilisation round.
+    /// A large range of keys is compared with a replica in several parts. This is the number of further parts that may
+    /// still be requested in the current stabilisation round.
     follow_ups: usize,
     /// The number of keys handed off since the leave began.
     handed_over: usize,
@@ -219,7 +220,8 @@ impl Chord {
         mut rng: Pcg64Mcg,
     ) -> Self {
         let virtuals = points_of(me, options.virtual_nodes.max(1)).into_iter().map(|point| VirtualNode::new(point.at));
-        // Random, so that responses to an earlier incarnation do not count.
+        // Request IDs start at a random number, so that a response meant for an earlier incarnation matches no current
+        // request.
         let next_id = u64::from(rng.random::<u32>()) << 24;
         let next_turn = rng.random_range(1..=PERIOD_TICKS / 4);
         Self {
@@ -261,7 +263,8 @@ impl Chord {
         }
     }
 
-    /// Sets whether this node may have lost keys; it then does not report that a key does not exist.
+    /// Sets whether this node may have lost keys. While the flag is set, the node never reports that a key does not
+    /// exist.
     pub(super) const fn set_recovering(&mut self, recovering: bool) {
         self.recovering = recovering;
     }
@@ -353,7 +356,7 @@ impl Chord {
                 if *pause <= self.now && !self.lookups.values().any(|lookup| lookup.purpose == Purpose::Join) {
                     self.join_next_position(out);
                 }
-                // The successor may be found soon.
+                // Checks again after a short delay, because the lookup of the successor may finish soon.
                 self.next_turn = self.now + 10;
             }
             Phase::Joined => {
@@ -538,7 +541,8 @@ impl Chord {
             self.virtuals[index].predecessor = Some((by, self.now));
         }
         if takes && before.is_none_or(|(point, _)| point != by) {
-            // Notifies the previous predecessor of its new successor at once, instead of at its next turn.
+            // Informs the previous predecessor at once that it has a new successor. Otherwise it would notice only when
+            // it next stabilises.
             if let Some((point, _)) = before.filter(|(point, _)| point.node != by.node) {
                 let news = self.neighbours(index, point.at);
                 self.send_to(point.node, news, out);
@@ -576,7 +580,7 @@ impl Chord {
         let table = &mut self.virtuals[index];
         table.asked = table.asked.filter(|(point, _)| *point != of);
         if table.successors.first() != Some(&of) {
-            // The response is not from the current successor.
+            // Ignores the response, because its sender is not the current successor.
             return;
         }
         let between = predecessor.filter(|point| {
@@ -597,8 +601,8 @@ impl Chord {
         }
     }
 
-    /// Removes a node from the routing tables for this many ticks, even if other nodes still list it. It is readmitted
-    /// sooner if it sends a message as a ring member.
+    /// Removes a node from the routing tables for this many ticks, even if other nodes still list it. The node may
+    /// return sooner if it sends a message that shows it to be part of the ring.
     fn exclude(&mut self, node: NodeId, ticks: u64, out: &mut Out) {
         if node == self.me {
             return;
@@ -707,7 +711,8 @@ fn fail_all(requests: impl Iterator<Item = RequestId>, why: &'static str, out: &
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
-/// A starting node joins the ring unless it had left; in that case it finishes handing off its remaining keys.
+/// A starting node joins the ring, unless it had left the ring before. A node that had left finishes handing off its
+/// remaining keys.
 fn initial_phase(durable: &DurableState) -> Phase {
     match (durable.left, durable.dht.is_empty() || mutant!(DhtLeavesWithKeys)) {
         (false, _) => Phase::Joining { pause: 0, defers: false },
@@ -717,7 +722,8 @@ fn initial_phase(durable: &DurableState) -> Phase {
 }
 
 impl Chord {
-    /// `notify` (§4.4): a virtual node adopts a closer predecessor, or any if the current one is overdue.
+    /// `notify` (§4.4 of the Chord paper): a virtual node accepts a candidate that is closer than its predecessor. It
+    /// accepts any candidate if its predecessor has been silent for too long.
     fn accepts_predecessor(&self, candidate: Point, (current, seen_at): (Point, u64), own: Position) -> bool {
         let is_closer = candidate.at.is_within(current.at, own) && !mutant!(DhtKeepsPredecessor);
         candidate == current || is_closer || seen_at + LATE_TICKS <= self.now

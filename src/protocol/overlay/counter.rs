@@ -5,25 +5,25 @@ use crate::Out;
 
 /// How many numbers are reserved with one save; a crash loses the unused ones.
 const BATCH: u64 = 1000;
-/// By how much a received number may exceed the node's own, so that no single message can exhaust them.
+/// How far a received sequence number may exceed the node's own. The limit ensures that no single message can exhaust
+/// the numbers.
 const MAX_LEAP: u64 = 1 << 40;
 /// An upper bound on the numbers used before a node's first state loss.
 const FIRST_INCARNATION_LIMIT: u64 = 1 << 30;
 /// After a state loss a node uses only numbers that equal its count of state losses modulo `STEP`.
 const STEP: u64 = 1 << 10;
 
-/// A sequence that never repeats a number, even after a crash, because its limit is persisted in advance.
+/// A sequence that never repeats a number, even after a crash, because the node persists an upper bound in advance.
 ///
-/// Two versions of a key must never have the same stamp, or their copies would count as equal and stay different. The
-/// reachable versions do not show which numbers are used: another call of this node may be about to write, and a
-/// version from before a crash may be on a node that does not answer.
+/// Two versions of a key must never have the same stamp, or replicas would treat them as equal and never reconcile
+/// them. The node cannot derive the used numbers from the versions that it can reach: another of its calls may be about
+/// to write, and a version from before a crash may be on a node that does not respond.
 ///
-/// A node that has lost its state cannot know its last number: its numbers jump to exceed those of other nodes, and
-/// perhaps no reachable node has seen them. So it advances at least to [`FIRST_INCARNATION_LIMIT`], and from then on
-/// uses only numbers that equal its count of losses modulo [`STEP`]. Two incarnations thus share no number, up to 1024
-/// losses. It also advances above all numbers that it still stores, because a higher number marks the newer copy of a
-/// key.
-/// newer copy from the older one by their numbers.
+/// A node that has lost its state cannot know its last number. Its numbers jump to exceed those of other nodes, and
+/// perhaps no reachable node has seen them. So after a loss it advances at least to [`FIRST_INCARNATION_LIMIT`], and
+/// from then on uses only numbers that equal its count of losses modulo [`STEP`]. Two incarnations thus share no
+/// number, for up to 1024 losses. The node also advances above all numbers that it still stores, because a higher
+/// number marks the newer copy of a key.
 #[derive(Debug, Clone)]
 pub(super) struct DurableSequence {
     shelf: Namespace,
@@ -32,7 +32,7 @@ pub(super) struct DurableSequence {
 }
 
 impl DurableSequence {
-    /// Continues after the reserved numbers.
+    /// Creates a sequence that continues after `reserved`, the last number that the node may have used.
     pub(super) const fn new(shelf: Namespace, reserved: u64) -> Self {
         Self { shelf, last: reserved, reserved }
     }
@@ -66,13 +66,15 @@ impl DurableSequence {
     }
 }
 
-/// The next number above `number` with this remainder modulo `STEP`; in the first incarnation any number qualifies.
+/// The next number above `number` that has this remainder modulo `STEP`. Before the first state loss, any number
+/// qualifies.
 const fn next_aligned(number: u64, remainder: u64) -> u64 {
     let next = number.saturating_add(1);
     if next < FIRST_INCARNATION_LIMIT { next } else { next.saturating_add((remainder + STEP - next % STEP) % STEP) }
 }
 
-/// The last number that counts as used after this many state losses, given the surviving reservation.
+/// The highest number that the node must treat as used after `losses` state losses. `reserved` is the reservation that
+/// is still on disk.
 pub(super) const fn floor_after_loss(reserved: u64, losses: u64) -> u64 {
     let least = if reserved > FIRST_INCARNATION_LIMIT { reserved } else { FIRST_INCARNATION_LIMIT };
     next_aligned(least, losses % STEP)
@@ -81,7 +83,8 @@ pub(super) const fn floor_after_loss(reserved: u64, losses: u64) -> u64 {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
 impl DurableSequence {
-    /// A new number is above every number that this node has issued, not only above the version that it replaces.
+    /// A new number must exceed every number that this node has issued, as well as `above`, the number of the version
+    /// that it replaces.
     fn first_unused_above(&self, above: u64) -> u64 {
         let last = if !mutant!(NumbersFollowWhatIsHeld) { self.last } else { 0 };
         next_aligned(last.max(above), if self.reserved < FIRST_INCARNATION_LIMIT { 0 } else { self.reserved % STEP })
@@ -105,7 +108,7 @@ pub(crate) mod tests {
     use crate::registry::Registered;
     use crate::registry::state::Persistent as _;
 
-    /// The tests that must also kill mutants.
+    /// The tests of this module that the mutant suite also runs.
     pub(crate) const TABLES: &[(&str, fn())] = &[("no_number_is_issued_twice", no_number_is_issued_twice)];
 
     #[test]

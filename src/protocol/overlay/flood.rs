@@ -66,7 +66,8 @@ const MAX_HITS: usize = 256;
 /// The flooding overlay's degree and TTL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Options {
-    /// How many neighbours a node selects. It may have up to three times as many, because others select it.
+    /// How many neighbours a node selects. A node may end up with three times as many, because other nodes also select
+    /// it.
     pub neighbours: usize,
     /// How many hops a query may travel.
     pub time_to_live: u32,
@@ -349,7 +350,8 @@ impl Flood {
         let credible = route.first() == Some(&me) && route.last() == Some(&from) && route.len() <= MAX_HOPS;
         if credible && hits.len() < MAX_HITS && version.stamp.counter <= Stamp::MAX_COUNTER {
             hits.push((version, route));
-            // Only a get ends early: a set must wait for newer versions.
+            // Only a get ends soon after the first hit. A set must wait for all hits, because a later one may have a
+            // newer version.
             if matches!(running.call, Call::Get { .. }) {
                 *until = (*until).min(now + SETTLE_TICKS);
             }

@@ -61,7 +61,8 @@ const RETRY_TICKS: u64 = 1;
 const CLAIM_TICKS: u64 = 100;
 /// The maximum number of copies per claim.
 const MAX_CLAIMS: usize = 64;
-/// The limit on issued but unregistered serial numbers; beyond it the oldest become invalid.
+/// The maximum number of serial numbers that are issued but not yet registered. Beyond this limit, the oldest become
+/// invalid.
 const MAX_OPEN_SERIALS: usize = 4096;
 
 /// The messages of the index; see the table above.
@@ -74,8 +75,8 @@ pub enum Message {
         key: Key,
         sets: bool,
     },
-    /// The entry: its `node` is the holder, and its `counter` the serial number of the copy. For a set it also has the
-    /// serial number of the new copy, unless the index is full.
+    /// The index's response with a key's entry: `node` is the holder, and `counter` is the serial number of its copy.
+    /// For a set, the response also has a serial number for the new copy, unless the index is full.
     Holder {
         id: u64,
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -179,13 +180,13 @@ struct Running {
     /// When to resend.
     until: u64,
     holder: Option<NodeId>,
-    /// Whether a message was sent that changes an entry.
+    /// Whether this call has sent a message that may have changed the key's index entry.
     written: bool,
-    /// The entry whose holder reported that it has no copy.
+    /// The index entry, if the holder that it names has reported that it has no copy of the key.
     empty: Option<Stamp>,
     /// The highest serial number with which this node has saved the key since the call began.
     saved: u64,
-    /// The reason to report at the deadline.
+    /// The error that the client gets if the call reaches its deadline.
     last_error: &'static str,
 }
 
@@ -314,7 +315,8 @@ impl Index {
         self.invalidate_serials(from, &key, serial);
         self.register_entry(item, out);
         out.send(from, Message::Entered { id, serial, done: true });
-        // A holder that sets the key again has only its new copy.
+        // Instructs the previous holder to delete its copy. If the holder is unchanged, it has already overwritten that
+        // copy.
         if let Some(before) = before.filter(|before| before.node != from) {
             out.send(before.node, Message::Drop { key, serial: before.counter });
         }
@@ -337,11 +339,12 @@ impl Index {
         for (key, serial) in copies {
             let Some(entry) = self.directory.stamp(&key) else { continue };
             if is_superseded(entry, from) {
-                // The serial number may still be registered, and an entry must not refer to a deleted copy.
+                // Invalidates the copy's serial number first. Otherwise a late `Enter` could register a copy that the
+                // holder has deleted.
                 self.invalidate_serials(from, &key, serial);
                 out.send(from, Message::Drop { key, serial });
             } else if entry.node == from && entry.counter < serial && self.open_serials.remove(&serial).is_some() {
-                // The holder has a newer copy, but its `Enter` did not arrive.
+                // The holder has a newer copy whose `Enter` message did not arrive, so the claim registers that copy.
                 self.register_entry(entry_of(&key, Stamp { counter: serial, node: from }), out);
             }
         }
@@ -361,7 +364,8 @@ impl Index {
             (Call::Get { .. }, Some(entry)) => {
                 (running.state, running.last_error) = (State::Fetching(entry), "the key's holder is not responding");
             }
-            // The entry is gone, perhaps because of this call itself.
+            // The index no longer has the entry. An earlier message of this same call may have removed it, so the call
+            // succeeds.
             (Call::Remove { .. }, None) if running.written => return self.finish(id, Ok(None), out),
             (Call::Remove { .. }, None) => return self.finish(id, Err(Failure::NotFound), out),
             (Call::Remove { .. }, Some(entry)) => (running.state, running.written) = (State::Striking(entry), true),
@@ -397,7 +401,8 @@ impl Index {
         if concerned && is_done {
             self.finish(id, Ok(None), out);
         } else if concerned {
-            // Another call has set or removed the key meanwhile, or the index no longer accepts the number.
+            // Starts over. Another call has set or removed the key meanwhile, or the index no longer accepts the serial
+            // number.
             (running.state, running.until) = (State::Asking, self.now + RETRY_TICKS);
         }
     }
@@ -410,7 +415,7 @@ impl Index {
         }
         match version {
             Some(version) => self.finish(id, Ok(version.value), out),
-            // The key was set elsewhere or removed meanwhile; the index knows.
+            // The holder no longer has the key: it was set elsewhere or removed meanwhile. Queries the index again.
             None => {
                 running.empty = Some(entry);
                 (running.state, running.until) = (State::Asking, self.now + RETRY_TICKS);
@@ -450,7 +455,7 @@ impl Index {
                 self.finish(id, Err(Failure::Unavailable(last_error)), out);
                 continue;
             }
-            // There may be another holder by now.
+            // Queries the index again, because the key may have another holder by now.
             if matches!(running.state, State::Fetching(_)) {
                 running.state = State::Asking;
             }
@@ -501,12 +506,14 @@ fn entry_of(key: &Key, stamp: Stamp) -> Item {
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
-/// Only the current entry's own `Enter` is a duplicate; any other one replaces the entry.
+/// Whether an `Enter` message is a duplicate: it is only if it equals the current entry. Any other `Enter` replaces the
+/// entry.
 fn is_registered(current: Option<Stamp>, entry: Stamp) -> bool {
     current.is_some_and(|current| current == entry || mutant!(IndexKeepsFirst))
 }
 
-/// A removal deletes only the entry that it has read, not a replacement.
+/// A removal may delete only the index entry that it has read. If a set has replaced that entry since, the new entry
+/// stays.
 fn may_delete_entry(current: Stamp, entry: Stamp) -> bool {
     current == entry || mutant!(IndexStrikesAny)
 }
@@ -516,7 +523,8 @@ fn is_superseded(entry: Stamp, holder: NodeId) -> bool {
     entry.node != holder && !mutant!(IndexLeavesCopies)
 }
 
-/// A set must not overwrite the higher-numbered copy of a concurrent set, which is or may become the entry.
+/// Whether a concurrent set on this node has saved a copy with a higher serial number. That copy must not be
+/// overwritten, because the index may register it.
 fn would_replace_newer(running: &Running, serial: u64) -> bool {
     serial < running.saved && !mutant!(IndexOlderReplaces)
 }
@@ -529,12 +537,13 @@ fn persist_copy(item: &Item, out: &mut Out) {
 }
 
 impl Index {
-    /// A serial number is valid for one entry, of the node and key that it was issued for.
+    /// Whether the index issued this serial number to this node for this key, and has not registered it yet.
     fn is_issued(&self, serial: u64, holder: NodeId, key: &Key) -> bool {
         self.open_serials.get(&serial).is_some_and(|(to, of)| *to == holder && of == key) || mutant!(IndexEntersAgain)
     }
 
-    /// A holder has only its newest copy, so its serial numbers up to this one become invalid.
+    /// Invalidates the holder's unregistered serial numbers for this key, up to the given one. The holder keeps only
+    /// its newest copy, so they refer to nothing.
     fn invalidate_serials(&mut self, holder: NodeId, key: &Key, upto: u64) {
         let is_void = |serial: u64| if !mutant!(IndexEntersEarlier) { serial <= upto } else { serial == upto };
         self.open_serials.retain(|&serial, (to, of)| !(is_void(serial) && *to == holder && of == key));

@@ -24,7 +24,7 @@ impl Items {
     /// The version of a key; a removal is a version too.
     #[must_use]
     pub fn version(&self, key: &Key) -> Option<&Version> {
-        // Nearly every position has a single key, which is found without cloning.
+        // The map is ordered by ring position and then by key, so the lookup needs both.
         self.versions.get(&(key.position(), key.clone()))
     }
 
@@ -66,7 +66,7 @@ impl Items {
 
     /// All keys in (from, to], clockwise.
     pub fn between(&self, from: Position, to: Position) -> impl Iterator<Item = (Position, &Key, &Version)> {
-        // The end of the ring and its beginning, if the arc contains position 0.
+        // A range that contains position 0 wraps around, and consists of the end of the ring followed by its beginning.
         let wraps = from >= to;
         let first_end = if wraps { Unbounded } else { Included(Key::highest(to)) };
         let second = wraps.then(|| self.versions.range((Unbounded, Included(Key::highest(to)))));

@@ -30,7 +30,7 @@ pub struct Start {
     rng: Pcg64Mcg,
 }
 
-/// One of the overlays, run alone so that the others cost no time.
+/// One of the overlay protocols. The simulation runs it without the other two, to save time.
 pub trait Member: Sized {
     /// Starts a node.
     fn start(start: Start) -> Self;
@@ -218,7 +218,7 @@ impl<P: Member> Net<P> {
         request
     }
 
-    /// A new request id, for calls that are not about a key.
+    /// Returns a new request ID, for a join or leave request.
     pub const fn name(&mut self) -> RequestId {
         self.next_request += 1;
         RequestId(self.next_request)

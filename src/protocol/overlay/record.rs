@@ -12,7 +12,7 @@ pub enum Namespace {
     Flood,
     /// Keys set on this node, for the index.
     Index,
-    /// The index itself: without values; the node in the stamp is the holder.
+    /// The entries of the central index. They have no values; the node in an entry's stamp is the key's holder.
     Directory,
 }
 

@@ -55,7 +55,7 @@ impl Position {
         Self(self.0.wrapping_add(way))
     }
 
-    /// Whether it is after `from` and not after `to`: in (from, to]. If both are equal, that is the whole ring.
+    /// Whether this position is in the clockwise range (from, to]. If `from` equals `to`, the range is the whole ring.
     #[must_use]
     pub const fn is_within(self, from: Self, to: Self) -> bool {
         let way = from.way_to(self);
@@ -239,7 +239,8 @@ mod tests {
             assert!((sum - 1.0).abs() < 1e-9, "{sum}");
         }
 
-        /// A new node takes keys from others and moves no other keys; when it leaves, the same keys return.
+        /// A new node takes keys from other nodes, and no other keys move. When the node leaves, its keys return to
+        /// their previous owners.
         #[test]
         fn join_moves_only_the_new_nodes_keys(nodes in proptest::collection::btree_set(1..10_000_u32, 2..30), v in 1..6_u32) {
             let mut nodes: Vec<NodeId> = nodes.into_iter().map(id).collect();

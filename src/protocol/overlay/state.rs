@@ -158,7 +158,8 @@ impl Persistent for DurableState {
         Namespace::ALL.map(reserve).into()
     }
 
-    /// Restores only the reservations: a stale copy of a key is equivalent to a missing one.
+    /// Restores only the reserved sequence numbers from `old`. The keys need no restoring, because a stale copy is
+    /// equivalent to a missing one.
     fn put_back(&mut self, old: &Self) {
         self.reserved.clone_from(&old.reserved);
     }

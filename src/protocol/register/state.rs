@@ -14,7 +14,7 @@ use crate::wire::as_numbered;
 /// Orders the values of a register: by `counter`, then by writer. Formatted as `3.8000`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Timestamp {
-    /// One above the highest that the writer found.
+    /// The sequence number: one above the highest that the writer's query found.
     pub counter: u64,
     /// The node that coordinated the write.
     pub node: NodeId,
@@ -31,7 +31,7 @@ pub struct Timestamped {
     pub value: Value,
 }
 
-// Traces contain this output, so it keeps the type name that earlier releases printed.
+// Written by hand to keep the type name that earlier releases printed, because traces contain this output.
 impl std::fmt::Debug for Timestamped {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self { timestamp, value } = self;

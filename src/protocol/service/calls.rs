@@ -24,7 +24,8 @@ use crate::method::limits::Checker;
 use crate::method::{Caller, DEFAULT_DEADLINE, NodeInfo, Options, Plan, Topic, deadline, disk_full, ticks, timeout};
 use crate::strong::{Failure, Strong};
 
-/// The largest entry that a call may become. In base64 it still fits into a message between nodes.
+/// The maximum size of the log entry for one call. An entry of this size still fits into a message between nodes after
+/// base64 encoding.
 #[doc(hidden)]
 pub const MAX_ENTRY_BYTES: usize = txn::MOST_BYTES + (64 << 10);
 
@@ -60,7 +61,8 @@ impl Options for WriteOptions {
         checker.strings(&[("request", &self.request), ("lock", &self.lock)])
     }
 
-    /// A fenced write reads its lock: the result reveals whether the grant still holds.
+    /// For access control, a write with a fencing token counts as a read of the lock, because its result reveals
+    /// whether the token still holds the lock.
     fn objects(&self) -> Vec<Object<'_>> {
         self.lock.iter().flat_map(|lock| lock.objects(Space::Lock, Use::Read)).collect()
     }
@@ -140,7 +142,7 @@ impl WriteOptions {
         self.command(node_info, caller, action(self.fence()?), Reply::wrote)
     }
 
-    /// The action of a put with these options; with a `version`, a compare-and-set.
+    /// Builds the action for a put with these options. If `version` is given, the action is a compare-and-set.
     pub(super) fn put<'a>(
         &self,
         key: &'a str,
@@ -310,7 +312,8 @@ impl ReadOptions {
         Ok(after_read(*node_info, ask, deadline_ticks, "nothing was read", move |_| Ok(plan())))
     }
 
-    /// The request that makes this node's state recent enough; `None` if the read needs none.
+    /// The request that must complete before the read, so that this node's state is recent enough; `None` if any state
+    /// will do.
     pub(super) fn ask(&self) -> Result<Option<Ask>, Fault> {
         match self.max_behind_ms {
             None if self.is_local() => Ok(None),
@@ -390,8 +393,8 @@ fn watch_from<A: 'static>(
         let (strong, history) = (host.strong()?, HistoryId::from_host(host));
         match since.relation(strong, history) {
             Relation::Within => look(strong, history, last).map(Plan::Answer),
-            // Either the position belongs to another history, or this node lags behind the node that issued it. A
-            // linearizable read distinguishes the two cases.
+            // The position is ahead of this node. Either it belongs to another history, or this node lags behind the
+            // node that issued it. A linearizable read distinguishes the two cases.
             Relation::Ahead if !is_current => {
                 let (topic, look) = (same.clone(), look.clone());
                 let deadline_ticks = for_ticks.max(ticks(DEFAULT_DEADLINE));
@@ -445,7 +448,8 @@ pub(crate) fn failed(node_info: &NodeInfo, failure: &Failure, nothing: &str) -> 
              node, and retry"
         )),
         Failure::NoRoom { node } => disk_full(*node, nothing),
-        // Only a membership change fails in this way, and its method has its own messages.
+        // Only a membership change can fail with `Unchanged`. The membership methods produce more detailed messages
+        // themselves.
         Failure::Unchanged(_) => CHANGING.fault("the membership was not changed"),
         Failure::Unknown => UNKNOWN.fault(format!(
             "outcome unknown: {id} passed the write to a leader that did not respond; it may have been applied; read \

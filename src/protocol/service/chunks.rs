@@ -8,7 +8,7 @@ use std::io::{self, ErrorKind, Read, Write};
 use serde::Serialize;
 use xxhash_rust::xxh3::Xxh3Default;
 
-/// The size at which a chunk is written. Only its last row may exceed it.
+/// A chunk is written once it has reached this size, so it exceeds the size by at most one row.
 const CHUNK_BYTES: usize = 64 << 10;
 const HEAD_BYTES: usize = 12;
 
@@ -60,7 +60,8 @@ impl<'a> ChunkWriter<'a> {
 /// Writes rows as one chunk, and returns the position after it.
 #[doc(hidden)]
 pub fn write(rows: &[u8], after: FilePosition, to: &mut dyn Write) -> io::Result<FilePosition> {
-    // A row is part of a request, whose limit is far below 4 GiB.
+    // The length always fits into 32 bits, because each row comes from a request, and requests are limited to far less
+    // than 4 GiB.
     let length = u32::try_from(rows.len()).map_err(|_| ErrorKind::InvalidInput)?;
     let hash = chain_hash(after.hash, rows);
     to.write_all(&[&length.to_le_bytes()[..], &hash.to_le_bytes()].concat())?;

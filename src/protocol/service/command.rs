@@ -41,13 +41,14 @@ pub(super) const V8: u8 = 8;
 /// The version in which clusters have an ID, acceptors follow the members, and the limit on instances can be set.
 #[doc(hidden)]
 pub const V7: u8 = 7;
-/// The version that adds client tombstones, idle marks of sessions and restore gaps to the state, keeps key history
-/// from the start, and expires objects only after their deadline.
+/// The command version that adds three things to the state: tombstones of evicted clients, idle marks of sessions, and
+/// the gaps that restores skip. It also keeps key history by default, and expires objects only after their deadline.
 #[doc(hidden)]
 pub const V6: u8 = 6;
 /// The first version.
 const FIRST: u8 = 1;
-/// The lowest version that [`raise`] may give a command whose action is from an earlier version.
+/// The lowest version that [`raise`] may write into a command. From this version on, a command may have a higher
+/// version than its action needs.
 const RAISED: u8 = 5;
 
 /// The length of the fixed header, which holds the version and the log time.
@@ -201,11 +202,11 @@ pub enum Action<'a> {
         /// The token of the grant; if the caller gives one, it must match.
         token: Option<u64>,
     },
-    /// Does nothing but advance the log time. The leader proposes it when a grant or a waiter's time ends.
+    /// Only advances the log time. The leader proposes this when the deadline of a grant or a waiter has passed.
     Expire,
-    /// Acquires a lock or joins its queue, for the calling client. A call with the token of the current grant renews
-    /// it. A client that already waits under this owner name keeps its position. Any other call with the same owner
-    /// waits separately.
+    /// Acquires a lock for the calling client, or joins the lock's queue. A call with the token of the current grant
+    /// renews that grant. A client that already waits under this owner name keeps its position. Any other call with the
+    /// same owner name gets its own position.
     LockTake {
         /// The lock.
         name: &'a str,
@@ -500,7 +501,8 @@ pub fn stamp(bytes: &mut [u8], time_ms: u64) {
     }
 }
 
-/// Gives an encoded command the newest version, so that it raises the cluster's. Does nothing to an empty entry.
+/// Sets an encoded command's version to the newest one, so that applying it raises the cluster's version. Does nothing
+/// to an empty entry.
 pub fn raise(bytes: &mut [u8]) {
     if let Some(version) = bytes.first_mut() {
         *version = VERSION;
@@ -669,7 +671,7 @@ impl<'a> Action<'a> {
         }
     }
 
-    /// The session that the action names, and thereby renews.
+    /// The session that the action refers to. Using a session in an action also renews it.
     #[doc(hidden)]
     pub const fn session(&self) -> Option<SessionKey<'a>> {
         match *self {

@@ -33,7 +33,7 @@ use crate::types::digits;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct WatchCursor {
     pub(crate) counter: u64,
-    /// 0 if the client gives none.
+    /// The generation of the log; 0 if the client gave none.
     generation: u64,
     hash: Option<u64>,
     /// The random part of the cluster ID.
@@ -59,7 +59,8 @@ impl HistoryId {
         Self { generation: host.generation(), has_legacy_member, cluster: host.cluster().id.map(|id| id.random) }
     }
 
-    /// Whether this is still the same history. The node may have learned its ID meanwhile, or seen an upgrade.
+    /// Whether this is the same history as `earlier`. The two may differ in that the node has since learned the cluster
+    /// ID, or seen a member upgrade.
     pub(super) fn continues(self, earlier: Self) -> bool {
         self.generation == earlier.generation && (earlier.cluster.is_none() || self.cluster == earlier.cluster)
     }
@@ -112,12 +113,13 @@ impl WatchCursor {
         self.cluster.is_none() && self.hash.is_none_or(|hash| hash == nonce)
     }
 
-    /// The next eventual-board position for the process with this nonce, if the client wants text.
+    /// The position string from which a watch of the eventual board resumes; `None` if the client uses plain numbers.
+    /// `nonce` identifies this process.
     pub(crate) fn next_in_process(self, nonce: u64, counter: u64) -> Option<String> {
         self.is_text.then(|| Self { counter, hash: Some(nonce), ..self }.to_string())
     }
 
-    /// The next position, if the client wants text.
+    /// The position string from which the watch resumes; `None` if the client uses plain revisions.
     pub(crate) fn next(self, strong: &Strong, history: HistoryId, counter: u64) -> Option<String> {
         let hash = strong.log().durable().entries.hash_at(counter);
 

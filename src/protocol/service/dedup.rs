@@ -30,7 +30,7 @@ use super::table::{Rows, Table};
 mod tests;
 mod tombstones;
 
-/// The maximum number of records that one entry examines for eviction. Later entries continue.
+/// The maximum number of records that one log entry examines for eviction. Later entries continue the eviction.
 const EVICTION_BATCH: usize = 16;
 
 /// The overhead of a record besides its strings.
@@ -49,7 +49,8 @@ struct ClientRecord {
     sequence: u64,
     /// A hash of the call's action, to detect a different call with the same number.
     fingerprint: u64,
-    /// The entry that applied the call, or that last skipped the record's eviction because its client uses a lock.
+    /// The log entry that applied the call; records are evicted in this order. If eviction skips the record because its
+    /// client uses a lock, this becomes the entry that skipped it.
     at: Position,
     reply: Reply,
 }
@@ -68,7 +69,7 @@ pub(super) enum RequestStatus {
 pub(super) struct ClientTable {
     clients: Table<Arc<str>, ClientRecord>,
     bytes: u64,
-    /// In a snapshot, encoded after the state of earlier command versions.
+    /// What remains known of evicted requests. A snapshot encodes this after the state of earlier command versions.
     #[serde(skip)]
     pub(super) evicted: EvictedRequests,
     #[serde(skip)]
@@ -78,10 +79,12 @@ pub(super) struct ClientTable {
 /// Information about requests that are no longer in the table.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct EvictedRequests {
-    /// For each client, a sequence number from which all requests before its last one were applied and not refused.
+    /// For each client, the sequence number at which its current run of successful requests starts. All requests from
+    /// that number up to, but excluding, the client's last one were applied and not refused.
     runs: Table<Arc<str>, u64>,
     tombstones: Tombstones,
-    /// Records of entries before this one may come from the first release, which did not scope request IDs.
+    /// A record that was written before this log index may come from the first release, whose request IDs had no user
+    /// name.
     pub(super) legacy_before: u64,
 }
 
@@ -167,8 +170,8 @@ impl ClientTable {
         }
     }
 
-    /// Identifies a client that acquires a lock: returns its stored request ID, and the token in its last cached reply.
-    /// The token recognizes it as the holder even if that reply was lost.
+    /// Identifies a client that acquires a lock. Returns its stored request ID, and the fencing token in its last
+    /// cached reply. With that token the client is recognized as the holder, even if it never received the reply.
     pub(super) fn identify(&self, request: Option<RequestKey<'_>>) -> (Option<Request>, By) {
         let by = By::Client { known_token: request.and_then(|request| self.last_token(request.client)) };
         (request.map(|RequestKey { client, sequence }| Request { client: Arc::from(client), sequence }), by)
@@ -189,13 +192,15 @@ impl ClientTable {
         self.put(client, ClientRecord { sequence: request.sequence, fingerprint, at, reply });
     }
 
-    /// Evicts results and records beyond the limits. The cached replies of ended lock waits must be updated first.
+    /// Evicts results and records beyond the limits. The caller must first update the cached replies of the lock waits
+    /// that have ended.
     pub(super) fn evict(&mut self, now: Position, locks: &Locks, limits: &Limits) {
         self.evict_results(now, limits);
         self.evict_records(now, locks, limits);
     }
 
-    /// Evicts the oldest transaction results, except the current entry's, which the response limit bounds.
+    /// Evicts the oldest transaction results. The current entry's result always stays; the limit on responses bounds
+    /// its size.
     fn evict_results(&mut self, now: Position, limits: &Limits) {
         while self.index.result_bytes > limits.clients_bytes
             && let Some((_, client)) = self.index.results.get_min().filter(|(counter, _)| *counter < now.counter)
@@ -222,7 +227,7 @@ impl ClientTable {
         }
     }
 
-    /// Records a reply as command versions up to 5 do, which evict whole records without tombstones.
+    /// Records a reply with the behaviour of command versions up to 5: evicted records leave no tombstones.
     pub(super) fn record_v5(
         &mut self,
         at: Position,
@@ -306,7 +311,8 @@ impl ClientTable {
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
-/// Records are evicted only beyond the limit, so that a retry normally finds its cached reply.
+/// The number of records above which eviction starts. Until then all records stay, so that a retry finds its cached
+/// reply.
 fn max_records(limits: &Limits) -> u64 {
     if mutant!(RequestsForgottenAtOnce) { 1 } else { limits.clients }
 }
@@ -317,7 +323,8 @@ fn is_pinned(client: &str, record: &ClientRecord, locks: &Locks) -> bool {
         && !mutant!(LockRecordEvicted)
 }
 
-/// Only a request after the client's last applied one is certainly not applied; an earlier one may have been.
+/// Whether a request has certainly not been applied. That holds only if its number is above the client's last applied
+/// one.
 fn is_unapplied(sequence: u64, last: u64) -> bool {
     sequence > last || (sequence < last && mutant!(OutcomeDeniesEarlier))
 }

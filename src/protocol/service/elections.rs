@@ -114,7 +114,8 @@ impl Method for Observe {
             let answer = LeaderAnswer::new(strong, &name);
             (last || answer.token.unwrap_or(0) != token).then(|| Plan::Answer(Ok(answer)))
         };
-        // A linearizable read first, so that this node knows the leader that the caller has seen.
+        // Starts with a linearizable read, so that this node's state is at least as recent as any leader that the
+        // caller has seen.
         Ok(after_read(node_info, Ask::Read, deadline(None)?, "nothing was read", move |_| {
             Ok(watch_log(topic, for_ticks, check))
         }))

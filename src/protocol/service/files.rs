@@ -18,7 +18,8 @@ pub mod methods;
 #[cfg(test)]
 mod tests;
 
-/// A change of a file. It is also the message to the client that made it, and a line of the history.
+/// A change of a file. Its text form is both the response to the client that made the change, and a line of
+/// `files.history`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct FileEvent {
     /// The name of the file.
@@ -110,7 +111,8 @@ impl FileText {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Files {
     files: Table<Arc<str>, FileInfo>,
-    /// By file and line number, so that the cost of an append does not depend on the file's length.
+    /// The lines of all files, keyed by file name and line number, so that the cost of an append does not depend on the
+    /// file's length.
     lines: Table<(Arc<str>, u64), Arc<str>>,
     /// The size of all files, as the limits count it.
     counted: u64,

@@ -27,7 +27,8 @@ pub(super) trait Event: Clone + Serialize {
 pub(super) struct Journal<E> {
     events: Events<E>,
     bytes: u64,
-    /// The revision of the last dropped event; 0 if there is none. A watcher that has seen it can get all later events.
+    /// The revision of the last dropped event; 0 if there is none. A watcher can resume from this revision or any later
+    /// one.
     dropped: u64,
 }
 
@@ -42,7 +43,7 @@ impl<E> Default for Journal<E> {
 pub struct Watched<E> {
     /// Each event with its position, in the log's order and without a gap.
     pub events: Vec<(Position, E)>,
-    /// The `since` for the next call: the watcher has seen everything up to there.
+    /// The `since` argument for the watcher's next call. The watcher has seen all matching events up to this revision.
     pub next: u64,
 }
 
@@ -100,11 +101,11 @@ impl<E: Event> Journal<E> {
         self.events.rows.last().map_or(self.dropped, |row| row.event.0.counter)
     }
 
-    /// The events after revision `since` that match `wanted`: at most `limit`, plus any further events of the last
-    /// entry.
+    /// The events after revision `since` that match `wanted`. Returns at most `limit` events, plus any further events
+    /// of the same log entry as the last one.
     ///
-    /// `applied` is the last entry applied. When no events are left, the watcher continues from there; so a watcher of
-    /// a prefix that seldom changes does not fall behind the journal.
+    /// `applied` is the last applied entry. If no events remain, the watcher resumes from that entry. This keeps a
+    /// watcher of a rarely changed prefix from falling behind the journal.
     pub(super) fn since(
         &self,
         since: u64,
@@ -178,7 +179,8 @@ impl<E: Clone + Serialize> Events<E> {
 
     /// The events after an entry of the log, in order.
     fn after(&self, counter: u64) -> impl Iterator<Item = &(Position, E)> {
-        // Several events may have this revision, so the comparison never matches, and the search ends after them.
+        // Several events may have this revision. The comparison never returns `Equal`, so the binary search ends after
+        // all of them.
         let order = |row: &Row<E>| row.event.0.counter.cmp(&counter).then(Ordering::Less);
         let first = self.rows.binary_search_by(order).unwrap_or_else(|index| index);
         self.rows.focus().narrow(first..).into_iter().map(|row| &row.event)
@@ -240,8 +242,8 @@ impl<E> Pager<E> {
         (is_same_entry && !mutant!(TxnEventsParted)) || (self.events.len() < self.limit && self.fits(bytes))
     }
 
-    /// Completes a full response. The next call resumes with `revision`, whose event did not fit; the events since the
-    /// last returned one did not match, so it can skip them.
+    /// Completes a response that is full. `revision` is that of the first event that did not fit, and the next call
+    /// resumes there. Any events between the last returned one and `revision` did not match, so skipping them is safe.
     pub(super) fn end_before(self, revision: u64) -> Watched<E> {
         self.until(revision - 1 + u64::from(mutant!(FullPageSkips)))
     }

@@ -53,7 +53,7 @@ pub struct KvEvent {
     pub key: Arc<str>,
     /// The kind of change.
     pub change: KvChange,
-    /// The version of the value, or that of the deleted one.
+    /// The version of the new value; for a deletion, the version of the deleted value.
     pub version: u64,
 }
 
@@ -91,7 +91,8 @@ pub(super) struct Kv {
     /// The highest version of any deleted key.
     floor: u64,
     journal: Journal<KvEvent>,
-    /// This and the following fields are encoded after the rest of the state, because earlier versions lack them.
+    /// The limits of keys and values. A snapshot encodes this field and the following ones after the rest of the state,
+    /// because earlier versions lack them.
     #[serde(skip)]
     pub(super) limits: KvLimits,
     #[serde(skip)]
@@ -162,8 +163,8 @@ impl Kv {
         })
     }
 
-    /// Writes a value; with `wanted`, only if the key has that version, where 0 means no key. The key becomes
-    /// permanent.
+    /// Writes a value, and makes the key permanent. If `wanted` is given, the key must have that version; 0 means that
+    /// the key must not exist.
     pub(super) fn put(
         &mut self,
         at: Position,
@@ -254,7 +255,8 @@ impl Kv {
         Reply::Deleted { at, version: Some(version) }
     }
 
-    /// Deletes the keys with a prefix. Their number is limited, because a watcher gets all in one response.
+    /// Deletes the keys with a prefix. The number of keys is limited, because a watcher receives all the deletions in
+    /// one response.
     pub(super) fn delete_prefix(
         &mut self,
         at: Position,
@@ -343,7 +345,8 @@ impl Kv {
             hash.update(&part.to_le_bytes());
         }
         self.journal.digest(hash);
-        // With the default limits, the hash equals that of earlier versions.
+        // Only custom limits enter the hash, so that with the default limits it equals the hash that earlier versions
+        // compute.
         if let Some(KvLimits { keys, bytes, value_bytes }) = self.custom_limits() {
             [keys, bytes, value_bytes].into_iter().for_each(|limit| hash.update(&limit.to_le_bytes()));
         }

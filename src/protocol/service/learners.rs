@@ -41,7 +41,8 @@ impl Learners {
     /// Adds a learner, or removes it if there is no address.
     pub(super) fn set(&mut self, at: Position, node: NodeId, address: Option<&str>) -> Result<Reply, Refusal> {
         match address {
-            // The leader has checked this before.
+            // The leader validates a learner before it proposes the entry, so an invalid one means that the entry is
+            // malformed.
             Some(address) if address.len() > MAX_ADDRESS || self.check(node, address).is_err() => {
                 return Err(Refusal::Malformed);
             }

@@ -17,8 +17,8 @@ pub(crate) struct LastRequest {
     pub(crate) sequence: u64,
     /// The hash of its action.
     pub(crate) fingerprint: u64,
-    /// Whether it entered the log while request IDs could be unscoped. Only then may it belong to an authenticated
-    /// caller.
+    /// Whether the request entered the log while request IDs could lack a user name. Only then can an ID without a user
+    /// name belong to an authenticated caller.
     pub(crate) may_be_legacy: bool,
 }
 
@@ -46,10 +46,11 @@ impl Command<'_> {
             || self.request.is_some_and(|request| unscoped(request.client).is_some())
     }
 
-    /// The form in which this command enters the log, given each client's last request there.
+    /// Returns this command in the form in which it must enter the log. `last` returns a client's last request in the
+    /// log.
     ///
-    /// With `for_legacy` it is converted to the first release's form. Otherwise it is converted only if it retries a
-    /// request that was logged in that form, so that deduplication recognizes it.
+    /// With `for_legacy`, the command is converted to the first release's form. Otherwise it is converted only if it
+    /// retries a request that was logged in that form, so that deduplication recognizes the retry.
     pub(crate) fn compatible(self, for_legacy: bool, last: impl Fn(&str) -> Option<LastRequest>) -> Self {
         let request = self.request.map(|RequestKey { client, sequence }| {
             let is_repeated =

@@ -77,8 +77,8 @@ impl Limits {
     /// The maximum size of a read's response, unless its first element alone is larger: a response must fit into a
     /// message.
     pub const PAGE_BYTES: usize = 2 << 20;
-    /// The maximum number of rows in a response, and of keys that one entry may delete: a watcher gets those in one
-    /// response.
+    /// The maximum number of rows in a response. It also limits the keys that one log entry may delete, because a
+    /// watcher receives all these deletions in one response.
     pub const PAGE: usize = 1000;
     /// The number of open sessions.
     pub const SESSIONS: u64 = 100_000;
@@ -107,7 +107,8 @@ impl Limits {
 
 fn check_name(what: Resource, name: &str, most: usize) -> Result<(), Refusal> {
     size(what, name, most as u64)?;
-    // A fast path for printable ASCII, without decoding or branches, because every node checks every name.
+    // A fast path for printable ASCII, without UTF-8 decoding or branches. Speed matters here, because every node
+    // checks every name.
     let is_plain = name.bytes().fold(true, |is_plain, byte| is_plain & matches!(byte, b' '..=b'~'));
     if name.is_empty() || !is_plain && name.chars().any(char::is_control) {
         return Err(Refusal::BadName { what });

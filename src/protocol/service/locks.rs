@@ -75,7 +75,7 @@ pub struct LockInfo {
     pub session: Option<u64>,
     /// The entry that granted it.
     pub at: Position,
-    /// The log time of that entry, unless the grant comes from a snapshot.
+    /// The log time at which the lock was granted; `None` if this node restored the grant from a snapshot.
     pub since_ms: Option<u64>,
     /// The waiting owners, in order. If the lock has several grants, only the row of the oldest lists them.
     pub queue: Vec<Arc<str>>,
@@ -88,7 +88,7 @@ struct Grant {
     terms: Terms,
     expires_ms: u64,
     at: Position,
-    /// For display only, and so not part of the replicated state.
+    /// The log time at which the lock was granted. It is only displayed, so it is not part of the replicated state.
     #[serde(skip)]
     since_ms: Option<u64>,
 }
@@ -98,7 +98,7 @@ struct Waiter {
     owner: Arc<str>,
     terms: Terms,
     until_ms: u64,
-    /// The request whose cached reply changes when the wait ends.
+    /// The waiter's request ID. The cached reply for this ID is updated when the wait ends.
     request: Option<Request>,
 }
 
@@ -134,7 +134,8 @@ pub(super) struct Acquire<'a> {
 pub(super) enum By {
     /// By the owner's name alone.
     Name,
-    /// The holder by the fencing token that it presents, a waiter by the client name in its request ID.
+    /// The holder is recognized by the fencing token that it presents. A waiter is recognized by the client name in its
+    /// request ID.
     Client { known_token: Option<u64> },
 }
 
@@ -157,7 +158,8 @@ pub(super) struct Locks {
     queue: Table<(Arc<str>, u64), Waiter>,
     pub(super) last_token: u64,
     last_ticket: u64,
-    /// Encoded after the rest of the state, because earlier versions lack it.
+    /// The state of non-exclusive locks. A snapshot encodes it after the rest of the state, because earlier versions
+    /// lack it.
     #[serde(skip)]
     pub(super) shared: SharedState,
     #[serde(skip)]
@@ -214,7 +216,8 @@ impl Locks {
             return answer(LockStatus::Without);
         }
         let ticket = if let Some(ticket) = queued {
-            // A repeated request keeps its position, with the new TTL and timeout; the later call gets the outcome.
+            // A client that requests the lock again keeps its queue position, but with the new TTL and timeout. The
+            // outcome goes to its latest call.
             _ = self.remove_waiter(&name, ticket);
             ticket
         } else {
@@ -225,7 +228,8 @@ impl Locks {
         self.index.add_waiter(&name, ticket, &waiter);
         self.queue.insert((Arc::clone(&name), ticket), waiter);
         let position = self.queue.range((Arc::clone(&name), 0)..=(Arc::clone(&name), ticket)).count() as u64;
-        // This waiter may complete a barrier. It is then notified like the other waiters.
+        // This waiter may be the last one that a barrier needs. If so, it is granted the lock and notified together
+        // with the other waiters.
         self.grant_waiters(now, &name, ended);
         answer(LockStatus::Queued { position })
     }
@@ -245,10 +249,10 @@ impl Locks {
         Ok(self.extend(now, name, grant, span))
     }
 
-    /// Releases a lock or leaves its queue. Adds the waits that this ends to `ended`.
+    /// Releases a lock or leaves its queue. Adds the waits that end as a result to `ended`.
     ///
-    /// Without a token it releases the calling client's queue position; or else the owner's grant; or else the owner's
-    /// first queue position.
+    /// Without a token, it releases the first of these that exists: the calling client's queue position, the owner's
+    /// grant, the owner's first queue position.
     pub(super) fn release(
         &mut self,
         now: Now,
@@ -344,7 +348,7 @@ impl Locks {
         ends.into_iter().chain(waits).min()
     }
 
-    /// Whether a cached reply describes a grant that still holds, or a wait that continues.
+    /// Whether a client's cached reply is still true: its grant still holds the lock, or it is still waiting.
     pub(super) fn is_current(&self, client: &str, standing: LockStatus) -> bool {
         let is_clients = |waiter: &Waiter| waiter.request.as_ref().is_some_and(|request| *request.client == *client);
         match standing {
@@ -450,7 +454,7 @@ impl Locks {
         }
     }
 
-    /// The grant, if it belongs to this owner and has this token, if one is given.
+    /// Returns the owner's grant of this lock. If a token is given, the grant must have that token.
     fn owned_grant(&self, name: &str, owner: &str, token: Option<u64>) -> Result<(Arc<str>, Grant), Refusal> {
         let name: Arc<str> = Arc::from(name);
         let is_own = |grant: &&Grant| *grant.owner == *owner;
@@ -486,7 +490,7 @@ impl Locks {
         self.queue.range(range).map(|((_, ticket), waiter)| (*ticket, waiter))
     }
 
-    /// The ticket of this client's wait for this owner.
+    /// The queue ticket with which this client waits for the lock under this owner name.
     fn ticket_of(&self, name: &Arc<str>, owner: &Arc<str>, client: &str) -> Option<u64> {
         self.index.tickets(name, owner).find(|ticket| {
             let waiter = self.queue.get(&(Arc::clone(name), *ticket));
@@ -598,7 +602,7 @@ impl Waiter {
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
-/// A barrier opens for its whole group at once. In any other mode, waiters are granted the lock one by one.
+/// How many waiters are granted the lock together: a barrier's whole group, or one in any other mode.
 fn group_size(share: Share) -> u64 {
     if let Share::Together(count) = share { count - u64::from(mutant!(BarrierOneShort)) } else { 1 }
 }
@@ -652,7 +656,8 @@ impl Locks {
         self.grant_waiters(now, name, ended);
     }
 
-    /// Ends these waits without a grant, and grants the locks to the waiters that they blocked.
+    /// Ends these waits without a grant. Then grants each lock to the waiters that were queued behind the removed ones,
+    /// if possible.
     fn cancel_waits(&mut self, now: Now, waits: &[(u64, Arc<str>)], ended: &mut Vec<EndedWait>) {
         for (ticket, name) in waits {
             ended.extend(self.remove_waiter(name, *ticket).map(|waiter| waiter.end_wait(name, LockStatus::Without)));

@@ -49,7 +49,7 @@ impl Method for Ask {
     }
 }
 
-/// An unknown outcome has the fault 102, which `synod.outcome` raises.
+/// An unknown outcome is converted to the fault code 102, which `synod.outcome` then raises as a fault.
 impl From<Outcome> for OutcomeAnswer {
     fn from(outcome: Outcome) -> Self {
         let none = Self { applied: false, answer: None, fault_code: None, fault_string: None, last: None };

@@ -4,12 +4,12 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The position of an entry in the log, which identifies it: ZooKeeper's transaction ID.
+/// The position of an entry in the log: its epoch and its index, like ZooKeeper's transaction ID (zxid).
 ///
 /// The log index alone is unique, because the log is contiguous over all epochs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Position {
-    /// The round of the ballot that is the entry's epoch.
+    /// The entry's epoch: the round of the ballot of the leader that appended it.
     pub epoch: u64,
     /// The log index.
     pub counter: u64,

@@ -37,7 +37,7 @@ pub struct Item {
     pub token: Option<u64>,
 }
 
-/// An item's queue, and its ID: the log index of the entry that added it.
+/// Identifies an item by the name of its queue and by its ID. The ID is the log index of the entry that added the item.
 type ItemKey = (Arc<str>, u64);
 
 /// The items of all queues.

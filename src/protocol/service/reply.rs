@@ -20,7 +20,7 @@ pub use super::position::Position;
 /// The result of a command. Every node computes the same one, so any of them may respond to the client.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Reply {
-    /// Only the time has advanced.
+    /// The command only advanced the log time.
     Ticked,
     /// A key was written.
     Put {
@@ -52,14 +52,14 @@ pub enum Reply {
     },
     /// The result of an acquire or a renew.
     Lock {
-        /// The entry that granted or queued, or that ended the wait.
+        /// The log entry that granted the lock, queued the caller, or ended its wait.
         at: Position,
         /// The caller's status.
         standing: LockStatus,
     },
     /// A lock or a queue position was released, a queue item acknowledged, or a session closed.
     Released {
-        /// The entry that did it.
+        /// The log entry that applied the command.
         at: Position,
     },
     /// The command was refused.
@@ -69,7 +69,7 @@ pub enum Reply {
         /// The entry that changed them.
         at: Position,
     },
-    /// The members have changed, but the new member has not yet confirmed that it knows.
+    /// The members have changed, but the new member has not yet confirmed that it knows about the change.
     MemberUnaware {
         /// The entry that changed them.
         at: Position,
@@ -179,8 +179,8 @@ pub enum Notice {
         /// The lock.
         name: Arc<str>,
     },
-    /// An owner's wait for a lock has ended. Another client's entry caused this, so only the notice can inform the
-    /// owner.
+    /// An owner's wait for a lock has ended. The cause is another client's log entry, whose reply the owner does not
+    /// get, so the owner needs this notice.
     Lock {
         /// The lock.
         name: Arc<str>,
@@ -275,8 +275,8 @@ impl Reply {
 
     /// The size of the reply in the cache.
     pub(super) fn bytes(&self) -> u64 {
-        /// The charge for each result of a transaction, without its strings. It is part of the state hash and decides
-        /// what is evicted, so it must never change.
+        /// The size that each result of a transaction counts for in the cache, excluding its strings. This number
+        /// affects the state hash and decides what is evicted, so it must never change.
         const RESULT: u64 = 64;
         let texts = match self {
             Self::Txn { results, .. } => return results.iter().map(|result| RESULT + result.bytes()).sum(),

@@ -1,9 +1,11 @@
 //! Turns the state in a backup into the initial state of a new cluster.
 //!
-//! The old cluster kept running after the backup, and its clients may still hold what it issued: tokens, session IDs,
-//! revisions, versions and the IDs of posts and items. None of these may be valid in the new cluster, so all its
-//! sequences skip to a number that the old cluster cannot have reached. That number follows the wall clock, and
-//! grows faster than a cluster's, so it also exceeds anything issued after an earlier restore of any backup.
+//! The old cluster kept running after the backup, and its clients may still hold numbers that it issued: tokens,
+//! session IDs, revisions, versions and the IDs of posts and items. None of these may be valid in the new cluster. So
+//! all sequences of the new cluster skip to a number that the old cluster cannot have reached.
+//!
+//! That number is derived from the wall clock, and grows faster than any cluster issues numbers. It therefore also
+//! exceeds all numbers that were issued after an earlier restore of any backup.
 
 use super::Services;
 use super::acceptors::Acceptors;
@@ -14,7 +16,8 @@ use super::locks::Now;
 
 /// An upper bound on the revisions, tokens or IDs that a cluster issues per millisecond, on average.
 const NUMBERS_PER_MS: u64 = 250;
-/// The minimum skip. It covers a clock that is an hour behind the one that dated the backup.
+/// The minimum distance that a restore skips. It suffices even if this machine's clock is an hour behind the clock that
+/// dated the backup.
 const MIN_SKIP: u64 = 1_000_000_000;
 /// The highest starting number, because session IDs must fit into 48 bits. At [`NUMBERS_PER_MS`] it is reached after 33
 /// years.
@@ -37,8 +40,8 @@ impl Services {
         state.applied.counter.max(state.kv.highest_version()).max(state.locks.last_token).max(state.board.last_id)
     }
 
-    /// A number above all that the original cluster can have issued by `now_ms` (milliseconds since 1970), if this
-    /// state is a backup of age `age_ms`.
+    /// A number that is higher than any that the original cluster can have issued by `now_ms` (milliseconds since
+    /// 1970). This state must be a backup of age `age_ms`.
     #[doc(hidden)]
     #[must_use]
     pub fn unreached_number(&self, age_ms: u64, now_ms: u64) -> u64 {
@@ -47,7 +50,8 @@ impl Services {
         if by_clock > highest.max(MIN_SKIP) {
             return by_clock;
         }
-        // The wall clock is behind the clock of an earlier restore.
+        // The number derived from the wall clock is too low, for example because an earlier restore used a clock that
+        // ran ahead. Skips from the state's highest number instead.
         highest + MIN_SKIP + age_ms.saturating_mul(NUMBERS_PER_MS).min(HIGHEST.saturating_sub(highest + MIN_SKIP))
     }
 

@@ -42,8 +42,8 @@ pub struct Session {
 
 /// The sessions that one call renews.
 ///
-/// Between nodes a single session is sent as a number, as in earlier versions. Those versions refuse a list, and so
-/// never confirm a renewal that they have not made.
+/// Between nodes a single session is sent as a number, as in earlier versions. Several sessions are sent as a list,
+/// which those versions refuse. They therefore never confirm a renewal that they have not made.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum SessionIds {
@@ -81,13 +81,13 @@ pub struct SessionInfo {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Sessions {
     open: Table<u64, Session>,
-    /// In a snapshot, encoded after the state of earlier command versions.
+    /// Tracks the idle sessions. A snapshot encodes this after the state of earlier command versions.
     #[serde(skip)]
     pub(super) idle: Idle,
 }
 
-/// Tracks which sessions are idle. Each new leader logs an idle *mark*; a session is idle from the first mark after its
-/// opening or last logged renewal.
+/// Tracks which sessions are idle. Each new leader appends a log entry, called a *mark*, that makes all open sessions
+/// idle. A session stays idle until the log records its next renewal.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Idle {
     /// The log time of each idle mark, by its log index.
@@ -125,13 +125,15 @@ impl Sessions {
         self.open.len() == 0
     }
 
-    /// The log time after which no leader has confirmed a renewal of a session; `None` if it is not idle.
+    /// The log time at which a session became idle: no leader has confirmed a renewal since. Returns `None` if the
+    /// session is not idle.
     pub(crate) fn idle_since(&self, id: u64) -> Option<u64> {
         let renewed = self.idle.renewals.get(&id).copied().unwrap_or(id);
         self.idle.marks.range((Bound::Excluded(renewed), Bound::Unbounded)).next().map(|(_, time_ms)| *time_ms)
     }
 
-    /// Marks all active sessions as idle, and drops marks that no session can outlive.
+    /// Marks all active sessions as idle. Also drops the marks that are so old that every session idle since then must
+    /// have expired.
     pub(super) fn mark_idle(&mut self, now: Now, limits: &Limits) {
         self.idle.marks.insert(now.at.counter, now.time_ms);
         while let Some((&counter, &time_ms)) = self.idle.marks.first()
@@ -179,7 +181,8 @@ impl Sessions {
         self.open.range((Bound::Excluded(id), Bound::Unbounded)).map(|(id, session)| (*id, session))
     }
 
-    /// The sessions that were opened since an earlier copy, and those that have ended, as `None`.
+    /// The sessions that were opened or ended since an earlier copy of the state. An ended session has the value
+    /// `None`.
     pub(crate) fn since<'a>(&'a self, earlier: &'a Self) -> impl Iterator<Item = (u64, Option<&'a Session>)> {
         self.open.since(&earlier.open).map(|(id, session)| (*id, session))
     }

@@ -57,7 +57,7 @@ const HISTORY: u8 = 16;
 const MARKS: u8 = 17;
 /// The tag of the logged renewals of sessions.
 const RENEWALS: u8 = 18;
-/// The tag of the table of each client's consecutive applied requests.
+/// The row tag of the table that records where each client's run of successful requests starts.
 const RUNS: u8 = 19;
 /// The tag of the tombstones of clients.
 const TOMBSTONES: u8 = 20;
@@ -69,8 +69,9 @@ const FIRST_SHARED: u8 = 4;
 /// The size of the fragments in which a file stores the head (the state outside the tables).
 const HEAD_BYTES: usize = 64 << 10;
 
-/// The data encoded after the rest of the state: the limits of keys and values, and the additions of later versions.
-/// With default values it is empty, so that earlier releases can read the state; they refuse any other trailer.
+/// The data that a snapshot encodes after the rest of the state: the limits of keys and values, and the state that
+/// later versions added. If all of it has default values, the trailer is empty. Earlier releases can read only a
+/// snapshot with an empty trailer.
 #[derive(Serialize)]
 #[serde(untagged)]
 enum Trailer<'a> {
@@ -169,7 +170,7 @@ impl State {
     }
 }
 
-/// Two states are equal if their hashes are: by accident this is wrong once in 2⁶⁴.
+/// Compares two states by their hashes. The chance that different states have equal hashes is 1 in 2⁶⁴.
 impl PartialEq for Services {
     fn eq(&self, other: &Self) -> bool {
         self.state_hash() == other.state_hash()
@@ -346,8 +347,8 @@ impl Services {
         Self::decode(bytes.strip_prefix(&MAGIC).ok_or(RestoreError::Version)?, None, limits)
     }
 
-    /// Decodes a state that begins with its hash. If `rows` is given, it supplies the tables, and the bytes hold only
-    /// the rest.
+    /// Decodes a state whose encoding begins with its hash. If `rows` is given, the tables come from it, and the bytes
+    /// hold only the data outside the tables.
     fn decode(bytes: &[u8], rows: Option<&State>, limits: Limits) -> Result<Self, RestoreError> {
         let (expected, rest) = bytes.split_first_chunk().ok_or(postcard::Error::DeserializeUnexpectedEnd)?;
         let (mut state, trailer): (State, _) = postcard::take_from_bytes(rest)?;
@@ -542,7 +543,8 @@ pub(crate) mod tests {
         }
     }
 
-    /// This keeps snapshots compatible with earlier releases, unless an administrator has changed the limits.
+    /// Omitting the trailer keeps snapshots readable by earlier releases, as long as no administrator has changed the
+    /// limits.
     #[test]
     fn snapshot_has_trailer_only_after_limits_change() {
         let mut services = state("text");
@@ -568,7 +570,8 @@ pub(crate) mod tests {
             assert_eq!(copy.kv_usage().limits, KvLimits { keys: 2, ..usual });
         }
         assert_eq!(back.kv_usage().limits, usual);
-        // Resetting the limits is a version 2 command too, which earlier releases cannot read.
+        // Resetting the limits to their defaults is also a version 2 command. So the state stays at version 2, which
+        // earlier releases cannot read.
         assert_eq!((back.version(), state("text").version()), (2, 0));
         let copy = Services::restore(&back.snapshot()).unwrap();
         assert_eq!((copy.version(), copy.state_hash()), (2, back.state_hash()));

@@ -117,7 +117,8 @@ impl<K: Ord + Clone + Serialize, V: Clone + Serialize> Table<K, V> {
 
 /// The hash of a value's postcard form, which is the same on every platform and in every build.
 pub(super) fn digest(what: &impl Serialize) -> u64 {
-    // Most rows are short, and one call for all their bytes costs less than one for each number.
+    // Fast path for short rows, which most are: encoding into a buffer and hashing it once is cheaper than hashing
+    // field by field.
     if let Ok(bytes) = postcard::to_slice(what, &mut [0; 512]) {
         return xxh64(bytes, 0);
     }
@@ -200,8 +201,8 @@ pub(super) trait Rows: Any {
     /// Decodes a key from the front of the bytes, and removes its row.
     fn remove_row(&mut self, bytes: &mut &[u8]) -> postcard::Result<()>;
 
-    /// Encodes the rows after a key, or all if `after` is empty, until `out` has `most` bytes. Returns the key of the
-    /// last one if others follow.
+    /// Encodes the rows after the key `after` (all rows if it is empty), until `out` has `most` bytes. If more rows
+    /// remain, returns the key of the last encoded row.
     fn page(&self, after: &[u8], tag: u8, most: usize, out: &mut Vec<u8>) -> postcard::Result<Option<Vec<u8>>>;
 
     /// Encodes the rows that differ from an earlier copy, skipping shared nodes.

@@ -92,8 +92,8 @@ pub(super) fn small() -> Limits {
     }
 }
 
-/// Compares a journal with the plain list of all events: from any position, and with any limit, it returns the kept
-/// events in order, completely, and once.
+/// Compares a journal with a plain list of all events. From any position and with any page size, the journal must
+/// return every retained event exactly once, in order.
 pub(super) fn check_journal<E: Clone + PartialEq + std::fmt::Debug>(
     all: &[(Position, E)],
     bytes_of: impl Fn(&E) -> usize,
@@ -123,7 +123,7 @@ pub(super) fn check_journal<E: Clone + PartialEq + std::fmt::Debug>(
     }
 }
 
-/// The events that a journal keeps: with each new one, the oldest are dropped until the rest fit.
+/// Models which events a journal retains: after each new event, it drops the oldest ones until the rest fit the limits.
 fn trim<E: Clone>(all: &[(Position, E)], bytes_of: impl Fn(&E) -> usize, limits: &Limits) -> Vec<(Position, E)> {
     let mut kept: Vec<(Position, E)> = Vec::new();
     for event in all {
@@ -225,7 +225,8 @@ fn any_log() -> impl Strategy<Value = Vec<Vec<u8>>> {
 }
 
 proptest! {
-    /// Compares a replica that keeps restoring snapshots, one that does not, and a clone taken midway.
+    /// Compares three replicas of one log: one is repeatedly restored from its snapshot, one never is, and one is
+    /// cloned midway.
     #[test]
     fn replicas_are_equal(log in any_log(), snapshots in any::<u64>(), cloned_at in 0..60_usize) {
         let (mut one, mut other) = (Node::with_small_limits(), Node::with_small_limits());
@@ -354,8 +355,8 @@ fn empty_entry_only_advances_position() {
     assert_eq!(node.services.kv_watch("", 0, 10).unwrap().next, 1);
 }
 
-/// The hash is part of the snapshot's format, and the same in every run and build. If it has to change, so must the
-/// snapshot's version.
+/// The state hash is part of the snapshot format, and must be the same in every run and build. If the hash has to
+/// change, the snapshot's version must change too.
 #[test]
 fn hash_is_stable() {
     let mut node = Node::default();

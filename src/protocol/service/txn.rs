@@ -134,8 +134,8 @@ impl<'a> Txn<'a> {
         }
     }
 
-    /// Runs the checks that need no state. [`Command::check`] checks only the size of the encoded transaction in
-    /// `whole`, so that no node decodes it twice.
+    /// Runs the checks that need no state. `whole` is the action that carries this transaction. [`Command::check`]
+    /// checks only the size of the encoded transaction, so that no node has to decode it twice.
     fn check(&self, whole: &Action<'_>, limits: &Limits) -> Result<(), Refusal> {
         let Self { compare, then, otherwise } = self;
         let longest = compare.len().max(then.len()).max(otherwise.len());
@@ -221,7 +221,8 @@ impl Services {
         self.state.kv.prefetch(keys);
         let succeeded = self.all_hold(&compare);
         let operations = branch(succeeded, then, otherwise);
-        // A single operation changes nothing if it is refused.
+        // Copies the tables for a rollback only if needed. A single operation needs no copy, because it changes nothing
+        // if it is refused.
         let (state, may_fail) = (&self.state, operations.len() > 1 && !self.cannot_fail(&operations));
         let undo = may_fail.then(|| (state.kv.clone(), state.board.clone(), state.files.clone(), notices.len()));
         let (mut results, mut read, mut deleted) = (Vec::with_capacity(operations.len()), 0, 0);
@@ -293,7 +294,8 @@ impl Services {
         comparisons.iter().all(|comparison| self.evaluate(comparison)) || mutant!(TxnComparesNothing)
     }
 
-    /// Atomicity: a refused transaction has no effect. `undo` has the tables and the number of notices before it.
+    /// Atomicity: a refused transaction has no effect. `undo` holds the tables and the number of notices from before
+    /// the transaction.
     fn roll_back(&mut self, undo: Option<(Kv, Board, Files, usize)>, notices: &mut Vec<Notice>) {
         if let Some((kv, board, files, notice_count)) = undo.filter(|_| !mutant!(TxnHalfDone)) {
             (self.state.kv, self.state.board, self.state.files) = (kv, board, files);

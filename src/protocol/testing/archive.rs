@@ -1,4 +1,4 @@
-//! An archive without a store.
+//! An in-memory archive of learned Paxos values, for tests that have no store.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{self, Excluded, Unbounded};
@@ -11,7 +11,7 @@ use crate::paxos::archive::{Archive, Source, Summary};
 use crate::paxos::learner::Known;
 use crate::types::Instance;
 
-/// Small, so that longer reads take several pages.
+/// The number of rows per page. It is small, so that the tests' reads span several pages.
 const PAGE_ROWS: usize = 2;
 
 /// Learned values by number.
@@ -19,7 +19,7 @@ const PAGE_ROWS: usize = 2;
 pub(crate) struct MockSource(Mutex<BTreeMap<u64, Known>>);
 
 impl MockSource {
-    /// Adds a value with the next number, unless its instance has one.
+    /// Adds a learned value under the next sequence number, unless the archive already has a value for its instance.
     pub(crate) fn write(&self, known: Known) {
         if self.get(&known.instance).is_none() {
             let number = self.last() + 1;
@@ -27,7 +27,7 @@ impl MockSource {
         }
     }
 
-    /// Leaves a hole in the numbers, as a repair does.
+    /// Removes a value and leaves a gap in the sequence numbers, as a repair of the store does.
     pub(crate) fn remove(&self, number: u64) {
         self.0.lock().remove(&number);
     }

@@ -19,7 +19,7 @@ use crate::host::{Host, Sender};
 use crate::types::{NodeId, RequestId};
 use crate::{Effect, Event, Message, Out, Record};
 
-/// More consecutive deliveries than any test needs; beyond this the protocol is in a livelock.
+/// The maximum number of consecutive message deliveries. No test needs this many, so exceeding it indicates a livelock.
 pub(crate) const MAX_DELIVERIES: usize = 20_000;
 
 /// A state machine under test.
@@ -122,7 +122,7 @@ pub(crate) struct Cluster<A: Adapter> {
     /// The events that the adapter has printed, one per line.
     pub(crate) output: String,
     requests: u64,
-    /// The sender of the message that is being handled, until it gets a response.
+    /// The sender of the message that is being handled; `None` once the sender has been sent a response.
     caller: Option<NodeId>,
     /// The number of effects after which the node of the current step crashes.
     crash_after: Option<usize>,
@@ -300,8 +300,8 @@ impl<A: Adapter> Cluster<A> {
         (envelope.sender.from, envelope.to, A::kind(&envelope.message))
     }
 
-    /// Whether a message to this node is the first response to the message that is being handled. On a real network it
-    /// uses the caller's connection, and so needs no address.
+    /// Whether a message to `to` is the first response to the message that is being handled. On a real network such a
+    /// response uses the caller's connection, so the sender need not know the caller's address.
     pub(crate) fn take_caller(&mut self, to: NodeId) -> bool {
         self.caller.take_if(|caller| *caller == to).is_some()
     }
@@ -313,7 +313,8 @@ impl<A: Adapter> Cluster<A> {
         self.caller = None;
     }
 
-    /// Delivers the messages that are due, earliest first, and those that follow from them without delay.
+    /// Delivers the messages that are due, earliest first. Also delivers the messages that their receivers send without
+    /// delay.
     pub(crate) fn deliver_due(&mut self) {
         for _ in 0..MAX_DELIVERIES {
             let waiting = self.in_flight.iter().enumerate();
@@ -351,7 +352,7 @@ impl<A: Adapter> Cluster<A> {
         writeln!(self.output, "{line}").unwrap();
     }
 
-    /// The commands that every protocol's scripts have, unless it defines its own.
+    /// Runs a script command that all protocols share. A protocol's scripts may override these commands.
     pub(crate) fn common_command(&mut self, name: &str, args: &mut Args<'_>) -> Fallible {
         match name {
             // tick [N]

@@ -46,19 +46,21 @@ use crate::recovery::Identity;
 use crate::types::NodeId;
 use crate::{Effect, Event, Message, Out, Record};
 
-/// A protocol for the explorer. Equal hashes mean equal states, so the hash omits everything that does not affect
-/// behaviour.
+/// A protocol that the model checker can explore. The checker treats states with equal hashes as equal, so the hash
+/// should omit everything that does not affect behaviour.
 pub(crate) trait Subject: Clone + Hash + Debug + Send + Sync + 'static {
     /// An input from outside: a client's call, or time.
     type Input: Clone + PartialEq + Debug + Send + Sync;
-    /// The reported events that properties use.
+    /// The type of the reported events that the checked properties inspect.
     type Response: Clone + Ord + Hash + Debug + Send + Sync;
-    /// Facts that properties derive from all messages ever sent, and that are worth caching.
+    /// Facts that the checked properties derive from all messages ever sent. The checker caches them per set of
+    /// messages.
     type Shown: Debug + Send + Sync;
 
     /// Starts a node from its durable state.
     fn start(id: NodeId, durable: Durable) -> Self;
-    /// Like `start`, after this number of crashes, for a protocol that generates new random values at each start.
+    /// Like `start`, but also gets the number of crashes so far. A protocol that generates new random values at each
+    /// start overrides this.
     fn restart(id: NodeId, durable: Durable, _crashes: u8) -> Self {
         Self::start(id, durable)
     }
@@ -78,7 +80,7 @@ pub(crate) trait Subject: Clone + Hash + Debug + Send + Sync + 'static {
     fn check_invariants(&self);
     /// Whether to keep a message in the network; all others are always lost.
     fn carries(message: &Message) -> bool;
-    /// The part of an event that properties use.
+    /// Extracts from an event the data that the checked properties need, if any.
     fn response(event: Event) -> Option<Self::Response>;
     /// Derives the facts about these messages.
     fn shown(messages: &Messages) -> Self::Shown;
@@ -87,7 +89,7 @@ pub(crate) trait Subject: Clone + Hash + Debug + Send + Sync + 'static {
 /// Messages, by hash.
 pub(crate) type Messages = BTreeMap<u64, Arc<Envelope>>;
 
-/// A property, or an event that must occur in some run.
+/// A named predicate on states: a safety property, or a condition that some run must reach.
 pub(crate) type Named<S> = (&'static str, fn(&World<S>, &State<S>) -> bool);
 
 /// A small cluster: its nodes, the possible faults, and the properties.
@@ -100,7 +102,7 @@ pub(crate) struct World<S: Subject> {
     pub(crate) mortals: Vec<NodeId>,
     /// The total number of crashes allowed.
     pub(crate) crashes: u8,
-    /// The nodes that may lose their disk; and a node's state and disk after a given number of losses.
+    /// The nodes that may lose their disk.
     pub(crate) wipeable: Vec<NodeId>,
     pub(crate) lost: fn(NodeId, u8) -> (S, Durable),
     /// The total number of losses allowed.
@@ -109,9 +111,10 @@ pub(crate) struct World<S: Subject> {
     pub(crate) cuts: Vec<(NodeId, NodeId)>,
     /// The safety properties, which must hold in every state.
     pub(crate) properties: Vec<Named<S>>,
-    /// The reachability properties, which must hold in some state, or the exploration proves little.
+    /// The reachability properties: each must hold in at least one state. They show that the exploration reaches the
+    /// interesting cases.
     pub(crate) sights: Vec<Named<S>>,
-    /// Whether each reachability property has held. It is then no longer evaluated.
+    /// For each reachability property, whether it has held in some state. Once it has, it is no longer evaluated.
     seen: [AtomicBool; MAX_REACHABLE],
     /// Whether to explore a state further. Bounds the search for a protocol that may retry forever.
     pub(crate) within: fn(&State<S>) -> bool,
@@ -123,7 +126,7 @@ pub(crate) struct World<S: Subject> {
     networks: Mutex<HashMap<u64, Arc<Network<S>>>>,
 }
 
-/// The cause of a step: the hash of an input, and whether its `Save` completes immediately.
+/// The cache key of a step: the hash of its input, and whether its `Save` completes immediately.
 type Cause = (u64, bool);
 
 /// The maximum number of reachability properties.
@@ -204,8 +207,7 @@ struct Step<S: Subject> {
     output: OutputBatch<S>,
 }
 
-/// A state of the cluster. Two states are equal if their keys are; 64-bit hashes represent their content, as in
-/// stateright itself.
+/// A state of the cluster. States are compared by 64-bit hashes of their content, as stateright itself does.
 #[derive(Debug, Clone)]
 pub(crate) struct State<S: Subject> {
     pub(crate) nodes: Vec<Arc<Node<S>>>,
@@ -389,8 +391,8 @@ impl<S: Subject> Node<S> {
         hash_of(&(self.id, &self.subject, &self.disk, &self.unsynced, self.syncing, waiting, faults, self.broken))
     }
 
-    /// Processes one input, and all messages that the node sends to itself. Effects after a `Save` wait for it; the
-    /// others leave.
+    /// Processes one input, and all messages that the node sends to itself. Effects that follow a `Save` are held until
+    /// the write completes; all others are released at once.
     fn take(&mut self, input: impl FnOnce(&mut S, &mut Out)) -> OutputBatch<S> {
         let mut out = Out::default();
         input(&mut self.subject, &mut out);

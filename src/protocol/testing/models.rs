@@ -1,8 +1,9 @@
 //! The list of the model checks. Each panics if it fails.
 //!
-//! They need private state and stateright, which `cargo test` does not build. As unit tests they would cost a second build
-//! of all this crate's tests. So the library exports them with the feature `testing`, and the simulator's tests run them.
-//! A check that is missing here is reported as dead code.
+//! The checks need this crate's private state, and the stateright crate, which a plain `cargo test` does not build. As
+//! unit tests they would force a second build of all this crate's tests. So the library exports them with the feature
+//! `testing`, and the simulator's tests run them. If a check is missing from this list, the compiler reports it as dead
+//! code.
 
 macro_rules! models {
     ($($group:ident in $protocol:ident::$module:ident: $($check:ident)+;)+) => {

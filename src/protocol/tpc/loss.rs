@@ -23,7 +23,8 @@ const IDS_PER_INCARNATION: u64 = 1 << 40;
 pub struct Lost {
     /// Whether the node is known to have lost its state, and with it every account that it held then.
     pub state_lost: bool,
-    /// The last known balances of the lost accounts that were still on disk, and have not been opened again.
+    /// The last known balance of each lost account whose row was still on disk. An account is removed from this map
+    /// when it is opened again.
     pub accounts: BTreeMap<Arc<str>, i64>,
 }
 
@@ -36,8 +37,8 @@ impl Lost {
 }
 
 impl Tpc {
-    /// The record that keeps intact accounts open when a forced recovery replaces incarnation `old` with `new`. `None` if
-    /// there are no rows, or if they were already stale.
+    /// When a forced recovery replaces the incarnation `old` with `new`, returns the record that keeps intact accounts
+    /// open. Returns `None` if there are no rows, or if the rows were already stale.
     pub(crate) fn carry_over(rows: &Rows, old: u64, new: u64) -> Option<crate::Record> {
         let is_intact = !rows.is_empty() && !BootId::has_lost_all_between(DurableState::of(rows)?.incarnation, old);
         let rows = [("incarnation".into(), Some(new.to_string().into()))].into();
@@ -61,7 +62,8 @@ impl Tpc {
         }
         prepared.keys().for_each(|id| self.remove_row(format!("prepared/{id}")));
         self.outcome_lost.clear();
-        // Between a rollback and its detection, this node may have reused IDs.
+        // Clears the records of this node's own ended transactions, because it may have reused their IDs before it
+        // detected the rollback.
         self.clear_ended(self.id);
         self.remove_row("opened");
         self.remove_row("reserved");
@@ -81,8 +83,9 @@ impl Tpc {
         }
     }
 
-    /// Clears the ended transactions of a newly added member. After a forced recovery it may use lower transaction
-    /// numbers than an earlier node with its ID, and its Prepares would be mistaken for late ones.
+    /// Clears the records of the ended transactions that a newly added member's ID has coordinated. After a forced
+    /// recovery, the new member may use lower transaction numbers than an earlier node with the same ID. Its Prepares
+    /// would then be mistaken for late ones.
     pub(super) fn on_member_added(&mut self, node: NodeId, out: &mut Out) {
         let full = self.durable.ended.get(&node).filter(|ended| node != self.id && ended.len() >= MAX_ENDED);
         if full.and_then(BTreeMap::first_key_value).is_some_and(|(&oldest, _)| oldest > IDS_PER_INCARNATION) {
@@ -91,7 +94,8 @@ impl Tpc {
         }
     }
 
-    /// Coordinator: whether the ID was issued in a lost history, so that a missing record does not imply an abort.
+    /// Coordinator: whether this node issued the ID before it lost its state. For such an ID, a missing commit record
+    /// does not imply an abort.
     pub(super) const fn is_from_lost_history(&self, id: TransactionId) -> bool {
         id.counter <= sequence_base(&self.durable) || id.counter > self.last_sequence
     }
@@ -142,11 +146,11 @@ impl Tpc {
     }
 }
 
-/// The base of this incarnation's transaction numbers: all that it issues are higher.
+/// The number above which this incarnation's transaction numbers start.
 ///
-/// The incarnation's count selects a range. Counts can repeat after a forced recovery, so the incarnation's random bits
-/// select an offset in the lower half of that range. A reservation below the offset comes from release 0.2.0, which
-/// used none.
+/// The incarnation's count of state losses selects a range of numbers. That count can repeat after a forced recovery,
+/// so the incarnation's random bits also select an offset in the lower half of the range. A stored reservation below
+/// the offset comes from release 0.2.0, which used no offset.
 pub(super) const fn sequence_base(durable: &DurableState) -> u64 {
     let range = (durable.incarnation >> 32) * IDS_PER_INCARNATION;
     let first = range + ((durable.incarnation & 0xff_ffff) << 15);

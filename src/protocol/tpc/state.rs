@@ -165,8 +165,9 @@ impl DurableState {
         }
     }
 
-    /// Whether a transaction may have ended here: it is recorded as ended, or is older than all retained records after
-    /// the limit on them was reached.
+    /// Whether a transaction may have ended on this node. That is so if it is recorded as ended. It is also so if the
+    /// records have reached their limit and the transaction is older than all of them, because its record may have been
+    /// dropped.
     #[must_use]
     pub fn has_ended(&self, id: TransactionId) -> bool {
         self.ended.get(&id.coordinator).is_some_and(|ended| {

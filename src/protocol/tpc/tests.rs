@@ -44,7 +44,7 @@ impl Adapter for TpcAdapter {
 
     const KINDS: &'static [&'static str] = &["prepare", "vote", "commit", "abort", "acknowledge", "inquire"];
 
-    /// Every crash is a power failure.
+    /// Starts a node. Every crash counts as a power failure, so unsynced records are lost.
     fn start(cluster: &mut TpcCluster, id: NodeId) {
         cluster.unsynced.remove(&id);
         let (rows, seed) = (&cluster.disks[&id].registered.tpc, cluster.starts.values().sum());
@@ -192,7 +192,7 @@ fn transactions_older_than_all_retained_records_count_as_ended() {
     assert!(durable.ended.values().map(BTreeMap::len).sum::<usize>() <= 1000);
 }
 
-/// The ID may not be reserved on disk, so a later transaction can commit under it.
+/// On a full disk the ID's reservation may be unsaved, so a later transaction could commit under the same ID.
 #[test]
 pub(crate) fn a_full_disk_hides_the_id_of_an_aborted_transaction() {
     let id: TransactionId = "3.8000".parse().unwrap();

@@ -18,7 +18,7 @@ pub(crate) type BoardCluster = Cluster<BoardAdapter>;
 
 pub(crate) struct BoardAdapter {
     initial_members: Members,
-    /// The members in the log of each node that has seen a change.
+    /// For each node that has seen a membership change, the members according to its log.
     changed_members: BTreeMap<NodeId, Members>,
     options: Options,
     /// Whether the output includes messages that only report progress.
@@ -93,7 +93,7 @@ impl BoardCluster {
         self.nodes[&id].protocol().unwrap()
     }
 
-    /// Starts a node that will join, and that no other node knows yet.
+    /// Starts a node that is about to join the cluster. No other node knows it yet.
     pub(super) fn add_node(&mut self, id: NodeId) {
         self.replace_disk(id, Durable::default());
         self.start(id);

@@ -42,7 +42,7 @@ fn merge_all<'a>(operations: impl IntoIterator<Item = &'a Operation>) -> Durable
     record.iter().for_each(|record| durable.apply(record));
     assert_eq!(durable, *board.durable(), "what was saved is what is there");
     assert_eq!(Board::new(durable.clone()).digest(), board.digest(), "the digest does not hang on the order");
-    // The number of changes does depend on the order.
+    // Ignores the number of changes, because it depends on the order of the operations.
     DurableState { changes: 0, ..durable }
 }
 
@@ -60,7 +60,8 @@ proptest! {
         let shuffled: Vec<&Operation> = shuffled.into_iter().map(|(_, operation)| operation).collect();
         prop_assert_eq!(&merge_all(shuffled.iter().copied()), &all, "commutes");
         prop_assert_eq!(&merge_all(shuffled.iter().chain(&shuffled).copied()), &all, "repeats");
-        // Merges two results that were merged separately; only winning operations are sent.
+        // Merges each half of the operations into its own board, and then merges the two boards. Only each board's
+        // winning operations are exchanged.
         let (one, other) = shuffled.split_at(split.min(shuffled.len()));
         let received = |part: &[&Operation]| -> Vec<Operation> {
             let entries = merge_all(part.iter().copied()).entries;

@@ -23,8 +23,8 @@ fn boards(world: &BoardCluster) -> Vec<Vec<String>> {
     world.ids().into_iter().map(|id| texts(id).collect()).collect()
 }
 
-/// After recovery the node's stamps skip ahead. Peers that cover a new stamp would assume that they have the earlier
-/// operation, and never request it.
+/// After recovery, the node's stamps skip ahead. A peer that receives such a stamp would assume that it has all earlier
+/// operations of the node. It would never request an operation that the node accepted before it detected the loss.
 #[test]
 fn operations_accepted_before_loss_detection_propagate() {
     let (mut world, [one, two, three]) = three_nodes();
@@ -54,7 +54,8 @@ fn crash_after_state_transfer_reuses_no_stamp() {
     assert!(stamp.clock > STATE_LOSS_LEAP, "{stamp}");
 }
 
-/// A node loses an operation that its version vector still covers, so only the board digests reveal the difference.
+/// A node loses an operation, but its version vector still includes it. Only the hashes of the boards reveal the
+/// difference.
 #[test]
 fn different_boards_with_equal_version_vectors_converge() {
     let (mut world, [one, two, _]) = three_nodes();

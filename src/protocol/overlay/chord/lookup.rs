@@ -10,9 +10,10 @@ use crate::overlay::MAX_HOPS;
 use crate::overlay::ring::{Point, Position};
 use crate::types::NodeId;
 
-/// The number of closer points per response, so that a failed one costs no extra step.
+/// How many next hops a response suggests. With several, the initiator can skip a failed node without an extra query.
 const NEXT_HOPS: usize = 3;
-/// The limit on the nodes at which a lookup from outside the ring tries to start; higher if there are more contacts.
+/// How many nodes a lookup from outside the ring tries as its first hop. A node with more contacts than this may try
+/// more.
 const ENTRY_NODES: usize = 8;
 /// The maximum number of suspected nodes listed in a `Find`.
 const MAX_SILENT: usize = 64;
@@ -43,9 +44,9 @@ pub(super) struct Lookup {
     asked: Option<(Point, u64)>,
     /// The nodes that have responded, this node first.
     route: Vec<NodeId>,
-    /// The nodes to query next, the closest to the target last.
+    /// The candidates for the next hop. The last element is the closest to the target.
     candidates: Vec<Point>,
-    /// The entry nodes to try until one in the ring has responded.
+    /// The nodes that remain to be tried as the first hop. The list is cleared once a node in the ring responds.
     entry_nodes: Vec<NodeId>,
     tried: Vec<NodeId>,
     /// The distance to the target from the last node that responded.
@@ -82,10 +83,10 @@ impl Lookup {
     }
 }
 
-/// The points closest before a position, on distinct nodes.
+/// Collects the virtual nodes that most closely precede a target position, at most one per physical node.
 struct Nearest {
     target: Position,
-    /// The distance to the target that a point must be below to be kept.
+    /// A candidate is kept only if its distance to the target is less than this.
     way: u64,
     /// Each point with its distance, the closest first.
     points: Vec<(u64, Point)>,
@@ -100,7 +101,7 @@ impl Nearest {
                 continue;
             }
             if self.points.get(NEXT_HOPS - 1).is_some_and(|(other, _)| *other <= left) {
-                // All further points are farther away.
+                // The input is sorted, so all remaining candidates are even farther from the target.
                 break;
             }
             self.points.retain(|(other, held)| held.node != point.node || *other <= left);
@@ -137,8 +138,8 @@ impl Chord {
         }
     }
 
-    /// Refreshes a finger. Its node can confirm in one step that no node has joined in between. A full lookup follows
-    /// only if one has, or if there is no response.
+    /// Refreshes a finger table entry. The node that the finger points to can confirm in one step that the entry is
+    /// still correct. A full lookup follows only if another node has joined in between, or if there is no response.
     pub(super) fn fix_finger(&mut self, index: usize, exponent: u32, out: &mut Out) {
         let table = &self.virtuals[index];
         let target = table.start(exponent);
@@ -172,8 +173,8 @@ impl Chord {
         self.begin_lookup(lookup, out);
     }
 
-    /// Checks for a split ring by looking up a virtual node's own position through another member. If both are in one
-    /// ring, the result is the virtual node itself, followed by its successors.
+    /// Checks for a split ring: asks another member to look up the position of one of this node's virtual nodes. If
+    /// both nodes are in the same ring, the result is that virtual node, followed by its successors.
     pub(super) fn check_from_outside(&mut self, index: usize, out: &mut Out) {
         let target = self.virtuals[index].at;
         self.look_up_from_outside(target, Purpose::Outside { index }, out);
@@ -192,8 +193,9 @@ impl Chord {
         }
     }
 
-    /// The owners, if this node knows them, or else the closest preceding points. `silent` lists the nodes that did not
-    /// respond to the initiator; this node may not have detected their failure yet.
+    /// Resolves a position from the local tables. Returns its owners if this node knows them, and otherwise the closest
+    /// preceding virtual nodes. `silent` lists the nodes that did not respond to the initiator; this node may not have
+    /// detected their failure yet.
     fn resolve_locally(&self, target: Position, silent: &[NodeId]) -> Resolution {
         let count = self.options.successors;
         // The last local virtual node before the target, and the first one at or after it.
@@ -212,7 +214,8 @@ impl Chord {
         if successor.is_none_or(|successor| target.is_within(table.at, successor.at)) {
             return Resolution::Owners(table.owners(self.me, count, silent));
         }
-        // Closer to the target than any local point, so that no node is queried twice.
+        // Candidates must be closer to the target than any local virtual node, so that the lookup never queries a node
+        // twice.
         let mut nearest = Nearest { target, way: table.at.way_to(target), points: Vec::with_capacity(NEXT_HOPS + 1) };
         for table in &self.virtuals {
             nearest.add_candidates(self.me, fingers_farthest_first(table).filter(answers));
@@ -247,7 +250,8 @@ impl Chord {
             return debug!("{} ignores a late lookup response from {from}", self.me);
         };
         if matches!(lookup.purpose, Purpose::Confirm { .. }) {
-            // Another node has joined in between.
+            // The finger's node no longer owns the position, because another node has joined before it. A full lookup
+            // is needed.
             return self.fail_lookup(id, out);
         }
         lookup.route.push(from);
@@ -256,7 +260,8 @@ impl Chord {
         {
             lookup.way = Some(point.at.way_to(lookup.target));
         }
-        // An entry node may be anywhere on the ring. After the first response, every hop must come closer.
+        // The first hop may be anywhere on the ring. Every later hop must come closer to the target, so the other first
+        // hops are dropped.
         lookup.entry_nodes.clear();
         if lookup.way.is_none() {
             lookup.way =
@@ -350,7 +355,7 @@ impl Chord {
             Purpose::Join => {
                 let is_ring = self.knows_of_ring(is_answered);
                 let Phase::Joining { pause, defers } = &mut self.phase else { return };
-                // If no node in a ring responded, either no node is up, or all are still joining; the one with the
+                // If no node of a ring responded, the other nodes are down or still joining. The joining node with the
                 // lowest ID then creates the ring.
                 if is_ring || std::mem::replace(defers, false) {
                     *pause = self.now + PAUSE_TICKS;
@@ -366,7 +371,7 @@ impl Chord {
         let Phase::Joining { pause, .. } = &mut self.phase else { return };
         let Some(index) = self.virtuals.iter().position(|table| table.successors.is_empty()) else { return };
         if owners.is_empty() {
-            // The result had only suspected nodes, or this node's own former positions.
+            // Retries later, because the lookup returned only suspected nodes, or this node's own former positions.
             *pause = self.now + PAUSE_TICKS;
             return;
         }
@@ -382,9 +387,10 @@ impl Chord {
         }
     }
 
-    /// Handles the result of a check for a split ring. A point between the virtual node and its successor becomes the
-    /// new successor. If the result omits the virtual node, it announces itself to the next point, which adopts it as
-    /// predecessor and notifies its previous one.
+    /// Handles the result of a check for a split ring. If the result has a node between the virtual node and its
+    /// successor, that node becomes the new successor. If the result omits the virtual node, the virtual node announces
+    /// itself to the next node in the result. That node adopts it as predecessor, and notifies its own previous
+    /// predecessor.
     fn on_ring_checked(&mut self, index: usize, owners: Vec<Point>, out: &mut Out) {
         if !self.merges_rings() {
             return;
@@ -406,8 +412,8 @@ impl Chord {
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
-/// The nodes that a lookup routes around: those that its initiator suspects. If that would exclude all successors, the
-/// initiator is probably cut off itself, and none is excluded.
+/// The nodes that a lookup must avoid: those that its initiator suspects. If the initiator suspects all successors, it
+/// is probably cut off itself, so no node is avoided.
 fn nodes_to_avoid<'a>(table: &VirtualNode, silent: &'a [NodeId]) -> &'a [NodeId] {
     let is_cut_off = table.successors.iter().all(|point| silent.contains(&point.node));
     if is_cut_off || mutant!(DhtRoutesToTheDead) { &[] } else { silent }
@@ -426,14 +432,15 @@ impl Chord {
         }
     }
 
-    /// Whether a ring is known to exist. A joining node must then locate all its positions before it enters; otherwise
-    /// it would mistake arbitrary nodes for its neighbours, and claim all positions in between. Failed nodes on the
-    /// route only delay it until they are detected.
+    /// Whether this node knows that a ring exists. If so, a joining node must find the successors of all its positions
+    /// before it enters the ring. Otherwise it would mistake arbitrary nodes for its neighbours, and claim all keys in
+    /// between. A failed node on the route delays the join only until the failure is detected.
     fn knows_of_ring(&self, is_answered: bool) -> bool {
         (is_answered || !self.known_nodes().is_empty()) && !mutant!(DhtEntersUnplaced)
     }
 
-    /// Whether this node acts on checks for a split ring. Every ring member must, so that separate rings merge.
+    /// Whether this node acts on the result of a check for a split ring. Every node in a ring must do so, or separate
+    /// rings would not merge.
     fn merges_rings(&self) -> bool {
         self.phase == Phase::Joined && !mutant!(DhtRingsStayApart)
     }

@@ -125,5 +125,5 @@ impl From<Message> for crate::Message {
     }
 }
 
-/// A hash of the keys in an arc; it has as many bits as a position, and the same text form.
+/// A hash of the keys in a range of the ring. It reuses `Position`, because it has the same size and text form.
 pub type Digest = Position;

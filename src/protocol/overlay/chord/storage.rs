@@ -17,19 +17,20 @@ const RETRY_TICKS: u64 = 20;
 /// The deadline for one attempt to hand off a key.
 const HAND_OVER_TICKS: u64 = 500;
 
-/// How long a node counts as a replica after an owner's last message.
+/// How long a node keeps the replicas of a key range after the last message from the range's owner.
 pub(super) const LEASE_TICKS: u64 = 3 * COMPARE_ROUNDS * PERIOD_TICKS;
 
-/// The maximum number of keys per `Holding` message; further keys are compared once these are in sync.
+/// The maximum number of keys per `Holding` message. The remaining keys are compared after the listed ones are in sync.
 const MAX_COMPARED: usize = 512;
 
 /// The maximum number of copies per message.
 const MAX_ITEMS: usize = 64;
 
-/// The maximum size of the values in one message, unless a single one is larger.
+/// The maximum total size of the values in one message. A single larger value is still sent, alone.
 const MAX_BATCH_BYTES: usize = 256 << 10;
 
-/// How many partial replica comparisons may continue immediately per stabilisation round.
+/// A large range of keys is compared with a replica in several parts. This limits the further parts that a node
+/// requests per stabilisation round.
 pub(super) const FOLLOW_UPS: usize = 64;
 
 /// The maximum number of arcs that this node tracks as a replica.
@@ -48,7 +49,7 @@ pub(super) struct Operation {
     messages: usize,
     /// Whether a new version was sent.
     written: bool,
-    /// The reason to report at the deadline.
+    /// The error that the client gets if the operation reaches its deadline.
     last_error: &'static str,
 }
 
@@ -70,7 +71,7 @@ enum State {
     Writing { owners: BTreeSet<NodeId>, copies: usize, until: u64 },
 }
 
-/// An owner's time-limited assignment of an arc to this replica.
+/// A lease on a range of keys: until it expires, this node holds replicas of these keys for their owner.
 #[derive(Debug, Clone)]
 pub(super) struct Lease {
     behind: Position,
@@ -128,7 +129,8 @@ impl Chord {
 
     fn start_attempt(&mut self, id: u64, target: Position, out: &mut Out) {
         if matches!(self.phase, Phase::Joining { .. }) {
-            // The node could only query others that are joining too. It will soon be part of the ring.
+            // Waits until this node has joined the ring, which happens soon. A lookup now might reach only nodes that
+            // are joining too.
             return self.pause_operation(id);
         }
         self.look_up(target, Purpose::Operation(id), out);
@@ -159,7 +161,7 @@ impl Chord {
         let Some(operation) = self.operations.get_mut(&id) else { return };
         let Some(&owner) = owners.first() else { return self.pause_operation(id) };
         operation.messages += 2 * (route.len() - 1) + 2 * owners.len();
-        // Leaves out a detour that returns to the owner.
+        // If the lookup already passed through the owner, the reported route ends at that first visit.
         route.truncate(route.iter().position(|&node| node == owner).unwrap_or(route.len()));
         route.push(owner);
         operation.route = route;
@@ -203,7 +205,8 @@ impl Chord {
         out.send(from, Message::Held { id, version, room, unsure });
     }
 
-    /// Records an owner's version, whether it has capacity, and whether its state is complete.
+    /// Handles an owner's response to `Fetch`: its version of the key, whether it has capacity, and whether it may have
+    /// lost the key.
     pub(super) fn on_held(
         &mut self,
         from: NodeId,
@@ -311,7 +314,8 @@ impl Chord {
         }
     }
 
-    /// Retries the operations that wait for an unresponsive node or former owner, with the current owners.
+    /// Retries the operations that wait for `node`, which is unresponsive or no longer an owner. The retries use the
+    /// current owners.
     pub(super) fn retry_operations(&mut self, node: NodeId, id: Option<u64>) {
         let now = self.now;
         let concerned = self.operations.iter_mut().filter(|(own, _)| id.is_none_or(|id| id == **own));
@@ -401,7 +405,7 @@ impl Chord {
         if have.len() > MAX_COMPARED {
             return out.ignore(from, "too many keys listed");
         }
-        // Two keys at the same position are compared as one, by the later stamp.
+        // If two keys hash to the same ring position, the comparison treats them as one key with the later stamp.
         let theirs: BTreeMap<Position, Stamp> = have.iter().copied().collect();
         let mut push = Vec::new();
         let mut more = have.len() == MAX_COMPARED;
@@ -429,7 +433,8 @@ impl Chord {
             want.truncate(MAX_ITEMS);
             out.send(from, Message::Want { positions: want });
         }
-        // Continues with the remaining keys. The budget ensures termination even if the peer stores nothing.
+        // Continues the comparison with the remaining keys. `follow_ups` bounds the repetitions, so that they end even
+        // if the peer stores nothing.
         if more && self.follow_ups > 0 {
             self.follow_ups -= 1;
             if let Some(index) = self.virtuals.iter().position(|table| table.owns(to)) {

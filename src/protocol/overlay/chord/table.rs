@@ -18,7 +18,7 @@ pub struct VirtualNode {
     /// The finger table, by ascending exponent e: the first point at or after `at + 2ᵉ`. Fingers that equal the
     /// successor are omitted.
     pub fingers: Vec<(u32, Point)>,
-    /// The last exponent looked up.
+    /// The exponent of the finger that was refreshed last.
     pub(super) fixed: u32,
     /// The successor with a pending `Stabilise`, and the deadline for its response.
     pub(super) asked: Option<(Point, u64)>,
@@ -29,8 +29,9 @@ impl VirtualNode {
         Self { at, predecessor: None, successors: Vec::new(), fingers: Vec::new(), fixed: 63, asked: None }
     }
 
-    /// Replaces the successor list with these points, up to `others` distinct other nodes. Stops at a point that is out
-    /// of clockwise order or wraps past this one. Returns whether the list has changed.
+    /// Replaces the successor list with these points. The list is cut after `others` distinct other nodes, or at the
+    /// first point that is out of clockwise order or wraps past this virtual node. Returns whether the list has
+    /// changed.
     pub(super) fn set_list(&mut self, me: NodeId, points: impl IntoIterator<Item = Point>, others: usize) -> bool {
         let mut next: Vec<Point> = Vec::with_capacity(self.successors.len());
         let (mut way, mut nodes) = (0, 0);
@@ -66,8 +67,8 @@ impl VirtualNode {
         self.asked = self.asked.filter(|(point, _)| point.node != node);
     }
 
-    /// Stores the result of a lookup of `at + 2ᵉ`. It also applies to all larger exponents whose start is not after the
-    /// point, so these need no lookup in this pass.
+    /// Sets the finger for `at + 2ᵉ` to the result of a lookup. The same point is also the finger for every larger
+    /// exponent whose start is not after it, so this pass skips those exponents.
     pub(super) fn set_finger(&mut self, exponent: u32, point: Point) {
         // If the lookup wrapped around to this virtual node itself, the result applies to all larger exponents.
         let last = self.at.way_to(point.at).checked_ilog2().unwrap_or(u64::BITS - 1).max(exponent);
@@ -87,7 +88,8 @@ impl VirtualNode {
         self.fingers.get(row).map(|(_, point)| *point)
     }
 
-    /// The next exponent to look up, cycling upwards from the smallest whose start is after the successor.
+    /// The exponent of the next finger to refresh. Exponents cycle upwards, and skip the fingers that would equal the
+    /// successor.
     pub(super) fn next_finger(&mut self) -> Option<u32> {
         let way = self.at.way_to(self.successors.first()?.at);
         // The start `at + 2ᵉ` must be after the successor.
@@ -106,8 +108,8 @@ impl VirtualNode {
         self.at.plus(1 << exponent)
     }
 
-    /// The owners of the keys just after this point: the first `count` distinct successor nodes that are not `silent`,
-    /// followed by this node if there are too few.
+    /// The owners of the keys that directly follow this virtual node: the first `count` distinct successors that are
+    /// not in `silent`. If there are too few, this node is appended.
     #[must_use]
     pub fn owners(&self, me: NodeId, count: usize, silent: &[NodeId]) -> Vec<Point> {
         let answers = |point: &Point| !silent.contains(&point.node);
@@ -202,7 +204,7 @@ mod tests {
         // There is no other point after this one.
         table.set_finger(55, point(100, 1));
         assert_eq!((table.finger(63), table.next_finger()), (Some(point(100, 1)), Some(51)));
-        // A point before the start is accepted only for the requested exponent.
+        // A result that precedes the finger's start sets only the requested finger, and no later ones.
         table.set_finger(60, point(101, 4));
         assert_eq!([59, 60, 61].map(|exponent| table.finger(exponent).unwrap().node.number()), [1, 4, 1]);
     }

@@ -163,7 +163,7 @@ pub(crate) fn keys_survive_the_crash_of_two_owners() {
         for number in 0..10 {
             assert_eq!(get(&mut net, on, &format!("{number}")).unwrap(), "5", "{number}");
         }
-        // Then two more may fail, once there are three copies again.
+        // Once every key has three copies again, two more nodes may fail.
         await_stable_ring(&mut net);
         net.run(600);
         let owners = ring_of(&net).owners(Position::of_key("3"), COPIES);
@@ -196,7 +196,7 @@ pub(crate) fn leaving_node_hands_off_its_keys() {
     for number in 0..60 {
         set(&mut net, 1, &format!("{number}"), &format!("{number}")).unwrap();
     }
-    // Leaving takes so little time that it cannot depend on a timeout.
+    // The leave must finish so quickly that no timeout can have been involved.
     let held = net.node(id(3)).unwrap().items().len();
     let before = net.now();
     assert_eq!(leave(&mut net, 3).unwrap().copies, held);
@@ -212,7 +212,7 @@ pub(crate) fn leaving_node_hands_off_its_keys() {
         assert!(holders(&net, &name).is_superset(&owners.into_iter().collect()), "{name}");
     }
     assert!(net.now() - asks_for_no_node < 60 * 30, "a node waits for the one that left");
-    // It stays outside the ring, even after a restart.
+    // The node that left stays outside the ring, even after a restart.
     net.crash(id(3));
     net.start(id(3));
     net.run(300);
@@ -257,7 +257,7 @@ pub(crate) fn key_handoff_resumes_after_a_crash() {
     assert_eq!(*net.node(id(3)).unwrap().phase(), Phase::Left);
 }
 
-/// If a joining node must leave, the requests that wait for the join get a response.
+/// If a node must leave while it is still joining, the pending join requests fail instead of hanging.
 #[test]
 fn leave_fails_a_pending_join() {
     let mut net = cluster(2, 3);
@@ -280,7 +280,7 @@ fn last_node_with_keys_cannot_leave() {
     assert_eq!(get(&mut net, 1, "a").unwrap(), "1");
 }
 
-/// If one owner lacks a version, a read sends it there, and never returns the older one.
+/// If one owner lacks the newest version, a get sends that version to it. The get never returns the older version.
 pub(crate) fn get_repairs_stale_owners() {
     let mut stale = 0;
     for seed in 0..8 {
@@ -300,7 +300,7 @@ pub(crate) fn get_repairs_stale_owners() {
         if version(&net) == "old" {
             stale += 1;
         }
-        // The get is sent to that owner itself or to another node.
+        // Depending on the seed, the client sends the get to the stale owner or to another node.
         let on = if seed % 2 == 0 { owners[0].number() } else { others[1] };
         assert_eq!(get(&mut net, on, "a").unwrap(), "new", "seed {seed}");
         net.run(5);
@@ -355,7 +355,7 @@ pub(crate) fn no_acknowledged_key_is_lost_under_churn() {
                     }
                 }
             }
-            // The others notice the missing node, and there are three copies again.
+            // Waits until the other nodes have noticed the missing node, and every key has three copies again.
             await_stable_ring(&mut net);
             net.run(700);
             let up: Vec<NodeId> = net.running().map(|(id, _)| id).collect();
@@ -433,8 +433,8 @@ fn unconfirmed_write_is_an_indefinite_failure() {
     assert_eq!(net.take(request), Some(Err(Failure::Unknown("not all owners have confirmed it"))));
 }
 
-/// A lookup omits the nodes that did not respond to the initiator, and returns the next owners instead. So a failure
-/// that only the initiator has detected does not delay it.
+/// A lookup omits the nodes that did not respond to the initiator, and returns the next owners instead. So a failed
+/// node does not delay the lookup, even if only the initiator has detected the failure.
 pub(crate) fn lookups_route_around_suspected_nodes() {
     let mut net = cluster(30, 12);
     await_stable_ring(&mut net);
@@ -470,7 +470,7 @@ pub(crate) fn lookups_route_around_suspected_nodes() {
     }
 }
 
-/// The fingers that are not the first point at or after their start.
+/// Describes the wrong fingers: those that do not point to the first virtual node at or after their start.
 fn wrong_fingers(net: &Net<Chord>) -> Vec<String> {
     let ring = ring_of(net);
     let tables = net.running().flat_map(|(id, node)| node.virtuals().iter().map(move |table| (id, table)));
@@ -482,7 +482,7 @@ fn wrong_fingers(net: &Net<Chord>) -> Vec<String> {
         .collect()
 }
 
-/// After one pass over the finger tables, new nodes are in them and former ones are not.
+/// After one refresh of all finger tables, the tables contain the nodes that joined and none that left.
 pub(crate) fn fingers_converge_after_joins_and_leaves() {
     let mut net = cluster(20, 8);
     await_stable_ring(&mut net);
@@ -533,7 +533,7 @@ pub(crate) fn routes_are_short() {
         })
         .collect();
     hops.sort_unstable();
-    // Half of log2 300 is 4.1.
+    // Chord needs about log2(n) / 2 hops on average, which is 4.1 for 300 nodes.
     assert!(hops[150] <= 5 && hops[297] <= 9, "median {}, p99 {}", hops[150], hops[297]);
 }
 

@@ -69,7 +69,7 @@ pub(crate) fn index_matches_a_map_across_restarts() {
         let copies: usize = net.running().map(|(_, node)| node.items().len()).sum();
         let entries = net.node(id(1)).unwrap().directory().len();
         assert_eq!(entries, model.len(), "an entry for each key");
-        // A `Drop` may have been sent to a node that was just restarting.
+        // A stale copy may remain, because its `Drop` message may have been sent while its node was restarting.
         assert!(copies >= model.len() && copies <= model.len() + 10, "{copies} copies of {} keys", model.len());
     }
 }
@@ -114,13 +114,13 @@ pub(crate) fn unconfirmed_entry_is_an_indefinite_failure() {
     assert_eq!(net.take(request), Some(Err(Failure::Unknown("the index has not confirmed it"))));
 }
 
-/// Two calls set a key on one node, and the one with the lower number gets its response last: the copy with the higher
-/// number stays, because it may be about to become the entry.
+/// Two calls set the same key on one node. The call with the lower serial number gets its response last. The copy with
+/// the higher number must stay, because the index may be about to register it.
 pub(crate) fn set_with_lower_serial_does_not_overwrite_newer_copy() {
     let mut net = cluster(3, 4);
     let requests = ["1", "2"].map(|text| net.call(id(2), Call::Set { key: key("a"), value: Value::new(text) }, 200));
     let calls: Vec<u64> = net.node(id(2)).unwrap().calls.keys().copied().collect();
-    // The index issues numbers to both; the test delivers the responses itself.
+    // The index issues a serial number to each call. The test then delivers the responses by hand.
     net.cut(id(1), id(2));
     net.run(5);
     net.cut(id(2), id(1));
@@ -172,7 +172,7 @@ pub(crate) fn serial_number_is_valid_for_one_entry() {
     remove(&mut net, 4, "a").unwrap();
     late(&mut net, enter());
     assert_eq!(get(&mut net, 4, "a"), None);
-    // The same holds after a restart of the index, because it issues other numbers.
+    // The duplicate is also rejected after the index restarts, because the index then issues different serial numbers.
     net.crash(id(1));
     net.start(id(1));
     set(&mut net, 2, "a", "3").unwrap();
@@ -216,7 +216,7 @@ pub(crate) fn superseded_copy_is_deleted_after_a_claim() {
     assert_eq!((get(&mut net, 2, "a").unwrap(), get(&mut net, 2, "b")), ("2".to_owned(), None));
 }
 
-/// A holder that has lost its copy reports that, so the call need not wait for its deadline.
+/// If a holder has lost its copy, it reports the loss, and the call ends without waiting for its deadline.
 pub(crate) fn lost_copy_is_reported_before_the_deadline() {
     let mut net = cluster(3, 6);
     set(&mut net, 2, "a", "1").unwrap();

@@ -141,8 +141,8 @@ fn retry_through_another_node_is_deduplicated() {
     assert_eq!(node.services.board_list(0, 10).entries.len(), 1);
 }
 
-/// A request is never applied twice while fewer than [`Limits::tombstones`] clients were evicted after its client, and
-/// `outcome` never reports an applied request as not applied.
+/// A request is never applied twice, as long as fewer than [`Limits::tombstones`] other clients were evicted after the
+/// client that made it. Also, `outcome` never reports an applied request as not applied.
 #[test]
 fn tombstones_are_bounded_and_evicted_requests_never_count_as_unapplied() {
     let (mut node, limits) = (Node::new(small()), small());

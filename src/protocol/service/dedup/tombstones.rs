@@ -9,7 +9,8 @@ use xxhash_rust::xxh64::{Xxh64, xxh64};
 use crate::service::limits::Limits;
 use crate::service::table::{Rows, Table};
 
-/// The number of rows swept per added tombstone. With this, the table exceeds its limit by at most a third.
+/// How many rows are checked for expiry each time a tombstone is added. At this rate the table exceeds its limit by at
+/// most a third.
 const SWEEP_ROWS: usize = 4;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -20,14 +21,15 @@ pub(super) struct Tombstones {
     added: u64,
     /// The hash at which the next sweep starts.
     cursor: u64,
-    /// Whether any tombstone has been dropped. If so, an unknown client may still have made requests.
+    /// Whether any tombstone has been dropped. If so, a client without a record or tombstone may nevertheless have made
+    /// requests.
     has_dropped: bool,
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct Tombstone {
     sequence: u64,
-    /// The value of [`Tombstones::added`] after its addition.
+    /// The value of [`Tombstones::added`] right after this tombstone was added; it determines the tombstone's age.
     serial: u64,
 }
 

@@ -172,7 +172,8 @@ impl Method for AskHistory {
             let asked = since.unwrap_or_default();
             match asked.relation(strong, history) {
                 Relation::Foreign => return Err(asked.fault(strong)),
-                // After a linearizable read this node is up to date, so the position belongs to another history.
+                // A linearizable read has made this node up to date. A position that is still ahead must belong to
+                // another history.
                 Relation::Ahead if !options.is_local() => return Err(asked.fault(strong)),
                 Relation::Within | Relation::Ahead => {}
             }

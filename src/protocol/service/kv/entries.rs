@@ -1,9 +1,10 @@
-//! The table of keys and values. It is like a `Table`, with the same hash and
-//! the same bytes in a snapshot, but made for ten million rows.
+//! The table of keys and values. It has the same hash and the same snapshot encoding as a `Table`, but is designed for
+//! ten million rows.
 //!
-//! A general map allocates each value separately and shares the values with snapshots. A write then copies a tree node
-//! and increments the reference count of each value in it, at one cache miss each, and a short row takes five times its
-//! size. Here adjacent rows are packed into one [`block`], and a [`tree`] finds the block.
+//! A general map allocates each value separately, and shares the values with snapshots. That has two costs. A write
+//! copies a tree node and increments the reference count of every value in the node, with a cache miss for each. And a
+//! short row occupies five times its size. This table instead packs adjacent rows into one [`block`], and a [`tree`]
+//! finds the block.
 
 use std::any::Any;
 use std::cmp::Ordering;

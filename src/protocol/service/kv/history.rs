@@ -30,9 +30,9 @@ pub(crate) mod tests;
 
 /// The overhead of a change besides its strings.
 const CHANGE_OVERHEAD: u64 = 192;
-/// The maximum number of changes that one log entry compacts by age. Later entries continue.
+/// The maximum number of expired changes that one log entry compacts. Later entries continue the compaction.
 const COMPACTION_BATCH: usize = 256;
-/// The maximum number of changes that one check of a watcher scans.
+/// The maximum number of changes that a watch scans each time it checks for new events.
 const MAX_SCANNED: usize = 20_000;
 /// The highest allowed limits: ten years, and 1 TiB.
 const MAX_MS: u64 = 10 * 366 * 24 * 60 * 60 * 1000;
@@ -43,7 +43,8 @@ const MAX_BYTES: u64 = 1 << 40;
 pub struct HistoryLimits {
     /// The maximum age, in milliseconds of log time.
     pub history_ms: u64,
-    /// Bytes of keys, new values and replaced values, and 192 for each change; 0 if history is disabled.
+    /// The maximum size of the history in bytes; 0 disables it. Each change counts its key, its new value, the replaced
+    /// value and an overhead of 192.
     pub history_bytes: u64,
 }
 
@@ -117,7 +118,7 @@ pub(super) enum Stored<'a> {
 }
 
 impl Stored<'_> {
-    /// The entry of the log that wrote it.
+    /// The position of the log entry that wrote this state.
     pub(super) fn at(self) -> Position {
         match self {
             Self::Present(row) => row.at(),
@@ -140,7 +141,8 @@ struct Change {
     epoch: u64,
     time_ms: u64,
     before: Option<KvEntry>,
-    /// The revision that last deleted the key, if that change was still retained; otherwise 0.
+    /// If this change recreates a deleted key: the revision of that deletion. It is 0 otherwise, or if the deletion was
+    /// already compacted.
     deleted: u64,
 }
 
@@ -163,15 +165,16 @@ impl Change {
 /// The retained changes.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(in crate::service) struct History {
-    /// By revision, and by number within the revision, because a transaction makes several.
+    /// The changes, keyed by revision and by index within the revision. A transaction makes several changes in one
+    /// revision.
     changes: Table<(u64, u32), Change>,
     is_kept: bool,
     limits: HistoryLimits,
     bytes: u64,
-    /// The oldest revision after which all changes are kept, for watchers.
+    /// The oldest revision from which a watcher can resume: all later changes are retained.
     dropped: u64,
-    /// The oldest revision whose state can be read. It is later than `dropped` while there are changes whose previous
-    /// state is unknown.
+    /// The oldest revision whose state can be read. It is later than `dropped` as long as the history contains changes
+    /// that do not record the state they replaced.
     oldest: u64,
     /// The key of the last change in `changes`.
     last: (u64, u32),
@@ -222,7 +225,7 @@ impl History {
         dropped.max(last.0)
     }
 
-    /// Counts new values from now on: a snapshot stores them a second time.
+    /// From now on, new values also count towards the history's size, because a snapshot stores a second copy of them.
     pub(super) fn count_new_values(&mut self) {
         self.counts_new_values = true;
         self.bytes = self.changes.iter().map(|(_, change)| change.bytes(true)).sum();
@@ -268,7 +271,8 @@ impl History {
     /// Advances to the next entry's time, and compacts a bounded number of expired changes.
     pub(in crate::service) fn advance_time(&mut self, time_ms: u64, limits: &Limits) {
         self.time_ms = time_ms;
-        // With the default age limit, watchers get at least as many changes as the journal would keep.
+        // With the default age limit, the newest changes are kept regardless of their age. Watchers thus have at least
+        // as many changes available as without a history.
         let is_default = self.counts_new_values && self.limits.history_ms == HistoryLimits::default().history_ms;
         let spared = if is_default { limits.events } else { 0 };
         for _ in 0..COMPACTION_BATCH {
@@ -365,8 +369,8 @@ impl History {
             if !page.accepts(at, bytes) {
                 return Ok(page.end_before(*counter));
             }
-            // A transaction's changes stay together even if they overflow the response; previous values are then
-            // omitted.
+            // All changes of a transaction go into one response, even if it is full. To limit the overflow, their
+            // previous values are then omitted.
             let seen = change.to_event(with_values && page.fits(bytes));
             page.push(at, seen, bytes);
         }
@@ -401,7 +405,8 @@ fn initial_changes(journal: &Journal<KvEvent>) -> impl Iterator<Item = &(Positio
     journal.all().filter(|_| !mutant!(HistoryBeginsEmpty))
 }
 
-/// A revision denotes the state after its entry, so a read at `revision` undoes exactly the later changes.
+/// Whether a read at `revision` must undo a change. A revision denotes the state after its log entry, so only later
+/// changes are undone.
 fn must_undo(changed: u64, revision: u64) -> bool {
     (changed > revision || (changed == revision && mutant!(PastTooEarly))) && !mutant!(PastIsPresent)
 }
@@ -421,7 +426,8 @@ impl Change {
 }
 
 impl History {
-    /// A recreated key links to its deletion, so that its earlier history stays reachable. Returns that revision, or 0.
+    /// Removes a key from the index of deleted keys, and returns the revision of its deletion, or 0. A recreated key
+    /// stores this revision, so that its earlier history stays reachable.
     fn take_deletion(&mut self, key: &str) -> u64 {
         self.deleted.remove(key).filter(|_| !mutant!(DeletionUnlinked)).unwrap_or(0)
     }

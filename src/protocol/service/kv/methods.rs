@@ -257,7 +257,7 @@ impl Method for List {
     }
 }
 
-/// Lists keys at a revision or in another order than by key; this may scan all keys.
+/// Lists keys at a given revision, or sorted by something other than the key. This may scan all keys.
 fn list_at(services: &Services, prefix: &str, options: &KeyOptions) -> Result<Listed, Fault> {
     let revision = options.at.unwrap_or(Revision::Now).number(services);
     let (range, after, most) = (options.range(prefix), options.after.as_deref(), options.page_limit());
@@ -396,11 +396,13 @@ impl Method for Watch {
         let Self { prefix, since, timeout_ms, options } = self;
         let prefixes: Vec<String> = [prefix].into_iter().chain(options.also.into_iter().flatten()).collect();
         let (topic, with_previous) = (Topic::Keys(prefixes.clone()), options.prev == Some(true));
-        // The revision up to which no change matched. The next check resumes there, unless the node was restarted.
+        // The revision up to which this watch has found no matching change. The next check resumes there, unless the
+        // node was restarted.
         let mut reached: Option<(HistoryId, u64)> = None;
         watch(node_info, topic, since, timeout_ms, move |strong, history, last| {
             let services = strong.services();
-            // Changes to other keys do not wake this call, and their compaction must not fail it.
+            // Skips ahead over changes to other keys. They do not wake this watch, so it could otherwise fail when they
+            // are compacted.
             let seen = reached.filter(|(of, _)| history.continues(*of)).map(|(_, seen)| strong.unchanged_through(seen));
             let watched =
                 match services.kv_changes(&prefixes, seen.unwrap_or(since.counter), Limits::PAGE, with_previous) {
@@ -493,7 +495,8 @@ pub struct LimitsChange {
     pub instances: Option<u64>,
 }
 
-/// The argument of `kv.set_limits`. Callers build [`LimitsChange`], so that type cannot gain a field.
+/// The argument of `kv.set_limits`. It is a separate type because adding a field to the public [`LimitsChange`] would
+/// break callers that construct it.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename = "LimitsChange")]
 pub(crate) struct NewLimits {

@@ -47,7 +47,7 @@ pub(super) enum Child {
     Prefix(String),
 }
 
-/// The lowest string above all that have this prefix, if there is one.
+/// The lowest string that is greater than every string with this prefix, if there is one.
 fn past_prefix(prefix: &str) -> Option<String> {
     let mut bound = prefix.trim_end_matches(char::MAX).to_owned();
     let next = (bound.pop()?..=char::MAX).nth(1)?;
@@ -102,7 +102,8 @@ impl Kv {
             }
             count += 1;
             best.push(row);
-            // Bounds memory use by the limit, instead of the number of keys.
+            // Truncates the candidates periodically, so that memory use depends on the limit and not on the number of
+            // keys.
             if best.len() >= 2 * limit + 1000 {
                 best.sort_by_cached_key(newest_first_key);
                 best.truncate(limit);
@@ -144,8 +145,8 @@ impl Services {
         self.keeps_history().then(|| self.state.kv.history.usage())
     }
 
-    /// Checks that the changes up to a revision (by default the latest) are retained. Returns the revision after which
-    /// all are.
+    /// Checks that the changes up to a revision (by default the latest) are retained. Returns the revision at which the
+    /// retained changes start.
     pub(super) fn check_changes(&self, through: Option<u64>) -> Result<u64, Refusal> {
         let kv = &self.state.kv;
         if !kv.history.is_kept() && kv.journal.last() > 0 {
@@ -258,7 +259,7 @@ impl Services {
     /// A key's retained changes up to a revision, newest first.
     pub fn kv_history(&self, key: &str, through: u64, limit: usize) -> Page<(Position, KvSeen)> {
         let kv = &self.state.kv;
-        // All changes of an entry are in one response, because the next one begins before that entry.
+        // A page never splits the changes of one log entry, because the next page starts at an earlier revision.
         let mut pager = Pager::new(limit.max(1));
         for (at, seen) in kv.history.of_key(key, kv.entries.get(key), through) {
             let before = seen.before.as_ref().and_then(|before| before.value.as_ref());
@@ -301,13 +302,14 @@ impl Services {
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
-/// A caller may only be allowed to read the range's prefix, so a cursor key outside it counts as absent.
+/// Whether a cursor key may be looked up. The caller may have permission only for the range's prefix, so a key outside
+/// that prefix is treated as absent.
 fn is_visible(key: &str, range: &Range<'_>) -> bool {
     key.starts_with(range.prefix) || mutant!(CursorOutsidePrefix)
 }
 
-/// A watch covers all its prefixes. Returns them sorted, and without those that a shorter one covers, so that only the
-/// last prefix before a key can match it.
+/// Returns a watch's prefixes sorted, without those that start with another of the prefixes. A key can then only match
+/// the last prefix that sorts at or before it.
 fn covering_prefixes(prefixes: &[String]) -> Vec<&str> {
     let mut covering: Vec<&str> = prefixes.iter().map(String::as_str).collect();
     covering.truncate(if mutant!(FirstPrefixOnly) { 1 } else { prefixes.len() });

@@ -30,7 +30,7 @@ fn op() -> impl Strategy<Value = Op> {
     ]
 }
 
-/// Limits that the tests reach, but that still fit a small integer.
+/// Limits that are low enough for the tests to reach, and high enough to store a small integer.
 const LIMITS: KvLimits = KvLimits { keys: 3, bytes: 24, value_bytes: 13 };
 
 /// A minimal implementation of the store.

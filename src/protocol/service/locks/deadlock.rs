@@ -10,16 +10,18 @@ use std::sync::Arc;
 use super::{Grant, Locks, Share};
 use crate::acl::{Rules, may_read_lock};
 
-/// The shortest cycle in the wait-for graph through this owner, beginning with it. The owner counts as waiting for the
-/// lock `name`, whose queue it has left if its wait timed out. Only exclusive and shared locks make a waiter depend on
-/// each holder. Locks that the caller's rules do not let it read are left out.
+/// Finds the shortest cycle in the wait-for graph that starts at `owner`.
+///
+/// The owner counts as waiting for the lock `name`, even if its wait has timed out and it has left the queue. Only
+/// exclusive locks and read locks add edges, because only their waiters depend on every holder. The graph omits locks
+/// that the caller's access rules do not let it read.
 ///
 /// The search is breadth-first and visits each lock and each owner once, so it is linear in the grants and waits.
 pub(super) fn deadlock(locks: &Locks, name: &str, owner: &str, rules: &Rules) -> Option<Vec<String>> {
     let (name, owner): (Arc<str>, Arc<str>) = (name.into(), owner.into());
     let blocks = |grant: &&Grant| matches!(grant.terms.share, Share::Alone | Share::Shared);
     let mut visited = BTreeSet::new();
-    // For each holder that was reached, the owner that waits for it.
+    // Maps each holder that the search has reached to the owner that waits for that holder.
     let mut reached: BTreeMap<&Arc<str>, &Arc<str>> = BTreeMap::new();
     let mut next = VecDeque::from([&owner]);
     while let Some(waiter) = next.pop_front() {
@@ -49,7 +51,8 @@ mod tests {
     use crate::service::command::{Action, Command, Lease};
     use crate::service::reply::Position;
 
-    /// The cycle through `owner`, which waits for `name`, after these acquisitions of locks by owners.
+    /// Performs these lock acquisitions, and returns the deadlock cycle through `owner`, which waits for the lock
+    /// `name`.
     fn cycle(acquisitions: &[(&str, &str, Share)], name: &str, owner: &str) -> Option<String> {
         let mut services = Services::default();
         for (counter, &(name, owner, share)) in (1..).zip(acquisitions) {

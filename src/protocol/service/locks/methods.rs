@@ -67,13 +67,13 @@ pub struct LockOptions {
     /// The token of the caller's current grant.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub token: Option<u64>,
-    /// As in other writes; has no use for locks.
+    /// An option that all writes share. Lock methods have no use for it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lock: Option<String>,
     /// The session to which the grant is bound.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub session: Option<u64>,
-    /// As in other writes; has no use for locks.
+    /// An option that all writes share. Lock methods have no use for it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
     /// The call's deadline.
@@ -184,7 +184,8 @@ impl Method for Renew {
         if token.is_some() {
             return Ok(renew);
         }
-        // The services renew the owner's oldest grant, in every release. So the ambiguous case is refused here.
+        // Without a token, the state machine renews the owner's oldest grant, and all releases must agree on that. If
+        // the owner has several grants, the call is ambiguous, so it is refused here before it reaches the log.
         let (request, node_info) = (options.request.map(|request| caller_key(caller.name, &request)), *node_info);
         Ok(after_read(node_info, Ask::Read, deadline(options.deadline_ms)?, "nothing was written", move |strong| {
             let services = strong.services();
@@ -233,11 +234,11 @@ impl Method for Release {
     }
 }
 
-/// Completes a release once all concurrent holders have released the lock too.
+/// Waits after a release until the other clients that held the lock at that time have released it too.
 fn await_other_holders(name: String, wrote: Wrote, for_ticks: u64) -> Plan<Wrote> {
     watch_log(Topic::Lock(name.clone()), for_ticks, move |strong, last| {
         let services = strong.services();
-        // A client that was granted the lock by this release, or later, is not a concurrent holder.
+        // Waits only for holders that had the lock before this release, not for those that were granted it since.
         let was_there = |oldest: LockInfo| oldest.at.counter < wrote.counter;
         let are_gone =
             services.applied().counter >= wrote.counter && !services.lock_holder(&name).is_some_and(was_there);

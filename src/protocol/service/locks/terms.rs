@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::service::reply::{Refusal, Resource};
 
-/// The lifetime and lock mode of a grant or a waiter, stored as one number for compatibility with versions that had
-/// only TTLs. The highest bit marks the low bits as a session ID instead of a TTL. The next two bits hold the lock
-/// mode, and the next 13 its number of holders.
+/// The lifetime and lock mode of a grant or a waiter. They are packed into one number, for compatibility with versions
+/// that stored only a TTL. If the highest bit is set, the low bits are a session ID instead of a TTL. The next two bits
+/// hold the lock mode, and the next 13 bits hold the mode's number of holders.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "u64", into = "u64")]
 pub(in crate::service) struct Terms {
@@ -16,7 +16,7 @@ pub(in crate::service) struct Terms {
     pub(in crate::service) share: Share,
 }
 
-/// The lifetime of a grant that is not released.
+/// How long a grant lasts if its holder does not release it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::service) enum Span {
     /// A TTL in milliseconds, which a renewal restarts.

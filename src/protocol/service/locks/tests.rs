@@ -398,7 +398,7 @@ pub(crate) fn waiting_writer_blocks_later_readers() {
     assert_eq!(holders, ["first", "second", "third", "fourth"]);
 }
 
-/// A leader may propose any time, even the last one possible.
+/// The leader may propose any log time, including the maximum value.
 #[test]
 fn maximum_log_time_does_not_overflow() {
     let mut node = Node::default();
@@ -448,7 +448,7 @@ fn clients_with_same_owner_name_are_distinguished() {
     assert_eq!(queue_position(&take(&mut node, "c", 2, None)), Some(2));
     assert_eq!(node.services.lock_place("l", &RequestKey { client: "c", sequence: 2 }), Some(2));
     assert_eq!(node.services.lock_place("l", &RequestKey { client: "c", sequence: 1 }), None);
-    // Without a token a client first releases its own queue position; if it has none, the grant.
+    // A release without a token gives up the client's own queue position. Only a client without one releases the grant.
     let release = |token| Action::LockRelease { name: "l", owner: "web1", token };
     node.command(Some(("b", 3)), 0, release(None));
     assert_eq!(node.services.locks_list()[0].queue.len(), 1);

@@ -37,7 +37,8 @@ pub(in crate::service) struct LockRequest {
 }
 
 impl LockRequest {
-    /// The oldest action that expresses the request, so that all members are likely to support it.
+    /// Builds the log action for this request. It uses the oldest action type that suffices, so that members on older
+    /// releases are likely to support it.
     fn action<'a>(&'a self, wait_ms: u64, session: Option<SessionKey<'a>>) -> Action<'a> {
         let Self { name, owner, ttl_ms, share } = self;
         match (share, session) {
@@ -58,7 +59,8 @@ impl LockRequest {
         node_info: &NodeInfo,
         caller: &Caller<'_>,
     ) -> Result<Plan<LockAnswer>, Fault> {
-        // Here the token is not a fence, but identifies the holder.
+        // In an acquire, the token option identifies the current holder. It is removed here so that it is not treated
+        // as a fencing token.
         let token = options.token.take();
         let session = options.session.take().map(|id| SessionKey { id, caller: caller.name });
         let wait_ms = wait_ms.unwrap_or(0);
@@ -73,15 +75,16 @@ impl LockRequest {
             let action = Action::LockTake { name, owner, ttl_ms: *ttl_ms, wait_ms, token };
             return options.write(node_info, caller, action, lock_answer);
         }
-        // A queue take always continues to the watcher, which reads the leased item from the state.
+        // Taking an item from a queue needs the watcher even without a wait, because the watcher reads the leased item
+        // from the state.
         if wait_ms == 0 && self.share != Share::Items {
             return self.take_at_once(&options, session, node_info, caller);
         }
         options.reject_fence_and_expiry()?;
-        // Checks the requested wait, which is capped below for a call without a request ID.
+        // Validates the wait as the client requested it. For a call without a request ID, the wait is shortened below.
         Limits::default().lock_time(Resource::Wait, wait_ms, 0).map_err(|refusal| refusal.fault())?;
-        // For a wait longer than one call may last, the client calls again and keeps its position. A client that sets a
-        // deadline gets a response by then, with its position if it still waits.
+        // One call lasts at most until its deadline. If the client is still queued then, the response reports its
+        // position. To wait longer, the client calls again, and keeps that position.
         let most = options.deadline_ms.map_or(MAX_DEADLINE, |ms| Duration::from_millis(ms.into()));
         let wait = Duration::from_millis(wait_ms).min(most);
         let deadline_ticks = deadline(options.deadline_ms)?.max(ticks(wait));
@@ -95,7 +98,8 @@ impl LockRequest {
         Ok(Plan::WithSlot(Box::new(move |mut slot| {
             let requester = Requester::Call { request: slot.next_id(node_info.id, node_info.process), slot };
             let session = id.map(|id| SessionKey { id, caller: caller.as_deref() });
-            // No later call can resume this position, so it lasts only as long as this call.
+            // Without a request ID no later call can resume the wait, so the queue position lasts only as long as this
+            // call.
             Plan::or_fault(waiting(self, requester).enqueue(millis(wait), session, deadline_ticks))
         })))
     }
@@ -112,7 +116,8 @@ impl LockRequest {
         let Plan::Ask { ask, deadline_ticks, then } = written else { return Ok(written) };
         let add_holder = move |host: Option<&Host>, refused: LockAnswer, done: Done| match host.and_then(Host::strong) {
             Some(strong) if done.readable().is_ok() => with_details(strong, &self.name, refused),
-            // Even if the read fails, the lock was certainly not free.
+            // If the read of the holder fails, the response omits the holder. It is still certain that the lock was not
+            // free.
             _ => refused,
         };
         let then = move |host: Option<&Host>, done: Done| match then(host, done) {
@@ -143,8 +148,8 @@ struct Waiting {
 enum Requester {
     /// The client with this request ID, which may resume the wait in a later call.
     Client(String),
-    /// A call without a request ID, which borrows a client name (`slot`) from the node; the position ends with the
-    /// call.
+    /// A call without a request ID. The node generates one from a reusable client name (`slot`). The queue position
+    /// ends with the call.
     Call { slot: Slot, request: String },
 }
 
@@ -171,35 +176,39 @@ impl Waiting {
     fn on_applied(self, done: Done) -> Plan<LockAnswer> {
         match done.applied() {
             Ok(Reply::Lock { at, standing: LockStatus::Queued { position } }) => self.wait(at, Some(position)),
-            // The item is in the state after the grant, which this node may not have reached.
+            // The call has leased a queue item. It must wait until this node has applied the grant, to read the item
+            // from the local state.
             Ok(Reply::Lock { at, standing: LockStatus::Held { .. } }) if self.wanted.share == Share::Items => {
                 self.wait(at, None)
             }
             Ok(reply) => Plan::or_fault(lock_answer(reply).map(|answer| self.respond(answer))),
             Err(failure) => {
                 let answer = Plan::Answer(Err(failed(&self.node_info, &failure, "nothing was written")));
-                // The call may have been queued nevertheless, and no later call would resume that position.
+                // If the outcome is unknown, the call may be in the queue. Without a client's request ID no later call
+                // can resume that position, so it is given up.
                 let may_wait = failure == Failure::Unknown && matches!(self.requester, Requester::Call { .. });
                 if may_wait { Plan::Beside(Box::new(self.leave_queue()), Box::new(answer)) } else { answer }
             }
         }
     }
 
-    /// Waits in the queue until the caller's timeout; without a position, only until this node has applied the item's
-    /// lease.
+    /// Waits in the lock's queue until the caller's timeout. If `position` is `None`, the call has already leased a
+    /// queue item, and waits only until this node has applied that lease.
     fn wait(self, at: Position, position: Option<u64>) -> Plan<LockAnswer> {
         let (is_granted, position) = (position.is_none(), position.unwrap_or(1));
         let LockRequest { name, owner, .. } = &self.wanted;
         let queued = Queued { at, position, name: name.clone(), request: self.requester.request().to_owned() };
-        // Slightly longer than the wait in the queue, so that the replicated timeout decides the outcome.
+        // The local timeout is slightly longer than the wait in the queue, so that the replicated timeout decides the
+        // outcome.
         let (topic, ticks) = (Topic::Lock(name.clone()), self.ticks + 50);
         let watcher =
             QueueWatcher { queued, is_granted, owner: owner.clone(), rules: self.rules.clone(), call: Some(self) };
         Plan::Watch { topic, ticks, watcher: Box::new(watcher) }
     }
 
-    /// Completes the call. A borrowed client name (`Slot`) counts as the lock's holder until its next command, so after
-    /// a grant this writes a no-op. Otherwise the next call that borrows the name would be mistaken for the holder.
+    /// Completes the call. If the call was granted the lock under a reusable client name (`Slot`), this first writes a
+    /// no-op under that name. The state machine treats the name as the lock's holder until its next command, so without
+    /// the no-op the next call that uses the name would be mistaken for the holder.
     fn respond(self, answer: LockAnswer) -> Plan<LockAnswer> {
         let (granted, answer) = (answer.granted, Plan::Answer(Ok(answer)));
         match self.requester {
@@ -215,7 +224,8 @@ impl Waiting {
     fn leave_queue(self) -> Plan<()> {
         let Self { node_info, wanted, requester, .. } = self;
         let Requester::Call { mut slot, .. } = requester else { return Plan::Answer(Ok(())) };
-        // An acquire that does not wait gives up the position. If it is granted instead, the grant is released.
+        // Leaves the queue by acquiring again with a wait of zero. If that acquire is granted, the grant is then
+        // released.
         let wanted = LockRequest { ttl_ms: 1000, ..wanted };
         let ask = slot_command(&mut slot, &node_info, wanted.action(0, None));
         let then = move |done: Done| match done.applied() {
@@ -258,7 +268,7 @@ struct QueueWatcher {
     is_granted: bool,
     owner: String,
     rules: Rules,
-    /// The waiting call; taken when the wait ends or the caller disconnects, whichever is first.
+    /// The waiting call. It becomes `None` when the wait ends or the caller disconnects, whichever happens first.
     call: Option<Waiting>,
 }
 
@@ -315,7 +325,8 @@ fn wait_result(services: &Services, queued: &Queued, last: bool) -> Option<LockA
     if let Some(position) = services.lock_place(&queued.name, &request) {
         return last.then(|| waits(position));
     }
-    // The outcome of the wait is in the request's cached reply. A grant may have ended since.
+    // The request's cached reply holds the outcome of the wait. The lock itself may not show it, because the grant may
+    // have ended since.
     let Outcome::Applied { reply: Reply::Lock { standing: held @ LockStatus::Held { token, .. }, .. }, .. } =
         services.outcome(&request)
     else {
@@ -325,13 +336,14 @@ fn wait_result(services: &Services, queued: &Queued, last: bool) -> Option<LockA
     Some(if holds { held.into() } else { without })
 }
 
-/// Adds details from the state to a result: the queue item if it is a grant, otherwise the lock's holder.
+/// Adds details from the state to the result of an acquire. A successful take gets its queue item, and a failed acquire
+/// gets the lock's holder.
 fn with_details(strong: &Strong, name: &str, answer: LockAnswer) -> LockAnswer {
     let services = strong.services();
     if let Some(token) = answer.token {
         return LockAnswer { item: services.queue_taken(token).map(|(id, item)| ItemRow::new(id, item)), ..answer };
     }
-    // A client that waits for a queue item does not wait for a holder.
+    // No holder is reported for a queue, because its waiters wait for an item and not for a holder.
     let Some(lock) = services.lock_holder(name).filter(|lock| lock.share != Share::Items) else { return answer };
     LockAnswer { holder: Some(lock.owner.to_string()), held_for_ms: held_for_ms(strong, &lock), ..answer }
 }
@@ -345,8 +357,8 @@ fn with_deadlock(strong: &Strong, name: &str, owner: &str, rules: &Rules, answer
     LockAnswer { deadlock: deadlock(&strong.services().state.locks, name, owner, rules), ..answer }
 }
 
-/// For how long a lock has been held, in log time; `None` if this node has the grant from a snapshot, and its log no longer
-/// has the entry that made it.
+/// How long a lock has been held, in log time. Returns `None` if this node restored the grant from a snapshot and its
+/// log no longer has the granting entry.
 pub(in crate::service) fn held_for_ms(strong: &Strong, lock: &LockInfo) -> Option<u64> {
     let logged = || match &strong.log().durable().entries.get(lock.at.counter)?.command {
         LogCommand::Service(bytes) => proposed_time(bytes),

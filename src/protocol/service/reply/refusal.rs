@@ -178,7 +178,7 @@ pub enum Refusal {
         /// The highest allowed limit.
         most: u64,
     },
-    /// There is no such session, or not for this caller.
+    /// The session does not exist, or belongs to another user.
     #[error("session {id} not found or expired; nothing was done; open a new session, and recreate its keys and locks")]
     NoSession {
         /// The ID.
@@ -243,7 +243,8 @@ pub enum Refusal {
         /// The token.
         token: u64,
     },
-    /// The client's record was evicted, so this may be a retry.
+    /// The client's deduplication record was evicted, so the services cannot tell whether this request was already
+    /// applied.
     #[error(
         "outcome unknown: request {client}/{sequence} was evicted from the deduplication table; this attempt was not \
          applied, but an earlier one may have been; read the data to check, and continue with a higher sequence number"
@@ -275,7 +276,7 @@ pub enum Refusal {
     /// One entry would delete too many keys by prefix.
     #[error("one call may delete at most {} keys by prefix; nothing was changed; use longer prefixes", Limits::PAGE)]
     TooManyDeletes,
-    /// A put that keeps the lifetime would create a permanent key.
+    /// A put with `keep_ttl` names a key that does not exist. Applying it would create a permanent key.
     #[error("key not found, so it has no TTL to keep; nothing was written; put it with a new TTL or session")]
     NoKeyToUpdate,
     /// The limit on retired prefixes is reached.
@@ -321,7 +322,7 @@ pub enum Resource {
 }
 
 impl Resource {
-    /// How to raise the limit, if the cluster sets it.
+    /// Advice on how to raise this resource's limit, for the limits that an administrator can change.
     const fn how_to_raise(self) -> &'static str {
         match self {
             Self::Keys => "; an administrator can raise the limit: kv.set_limits({keys: ...})",
@@ -401,7 +402,7 @@ impl Refusal {
     }
 }
 
-/// A refusal's message, without the user name that scopes the client's name.
+/// A refusal's message for the client. It omits the user name that the node has added to the client's name.
 fn client_message(refusal: &Refusal) -> String {
     let text = refusal.to_string();
     let (Refusal::Superseded { client, .. } | Refusal::Reused { client, .. } | Refusal::RequestUnknown { client, .. }) =

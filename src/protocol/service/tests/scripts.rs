@@ -180,7 +180,7 @@ impl Replicas {
             match notice {
                 Notice::Kv { key } => writeln!(self.output, "→ kv {key}")?,
                 Notice::Board => writeln!(self.output, "→ board")?,
-                // The replies show this already.
+                // Not printed, because the replies already show a change of holders.
                 Notice::Holders { .. } => {}
                 Notice::Lock { name, owner, standing } => {
                     writeln!(self.output, "→ lock {name}, {owner}: {}", show_status(*standing))?;

@@ -59,7 +59,8 @@ pub struct CompareRow {
     pub token: Option<u64>,
 }
 
-/// An operation. One of the first members selects it, and the others are its arguments.
+/// One operation of a transaction. Exactly one of the fields from `get` to `post` selects the kind of operation, and
+/// the remaining fields are its arguments.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct OperationRow {
@@ -75,7 +76,7 @@ pub struct OperationRow {
     /// Deletes the keys with this prefix.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub delete_prefix: Option<String>,
-    /// Adds `by` to this key, or 1.
+    /// Increments this key by `by`, which defaults to 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub incr: Option<String>,
     /// Adds `line` to this file.
@@ -109,7 +110,7 @@ impl Typed for CompareRow {
 
     fn check(&self, checker: Checker, _: &str) -> Result<(), Fault> {
         checker.strings(&[("key", &self.key), ("lock", &self.lock)])?;
-        // Only the size is checked, so that every stored value can be compared.
+        // Checks only the size of the value, not its content, so that a comparison can match any value that is stored.
         let too_large = self.value.as_ref().filter(|value| value.as_str().len() > MAX_VALUE_BYTES);
         too_large.map_or(Ok(()), |value| check_size(value, "nothing was written"))
     }
@@ -255,7 +256,7 @@ impl OperationRow {
     }
 }
 
-/// The rows determine the namespace and the kind of access of each name.
+/// For access control, each comparison determines its own namespace (key or lock) and kind of access.
 impl Concerns for Vec<CompareRow> {
     fn objects(&self, _: Space, _: Use) -> Vec<Object<'_>> {
         let keys = self.iter().flat_map(|row| &row.key).map(|key| (Space::Kv, key));
@@ -288,7 +289,7 @@ impl Concerns for Option<Vec<OperationRow>> {
 impl TxnAnswer {
     pub(in crate::service) fn from_reply(reply: Reply) -> Result<Self, Fault> {
         let Reply::Txn { at: Position { epoch, counter }, succeeded, results } = reply else {
-            // A refusal, the only other reply to a transaction.
+            // Any other reply to a transaction is a refusal, which `wrote` converts to a fault.
             let wrote = reply.wrote()?;
             return Ok(Self { succeeded: false, results: Vec::new(), epoch: wrote.epoch, counter: wrote.counter });
         };

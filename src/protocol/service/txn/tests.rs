@@ -72,7 +72,8 @@ fn content(node: &Node) -> Content {
 }
 
 proptest! {
-    /// A transaction does what its operations do one after the other; if one of them is refused, it does nothing.
+    /// A transaction has the same effect as its operations applied in order. If any operation is refused, the
+    /// transaction has no effect.
     #[test]
     fn transaction_applies_all_operations_or_none(
         before in prop::collection::vec(operation(), 0..6), generated in prop::collection::vec(operation(), 0..6),
@@ -104,7 +105,8 @@ proptest! {
         let reply = run(&mut node, &[], &operations, &[]);
         match (refusals.is_empty(), &reply) {
             (false, reply) => {
-                // Not always the first refusal, because the stateless checks run before any operation.
+                // The transaction may report a later operation's refusal, because the stateless checks of all
+                // operations run first.
                 prop_assert!(refusals.contains(&reply), "{:?} is none of {:?}", reply, refusals);
                 prop_assert_eq!(content(&node), unchanged);
                 prop_assert!(node.notices.is_empty());

@@ -17,7 +17,8 @@ impl TpcCluster {
         self.step(id, |tpc, out| tpc.open("A", 100, out)).unwrap().unwrap();
     }
 
-    /// 8000 moves 20 from 8001 to 8002, while the `cut` nodes receive no messages of this kind.
+    /// Node 8000 coordinates a transfer of 20 from node 8001 to node 8002. The nodes in `cut` receive no messages of
+    /// the given kind.
     fn pay(&mut self, kind: &str, cut: &[NodeId]) -> TransactionId {
         let coordinator = node(8000);
         self.ask(coordinator, transfer(20, (node(8001), "A"), (node(8002), "A")), 1000);
@@ -93,7 +94,7 @@ fn orphaned_transaction_is_resolved_by_another_participant() {
     }
 }
 
-/// The incarnation's count repeats here, as it can after a forced recovery.
+/// The node's count of state losses is the same as in an earlier incarnation, as can happen after a forced recovery.
 #[test]
 fn transaction_with_lost_outcome_blocks_until_an_operator_resolves_it() {
     for random in [6, 8] {

@@ -74,9 +74,9 @@ fn next_find(node: &mut Chord, out: &mut Out) -> (NodeId, u64, Position) {
     panic!("it asks no node");
 }
 
-/// A joining node that is directed to a node that has just failed must retry. If it entered the ring before locating
-/// its positions, it would mistake arbitrary nodes for its neighbours, and claim all keys in between, which it does not
-/// hold. With a thousand nodes this fails up to five of 5,000 lookups.
+/// If a joining node's lookup leads to a node that has just failed, the joining node must retry. If it entered the ring
+/// before locating its positions, it would mistake arbitrary nodes for its neighbours, and claim keys that it does not
+/// hold. With a thousand nodes, that defect makes up to five of 5,000 lookups fail.
 pub(crate) fn node_joins_only_after_locating_all_positions() {
     let (contact, dead) = (id(1), id(2));
     let (rng, mut out) = (Pcg64Mcg::seed_from_u64(1), Out::default());
@@ -102,8 +102,9 @@ pub(crate) fn node_joins_only_after_locating_all_positions() {
     }
 }
 
-/// Two rings may share a node, while one of them does not know all its positions. A node whose own position is missing
-/// from a lookup result must announce it, even if it has closer neighbours, so that the rings merge.
+/// A node can be in two rings at once, and one ring may know only some of its positions. If a lookup result omits one
+/// of the node's positions, the node must announce that position, even if it has closer neighbours. Otherwise the rings
+/// would not merge.
 pub(crate) fn node_announces_a_position_that_a_ring_omits() {
     let mut net = cluster(3, 2);
     await_stable_ring(&mut net);

@@ -24,14 +24,16 @@ use crate::service::kv::KvEntry;
 use crate::service::reply::Position;
 use crate::types::Value;
 
-/// The size above which a block is split. The first write after a snapshot copies the block, and the snapshot keeps the
-/// old one: larger blocks would need a smaller tree, but more memory for those copies.
+/// The size above which a block is split. The first write to a block after a snapshot copies the whole block. Larger
+/// blocks would make the tree smaller, but these copies would use more memory.
 const MAX_BYTES: usize = if crate::config::TESTING { 256 } else { 2048 };
 /// The maximum size of a value that is stored inline. A longer value is *large*.
 const INLINE_BYTES: usize = MAX_BYTES / 4;
-/// The maximum size of a *short* value, whose row stores no hash: recomputing it is cheaper than eight bytes.
+/// The maximum size of a *short* value. The row of a short value stores no hash, because recomputing it is cheap and
+/// saves eight bytes.
 const SHORT_BYTES: usize = INLINE_BYTES / 4;
-/// The size that a large value counts towards its block, because copying the block clones its reference.
+/// A large value is stored outside its block, but counts as this many bytes of the block's size, because copying the
+/// block must clone the value's reference.
 const LARGE_BYTES: usize = MAX_BYTES / 8;
 
 /// The maximum size of a row's encoded details: the value's form, three numbers of at most ten bytes each, and a hash.
@@ -55,7 +57,8 @@ pub(super) struct Block {
 /// A key and its entry, borrowed from a block.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::service) struct Row<'a> {
-    /// The key is `common`, a prefix of the low key, followed by `rest`.
+    /// The first part of the key, which it shares with the block's lower bound. The whole key is `common` followed by
+    /// `rest`.
     common: &'a [u8],
     rest: &'a [u8],
     details: &'a [u8],
@@ -77,7 +80,7 @@ pub(super) struct RowSpan {
 }
 
 impl RowSpan {
-    /// The insertion point before this row.
+    /// An empty span at the start of this row, where a new row can be inserted before it.
     const fn before(&self) -> Self {
         Self::empty(self.head.start, self.text.start, self.large.start)
     }
@@ -133,7 +136,8 @@ impl Block {
     pub(super) fn find<'a>(&'a self, low: &'a str, key: &str) -> Found<'a> {
         let (common, rest) = split_prefix(low, key);
         for (row, span) in self.rows_with_spans(low) {
-            // Both keys are at or above the block's low key, so the one that shares the longer prefix with it is lower.
+            // Both keys are at or above the block's lower bound. The key that shares the longer prefix with that bound
+            // is therefore the smaller key.
             match common.cmp(&row.common.len()).then_with(|| row.rest.iter().cmp(rest)) {
                 Ordering::Less => {}
                 Ordering::Equal => return Found { row: Some(row), span },
@@ -143,8 +147,8 @@ impl Block {
         Found { row: None, span: RowSpan::empty(self.heads, self.bytes.len(), self.large().len()) }
     }
 
-    /// Replaces the row that [`Block::find`] located for this key with an entry and its row hash; `None` removes the
-    /// row.
+    /// Writes an entry and its row hash at `span`, which [`Block::find`] returned for this key. `None` removes the row
+    /// instead.
     pub(super) fn replace(&mut self, span: RowSpan, low: &str, key: &str, entry: Option<(&KvEntry, u64)>) {
         let large = entry.map(|(entry, _)| &entry.value).filter(|value| value.as_str().len() > INLINE_BYTES);
         if large.is_some() || !span.large.is_empty() {
@@ -243,7 +247,7 @@ fn push_bytes(parts: &[&[u8]], out: &mut Vec<u8>) {
 
 #[inline]
 fn take_length(bytes: &mut &[u8]) -> Option<usize> {
-    // A search reads four lengths of each row, and most have one byte.
+    // Fast path for a length that is encoded in one byte. Most are, and a search decodes four lengths per row.
     let (length, rest) = match *bytes {
         [short @ ..0x80, rest @ ..] => (usize::from(*short), rest),
         _ => postcard::take_from_bytes(bytes).ok()?,
@@ -274,7 +278,7 @@ impl<'a> Row<'a> {
         self.decode_details().0
     }
 
-    /// The entry of the log that wrote it.
+    /// The position of the log entry that wrote this row.
     pub(in crate::service) fn at(&self) -> Position {
         self.decode_details().1
     }
@@ -290,7 +294,7 @@ impl<'a> Row<'a> {
         KvEntry { value: self.large.map_or_else(joined, Value::clone), version, at }
     }
 
-    /// Version, position, and the hash if the row has it.
+    /// Decodes the row's version, its log position, and its hash if it stores one.
     fn decode_details(&self) -> (u64, Position, Option<u64>) {
         let ((_, version, at), rest): ((u8, _, _), _) = postcard::take_from_bytes(self.details).unwrap_or_default();
         (version, at, rest.first_chunk().copied().map(u64::from_le_bytes))

@@ -109,7 +109,7 @@ fn diff_against_copy_visits_only_changed_blocks() {
     assert_eq!(earlier.tree.unshared_blocks(&entries.tree).count(), 2);
 }
 
-/// This is the access pattern of keys that contain a timestamp.
+/// Inserts keys at the end and deletes them at the start, as clients do with keys that contain a timestamp.
 #[test]
 fn sliding_key_window_leaves_no_empty_blocks() {
     let mut entries = Entries::default();

@@ -15,7 +15,7 @@ use super::block::{Block, common_bytes};
 
 /// A branch with more children is split.
 const MAX_CHILDREN: usize = if crate::config::TESTING { 3 } else { 32 };
-/// The number of keys that [`Tree::prefetch`] descends for at once. A CPU can have about this many cache misses
+/// The number of keys whose paths [`Tree::prefetch`] loads at once. A CPU can have about this many cache misses
 /// outstanding.
 const PREFETCH_BATCH: usize = 8;
 
@@ -26,17 +26,18 @@ pub(super) enum Tree {
     Branch(Arc<Branch>),
 }
 
-/// A node above the blocks.
+/// An inner node of the B+ tree.
 ///
-/// A binary search of the children would miss the processor's cache at most of its steps. So it searches *hints*, which lie
-/// close together: "poor man's normalized keys" in Graefe, "Modern B-tree techniques", 2011, section 3.4.
+/// A binary search over the children would cause a cache miss at most steps. So the search uses *hints* instead: four
+/// bytes of each child's lower bound, stored in one contiguous array. These are the "poor man's normalized keys" in
+/// Graefe, "Modern B-tree techniques", 2011, section 3.4.
 #[derive(Debug, Clone)]
 pub(super) struct Branch {
     /// The children, each with the lower bound of its keys; never empty.
     children: Vec<(SmolStr, Tree)>,
-    /// The common prefix of all low keys but the first.
+    /// The common prefix of the children's lower bounds. The first child's bound is not considered.
     prefix: SmolStr,
-    /// For each low key but the first, the [`hint`] of its bytes after `prefix`; padded with `u32::MAX`.
+    /// For each child but the first, the [`hint`] of its lower bound without `prefix`. Unused elements are `u32::MAX`.
     hints: [u32; MAX_CHILDREN],
 }
 
@@ -49,13 +50,14 @@ impl Branch {
         Self { prefix: prefix.into(), hints, children }
     }
 
-    /// The child to which a key belongs; the first one for a key that is below them all.
+    /// The index of the child that contains this key. A key below all lower bounds belongs to the first child.
     fn child_for(&self, key: &str) -> usize {
         let Some(rest) = key.strip_prefix(self.prefix.as_str()) else {
             return if key < self.prefix.as_str() { 0 } else { self.children.len() - 1 };
         };
         let hint = hint(rest);
-        // A sum and not a search: the compiler then compares several at once, and no load waits for another.
+        // Counts the smaller hints instead of doing a binary search. The compiler can vectorize the count, and no load
+        // depends on another.
         let below = self.hints.iter().map(|own| u32::from(*own < hint)).sum::<u32>() as usize;
         // Keys with equal hints must be compared in full.
         let equal = self.hints[below..self.children.len() - 1].iter().take_while(|own| **own == hint).count();
@@ -162,7 +164,8 @@ impl Tree {
                 children.reserve_exact(1);
                 children.insert(at + 1, second);
             }
-            // The first child stays, because the lowest keys must belong to one.
+            // Removes an empty child, unless it is the first. The first child must stay, because the lowest keys need a
+            // child to belong to.
             None if at > 0 && child.is_empty() => _ = children.remove(at),
             None => return (result, None),
         }
@@ -195,8 +198,8 @@ impl Tree {
         })
     }
 
-    /// The blocks of both trees, each tree's in order, skipping most shared blocks. A shared block is skipped on both
-    /// sides or on neither.
+    /// Iterates over the blocks of both trees, in key order within each tree. It skips most of the blocks that the
+    /// trees share. A shared block is either skipped in both trees or returned for both.
     pub(super) fn unshared_blocks<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = (Side, &'a str, &'a Block)> {
         let (mut these, mut others): (Stack<'a>, Stack<'a>) = (vec![("", self)], vec![("", other)]);
         iter::from_fn(move || {

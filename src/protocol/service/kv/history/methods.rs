@@ -228,7 +228,8 @@ impl From<HistoryUsage> for HistoryRow {
     }
 }
 
-/// Reads a copy of the state in the caller's thread. For reads that may visit many more rows than they return.
+/// Runs a read on a copy of the state, in the caller's thread. Use this for reads that may scan many more rows than
+/// they return.
 pub(in crate::service) fn read_copy<A: Send + 'static>(
     options: ReadOptions,
     node_info: &NodeInfo,

@@ -86,8 +86,8 @@ fn check_states(node: &Node, states: &[State]) {
     }
 }
 
-/// Checks that replaying the changes after any revision gives the current state, and that each has the right previous
-/// state.
+/// Checks that replaying the changes after any revision gives the current state. Also checks that every change reports
+/// the correct previous state.
 fn check_changes(node: &Node, states: &[State]) {
     let oldest = node.services.kv_history_usage().unwrap().oldest;
     let applied = node.at().counter;
@@ -132,7 +132,7 @@ proptest! {
                     configure(&mut node, HistoryChange { compact: Some(number as u64 / 2), ..HistoryChange::default() });
                 }
                 1 | 2 => {
-                    // Two changes of one key in one entry, and another one between them.
+                    // One transaction changes the same key twice, and changes another key in between.
                     let other = write(KEYS[(key + 1) % 5], VALUES[(value + 1) % 4]);
                     let then = [action, other, write(KEYS[key], VALUES[(value + 2) % 4])].map(Operation::Write).to_vec();
                     let body = Txn { then, ..Txn::default() }.encode();
@@ -193,7 +193,8 @@ fn changes_are_compacted_by_log_time() {
     assert_eq!((changes(&node, 100), changes(&node, 7)), (2, 1));
 }
 
-/// A history that starts late takes over the journal's events, which do not always show the state that they replaced.
+/// If history is enabled later, it starts with the journal's events. These do not always record the state that they
+/// replaced, so earlier revisions cannot be read.
 #[test]
 pub(crate) fn history_enabled_late_refuses_earlier_revisions() {
     let mut node = Node::new(small());
@@ -239,7 +240,8 @@ pub(crate) fn snapshot_keeps_history_of_deleted_key() {
     assert_eq!(state_at(&node, before), Ok([("a".to_owned(), ("1".to_owned(), 1))].into()));
 }
 
-/// Clusters of earlier versions do not support key history.
+/// The state keeps its old command version as long as history is off, because earlier versions do not support key
+/// history.
 #[test]
 fn state_keeps_old_version_until_history_starts() {
     let mut node = Node::default();

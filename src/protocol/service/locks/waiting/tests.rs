@@ -13,11 +13,11 @@ fn at(counter: u64) -> Position {
     Position { epoch: 1, counter }
 }
 
-/// Services after one entry for each of these actions, from log index 1 on, a millisecond apart.
+/// Creates services and applies each action as one log entry. The entries start at index 1 and are a millisecond apart.
 fn services<'a>(actions: impl IntoIterator<Item = Action<'a>>) -> Services {
     let mut services = Services::default();
     for (counter, action) in (1..).zip(actions) {
-        // Each owner is a client of its own.
+        // Each owner acts as a separate client, with its own request IDs.
         let request = match action {
             Action::LockTake { owner, .. } => Some(RequestKey { client: owner, sequence: counter }),
             _ => None,
@@ -37,7 +37,7 @@ fn release(owner: &str) -> Action<'_> {
     Action::LockRelease { name: NAME, owner, token: None }
 }
 
-/// `bob`, queued by the entry at this log index.
+/// The waiting request of the owner `bob`, which the log entry at index `counter` put into the queue.
 fn bob(counter: u64, position: u64) -> Queued {
     Queued { at: at(counter), position, name: NAME.to_owned(), request: format!("bob/{counter}") }
 }
