@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn list_needs_rule_covering_whole_prefix() {
+    fn listing_a_prefix_needs_a_rule_for_the_whole_prefix() {
         let allows = |text: &str, name: &str, usage: Use| {
             rule(text).allows(&Object { space: Space::Kv, name: name.into(), usage })
         };

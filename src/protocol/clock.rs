@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn no_message_exhausts_a_clock() {
+    fn huge_received_counts_cannot_exhaust_a_clock() {
         let mut clocks = Clocks::new(node(1));
         clocks.receive(&format!("{MAX} 1:{MAX},2:{MAX},3:7").parse().unwrap());
         assert_eq!(clocks.now().to_string(), "1 1:1,3:7");

@@ -467,11 +467,11 @@ impl Eventual {
         if self.clock >= MAX_CLOCK {
             return Err(Refusal::Spent);
         }
-        Ok(self.issue(id, text.map(Arc::from), out))
+        Ok(self.issue_operation(id, text.map(Arc::from), out))
     }
 
     /// Persists a local operation, and propagates it.
-    fn issue(&mut self, id: Option<Stamp>, text: Option<Arc<str>>, out: &mut Out) -> Stamp {
+    fn issue_operation(&mut self, id: Option<Stamp>, text: Option<Arc<str>>, out: &mut Out) -> Stamp {
         let previous = self.board.durable().versions.of(self.id);
         let stamp = self.next_stamp();
         self.clock = self.clock.max(stamp.clock);
@@ -715,7 +715,7 @@ impl Eventual {
         let is_unsent = |stamp: Stamp| stamp.server == self.id && stamp.clock > covered;
         let unsent = durable.entries.iter().filter(|(_, entry)| is_unsent(entry.stamp));
         for (id, text) in unsent.map(|(id, entry)| (*id, entry.text.clone())).collect::<Vec<_>>() {
-            self.issue(Some(id), text, out);
+            self.issue_operation(Some(id), text, out);
         }
         // The advanced clock must survive a crash, or this node would reuse the lost stamps.
         self.board.cover(self.id, self.clock);
@@ -724,7 +724,7 @@ impl Eventual {
 
     /// Whether a peer has the same version vector but a different board. In that case one of the two nodes has lost
     /// state: its version vector includes operations that it no longer has.
-    fn disagrees_with(&self, peer: NodeId) -> bool {
+    fn has_diverged_from(&self, peer: NodeId) -> bool {
         let mine = self.progress();
         self.known.get(&peer).is_some_and(|have| have.versions == mine.versions && have.digest != mine.digest)
     }

@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_merge_keeps_the_winning_rows_up_to_the_end_of_the_shortest_page() {
+    fn merged_page_keeps_highest_rows_and_ends_with_the_shortest_page() {
         let next = Some(Name::Instance("c".into()));
         let short = Page { rows: vec![row("a", true, 1), row("c", false, 2)], next: next.clone(), ..Page::default() };
         let long = Page { rows: ["a", "b", "c", "d"].map(|name| row(name, false, 3)).into(), ..Page::default() };

@@ -174,7 +174,7 @@ pub fn quiet() {
 #[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]
 pub fn with<T>(mutant: Option<Mutant>, run: impl FnOnce() -> T) -> T {
-    set_during(&TESTED, mutant, run)
+    with_thread_local(&TESTED, mutant, run)
 }
 
 /// Runs a check with a defect, or without, and returns its error or the message of its panic.
@@ -196,10 +196,10 @@ pub fn failure(mutant: Option<Mutant>, check: impl FnOnce() -> Result<(), String
 /// Runs a simulation with these defects, on this thread.
 #[doc(hidden)]
 pub fn show<T>(mutants: &'static [Mutant], run: impl FnOnce() -> T) -> T {
-    set_during(&SHOWN, mutants, run)
+    with_thread_local(&SHOWN, mutants, run)
 }
 
-fn set_during<V: Copy, T>(variable: &'static LocalKey<Cell<V>>, value: V, run: impl FnOnce() -> T) -> T {
+fn with_thread_local<V: Copy, T>(variable: &'static LocalKey<Cell<V>>, value: V, run: impl FnOnce() -> T) -> T {
     /// Restores the previous value, even after a panic.
     struct Restore<V: Copy + 'static>(&'static LocalKey<Cell<V>>, V);
     impl<V: Copy> Drop for Restore<V> {

@@ -273,7 +273,7 @@ impl Services {
         }
         // The lock-acquiring actions differ only in their lock mode and lifetime.
         let mut take = |name, owner, wait_ms, lease: Lease<'_>, share| {
-            let (request, by) = dedup.identify(command.request);
+            let (request, by) = dedup.identify_lock_client(command.request);
             let terms = Terms { span: ext.sessions.span(&lease)?, share };
             locks.acquire(now, Acquire { name, owner, terms, wait_ms, request, by }, limits, ended)
         };
@@ -365,7 +365,7 @@ impl Services {
         let at = self.state.applied;
         for EndedWait { name, owner, request, standing } in ended.drain(..) {
             if let Some(request) = request {
-                self.state.dedup.amend(&request, Reply::Lock { at, standing });
+                self.state.dedup.update_cached_reply(&request, Reply::Lock { at, standing });
             }
             notices.push(Notice::Lock { name, owner, standing });
         }
@@ -581,7 +581,7 @@ impl Services {
     /// The queue item leased with this token, and its ID.
     #[must_use]
     pub fn queue_taken(&self, token: u64) -> Option<(u64, &Item)> {
-        self.state.locks.shared.items.taken(token)
+        self.state.locks.shared.items.leased_item(token)
     }
 
     /// The items of a queue after the item `after`, with their IDs.
@@ -606,13 +606,13 @@ impl Services {
     /// A request's position in the queue of a lock; `None` if the request is not waiting.
     #[must_use]
     pub fn lock_place(&self, name: &str, request: &RequestKey<'_>) -> Option<u64> {
-        self.state.locks.queue_position(name, &self.stored_id(request))
+        self.state.locks.queue_position(name, &self.stored_request_id(request))
     }
 
     /// The outcome of a request.
     #[must_use]
     pub fn outcome(&self, request: &RequestKey<'_>) -> Outcome {
-        self.state.dedup.outcome(&self.stored_id(request))
+        self.state.dedup.outcome(&self.stored_request_id(request))
     }
 
     /// Whether a command with this request ID would be deduplicated instead of applied.
@@ -627,7 +627,7 @@ impl Services {
 
     /// The ID under which the deduplication table stores a request. It normally includes the user name. It does not if
     /// the table only has the client's record from the first release, which stored no user names.
-    fn stored_id<'a>(&self, request: &RequestKey<'a>) -> RequestKey<'a> {
+    fn stored_request_id<'a>(&self, request: &RequestKey<'a>) -> RequestKey<'a> {
         let is_legacy = |client: &&str| self.last_request(client).is_some_and(|last| last.may_be_legacy);
         let legacy =
             request::unscoped(request.client).filter(is_legacy).filter(|_| self.last_request(request.client).is_none());

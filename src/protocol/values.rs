@@ -91,14 +91,14 @@ pub fn quoted(text: &str) -> String {
 
 /// Converts a result of [`unambiguous`] to that of [`shown`]; `None` if they are equal.
 pub(crate) fn unmarked(text: &str) -> Option<&str> {
-    unquoted(text).or_else(|| untagged(text))
+    unquoted(text).or_else(|| strip_type_tag(text))
 }
 
 fn unquoted(text: &str) -> Option<&str> {
     text.strip_prefix('"')?.strip_suffix('"').filter(|inner| is_ambiguous(inner))
 }
 
-fn untagged(text: &str) -> Option<&str> {
+fn strip_type_tag(text: &str) -> Option<&str> {
     ["base64(", "date("].iter().find_map(|tag| text.strip_prefix(tag))?.strip_suffix(')')
 }
 
@@ -109,7 +109,7 @@ fn is_ambiguous(text: &str) -> bool {
         || text.parse().is_ok_and(|int: i64| int.to_string() == text)
         || text.parse().is_ok_and(|double: f64| format!("{double:?}") == text)
         || [('"', '"'), ('[', ']'), ('{', '}')].into_iter().any(is_enclosed)
-        || untagged(text).is_some()
+        || strip_type_tag(text).is_some()
         || text.trim() != text
         || text.contains(char::is_control)
 }

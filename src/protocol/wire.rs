@@ -159,7 +159,7 @@ macro_rules! only_variants {
         }
 
         fn serialize_some<T: Serialize + ?Sized>(self, _: &T) -> Result<Self::Ok, Self::Error> {
-            Err(no_message())
+            Err(not_a_message())
         }
 
         fn serialize_newtype_struct<T: Serialize + ?Sized>(
@@ -167,18 +167,18 @@ macro_rules! only_variants {
             _: &'static str,
             _: &T,
         ) -> Result<Self::Ok, Self::Error> {
-            Err(no_message())
+            Err(not_a_message())
         }
 
     };
     ($($Output:ident: $($method:ident($($type:ty),*))+;)+) => {
         $($(fn $method(self $(, _: $type)*) -> Result<Self::$Output, Self::Error> {
-            Err(no_message())
+            Err(not_a_message())
         })+)+
     };
 }
 
-fn no_message<E: ser::Error>() -> E {
+fn not_a_message<E: ser::Error>() -> E {
     E::custom("not a protocol message")
 }
 

@@ -39,7 +39,7 @@ impl Eventual {
     pub(super) fn repair(&mut self, peer: NodeId, out: &mut Out) {
         if !self.repairs.contains_key(&peer) {
             self.next_repair += 1;
-            let (number, whole) = (self.next_repair, self.needs_full_state_from(peer) || self.disagrees_with(peer));
+            let (number, whole) = (self.next_repair, self.needs_full_state_from(peer) || self.has_diverged_from(peer));
             let repair = Repair { number, whole, target: None, after: None, received: BTreeSet::new() };
             self.repairs.insert(peer, repair);
         }

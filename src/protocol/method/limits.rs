@@ -117,10 +117,10 @@ impl Checker {
     /// Refuses a size above its limit.
     #[inline]
     pub(crate) fn size(self, name: &str, size: usize, unit: Unit) -> Result<(), Fault> {
-        if size <= LOWEST { Ok(()) } else { self.look_up(name, size, unit) }
+        if size <= LOWEST { Ok(()) } else { self.check_against_table(name, size, unit) }
     }
 
-    fn look_up(self, name: &str, size: usize, unit: Unit) -> Result<(), Fault> {
+    fn check_against_table(self, name: &str, size: usize, unit: Unit) -> Result<(), Fault> {
         let Limit { what, max, fault, .. } = Limit::of(self.0, name, unit);
         if size <= max {
             return Ok(());
@@ -150,7 +150,7 @@ mod tests {
     use crate::service::limits::Limits;
 
     #[test]
-    fn limits_match_service_defaults_and_none_is_below_lowest() {
+    fn limits_match_service_defaults_and_are_at_least_the_minimum() {
         let Limits { name_bytes, key_bytes, text_bytes, .. } = Limits::default();
         assert_eq!((NAME_BYTES, KEY_BYTES, TEXT_BYTES), (name_bytes, key_bytes, text_bytes));
         assert!(LIMITS.iter().all(|limit| limit.max >= LOWEST && limit.fault.definite));

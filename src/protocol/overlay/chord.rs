@@ -117,8 +117,9 @@ const SUSPECT_TICKS: u64 = 3 * PERIOD_TICKS;
 const JOINING_TICKS: u64 = 20;
 /// The response timeout, after which a node is suspected.
 const TIMEOUT_TICKS: u64 = 100;
-/// The number of stabilisation rounds between two checks for a split ring. Each check asks another member to look up
-/// one of this node's positions, in turn. Once two rings are linked at one position, stabilisation merges the rest.
+/// The number of stabilisation rounds between two checks for a split ring. Each check looks up one of this node's
+/// positions, in turn, starting at another member. Once two rings are linked at one position, stabilisation merges the
+/// rest.
 const RING_CHECK_ROUNDS: u64 = 4;
 /// The rounds between two replica comparisons; a change of owners triggers one at once.
 const COMPARE_ROUNDS: u64 = 4;
@@ -279,7 +280,7 @@ impl Chord {
             Message::Find { id, target, upkeep, silent } => self.on_find(from, id, target, upkeep, &silent, out),
             Message::Next { id, nearer, .. } => self.on_next(from, id, nearer, out),
             Message::Found { id, owners, .. } => self.on_found(from, id, owners, out),
-            Message::Outside { id, joining } => self.on_outside(from, id, joining, out),
+            Message::Outside { id, joining } => self.on_not_in_ring(from, id, joining, out),
             Message::Stabilise { of, by } => self.on_stabilise(from, of, by, out),
             Message::Neighbours { to, of, predecessor, successors } => {
                 self.on_neighbours(from, to, of, predecessor, successors, out);
@@ -328,7 +329,7 @@ impl Chord {
     }
 
     /// Schedules a wake-up for this tick.
-    fn due_at(&mut self, tick: u64) {
+    fn schedule_wakeup(&mut self, tick: u64) {
         self.due = self.due.min(tick);
     }
 
@@ -374,14 +375,14 @@ impl Chord {
                     self.check_from_outside(index, out);
                 }
                 if index == 0 && self.now > self.joined_at + storage::LEASE_TICKS {
-                    self.hand_over(out);
+                    self.hand_off_keys(out);
                 }
             }
             Phase::Leaving { waiting, deadline } => {
                 if *deadline <= self.now {
                     fail_all(waiting.drain(..), "the key handoff is still in progress (see dht.ring)", out);
                 }
-                self.hand_over(out);
+                self.hand_off_keys(out);
             }
             Phase::Left => {}
         }
@@ -403,12 +404,12 @@ impl Chord {
         }
     }
 
-    fn send_outside(&self, to: NodeId, id: Option<u64>, out: &mut Out) {
+    fn send_not_in_ring(&self, to: NodeId, id: Option<u64>, out: &mut Out) {
         let joining = matches!(self.phase, Phase::Joining { .. });
         out.send(to, Message::Outside { id, joining });
     }
 
-    fn on_outside(&mut self, from: NodeId, id: Option<u64>, joining: bool, out: &mut Out) {
+    fn on_not_in_ring(&mut self, from: NodeId, id: Option<u64>, joining: bool, out: &mut Out) {
         if let (Phase::Joining { defers, .. }, true) = (&mut self.phase, joining && from < self.me) {
             *defers = true;
         }
@@ -438,7 +439,7 @@ impl Chord {
     fn join_positions(&mut self) {
         self.phase = Phase::Joining { pause: 0, defers: false };
         self.next_turn = self.now + 1;
-        self.due_at(self.next_turn);
+        self.schedule_wakeup(self.next_turn);
         self.virtuals.iter_mut().for_each(|table| *table = VirtualNode::new(table.at));
     }
 
@@ -477,7 +478,7 @@ impl Chord {
         self.phase = Phase::Leaving { waiting: vec![request], deadline };
         self.announce_leave(out);
         debug!("{} is leaving the ring, with {} keys to hand off", self.me, self.items.len());
-        self.hand_over(out);
+        self.hand_off_keys(out);
     }
 
     /// Responds to a join or leave request.
@@ -510,7 +511,7 @@ impl Chord {
         }
         let until = self.now + TIMEOUT_TICKS;
         self.virtuals[index].asked = Some((successor, until));
-        self.due_at(until);
+        self.schedule_wakeup(until);
         self.send_to(successor.node, Message::Stabilise { of: successor.at, by }, out);
     }
 
@@ -527,7 +528,7 @@ impl Chord {
 
     fn on_stabilise(&mut self, from: NodeId, of: Position, by: Point, out: &mut Out) {
         if self.phase != Phase::Joined {
-            return self.send_outside(from, None, out);
+            return self.send_not_in_ring(from, None, out);
         }
         let Some(index) = self.virtuals.iter().position(|table| table.at == of) else {
             return out.ignore(from, "this node has no virtual node at that position");

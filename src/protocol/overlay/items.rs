@@ -158,7 +158,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn size_accounting() {
+    fn put_and_delete_update_the_byte_count() {
         stored_bytes_are_tracked();
     }
 

@@ -89,7 +89,7 @@ impl WatchCursor {
         if self.counter > strong.applied() {
             return Relation::Ahead;
         }
-        if strong.services().skipped(self.counter).is_some() {
+        if strong.services().revision_after_gap(self.counter).is_some() {
             return Relation::Foreign;
         }
         let known = strong.log().durable().entries.hash_at(self.counter);

@@ -172,7 +172,7 @@ impl ClientTable {
 
     /// Identifies a client that acquires a lock. Returns its stored request ID, and the fencing token in its last
     /// cached reply. With that token the client is recognized as the holder, even if it never received the reply.
-    pub(super) fn identify(&self, request: Option<RequestKey<'_>>) -> (Option<Request>, By) {
+    pub(super) fn identify_lock_client(&self, request: Option<RequestKey<'_>>) -> (Option<Request>, By) {
         let by = By::Client { known_token: request.and_then(|request| self.last_token(request.client)) };
         (request.map(|RequestKey { client, sequence }| Request { client: Arc::from(client), sequence }), by)
     }
@@ -265,7 +265,7 @@ impl ClientTable {
     }
 
     /// Replaces the cached reply of a request whose wait has ended, if it is still the client's last request.
-    pub(super) fn amend(&mut self, request: &Request, reply: Reply) {
+    pub(super) fn update_cached_reply(&mut self, request: &Request, reply: Reply) {
         if let Some(record) = self.clients.get(&request.client).filter(|record| record.sequence == request.sequence) {
             self.put(Arc::clone(&request.client), ClientRecord { reply, ..record.clone() });
         }

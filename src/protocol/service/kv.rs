@@ -294,12 +294,12 @@ impl Kv {
 
     /// The number of keys bound to a session.
     pub(super) fn session_keys(&self, id: u64) -> u64 {
-        self.lifetimes.of_session(id).count() as u64
+        self.lifetimes.bound_to_session(id).count() as u64
     }
 
     /// Deletes the keys bound to a session.
     pub(super) fn end_session(&mut self, at: Position, id: u64, limits: &Limits, notices: &mut Vec<Notice>) {
-        let keys: Vec<_> = self.lifetimes.of_session(id).map(Arc::clone).collect();
+        let keys: Vec<_> = self.lifetimes.bound_to_session(id).map(Arc::clone).collect();
         keys.iter().for_each(|key| _ = self.delete(at, key, limits, notices));
     }
 

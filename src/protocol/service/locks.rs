@@ -198,7 +198,7 @@ impl Locks {
             check_limit(Resource::Locks, self.grant_count() + 1, limits.locks)?;
             return answer(self.grant(now, name, owner, call.terms));
         }
-        let contradiction = self.modes(&name).find(|other| other.contradicts(share));
+        let contradiction = self.modes(&name).find(|other| other.has_other_holder_count(share));
         if let Some(has) = contradiction {
             return Err(Refusal::OtherShare { name, has, wanted: share });
         }
@@ -361,7 +361,7 @@ impl Locks {
     /// Grants a lock to as many waiters from the front of its queue as may hold it now.
     fn grant_waiters(&mut self, now: Now, name: &Arc<str>, ended: &mut Vec<EndedWait>) {
         loop {
-            let next = self.grantable(name);
+            let next = self.grantable_tickets(name);
             if next.is_empty() {
                 return;
             }
@@ -470,7 +470,7 @@ impl Locks {
     }
 
     /// The tickets of the waiters that can be granted the lock now: the first waiter, or a barrier's whole group.
-    fn grantable(&self, name: &Arc<str>) -> Vec<u64> {
+    fn grantable_tickets(&self, name: &Arc<str>) -> Vec<u64> {
         let first = self.waiters(name).next().map(|(_, waiter)| waiter.terms.share);
         let Some(share) = first.filter(|share| self.has_capacity(name, *share)) else { return Vec::new() };
         let count = usize::try_from(group_size(share)).unwrap_or(usize::MAX);
@@ -669,7 +669,7 @@ impl Locks {
 
     /// Ending a session ends its waits, and then its grants.
     pub(super) fn end_session(&mut self, now: Now, id: u64, ended: &mut Vec<EndedWait>) {
-        let (waits, grants) = self.index.of_session(id);
+        let (waits, grants) = self.index.bound_to_session(id);
         if !mutant!(SessionLeavesPlaces) {
             self.cancel_waits(now, &waits, ended);
         }

@@ -107,7 +107,7 @@ impl Items {
     }
 
     /// The item leased with this token, and its ID.
-    pub(super) fn taken(&self, token: u64) -> Option<(u64, &Item)> {
+    pub(super) fn leased_item(&self, token: u64) -> Option<(u64, &Item)> {
         let item_key = self.index.taken.get(&token)?;
         Some((item_key.1, self.rows.get(item_key)?))
     }

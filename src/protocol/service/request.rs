@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_id_is_a_client_and_a_number() {
+    fn request_id_parses_as_client_name_and_sequence_number() {
         for (text, client, sequence) in [
             ("printer-3/17", "printer-3", 17),
             ("a/0", "a", 0),
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_request_id_is_a_bad_option() {
+    fn malformed_request_id_fails_with_bad_option_fault() {
         for text in ["", "/", "a", "a/", "/1", "a/-1", "a/1.0", "a/ 1", "a/x", "a/18446744073709551616", "17"] {
             let fault = request_key(text).unwrap_err();
             assert_eq!(fault.code, BAD_OPTION.code, "{text}");

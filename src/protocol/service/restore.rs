@@ -71,11 +71,11 @@ impl Services {
         let mut ended = Vec::new();
         self.state.locks.expire(Now { time_ms: u64::MAX, ..self.now() }, u64::MAX, &mut ended);
         self.complete_waits(&mut ended, &mut Vec::new());
-        self.skip_to(number);
+        self.advance_sequences_to(number);
     }
 
     /// If a restore has skipped this revision, the first revision after the gap.
-    pub(crate) fn skipped(&self, counter: u64) -> Option<u64> {
+    pub(crate) fn revision_after_gap(&self, counter: u64) -> Option<u64> {
         self.state.kv.gaps.iter().find(|gap| gap.after < counter && counter < gap.before).map(|gap| gap.before)
     }
 }
@@ -84,7 +84,7 @@ impl Services {
 
 impl Services {
     /// A restored cluster reuses no number that the old cluster may have issued: all sequences skip to `number`.
-    fn skip_to(&mut self, number: u64) {
+    fn advance_sequences_to(&mut self, number: u64) {
         let (after, before) = (self.state.applied.counter, number.max(self.highest_number() + 1));
         if !mutant!(RestoreReusesNumbers) {
             let state = &mut *self.state;

@@ -228,7 +228,7 @@ proptest! {
     /// Compares three replicas of one log: one is repeatedly restored from its snapshot, one never is, and one is
     /// cloned midway.
     #[test]
-    fn replicas_are_equal(log in any_log(), snapshots in any::<u64>(), cloned_at in 0..60_usize) {
+    fn restored_replicas_stay_equal(log in any_log(), snapshots in any::<u64>(), cloned_at in 0..60_usize) {
         let (mut one, mut other) = (Node::with_small_limits(), Node::with_small_limits());
         let mut clone = None;
         for (number, bytes) in log.iter().enumerate() {
@@ -335,7 +335,7 @@ proptest! {
 }
 
 #[test]
-fn other_versions_are_refused() {
+fn unknown_format_versions_are_refused() {
     let mut node = Node::default();
     let mut bytes = Command { request: None, time_ms: 5, author: 1, action: Action::BoardPost { text: "x" } }.encode();
     bytes[0] += 1;
@@ -358,7 +358,7 @@ fn empty_entry_only_advances_position() {
 /// The state hash is part of the snapshot format, and must be the same in every run and build. If the hash has to
 /// change, the snapshot's version must change too.
 #[test]
-fn hash_is_stable() {
+fn state_hash_matches_its_recorded_value() {
     let mut node = Node::default();
     node.run(Action::KvPut { key: "k", value: "<int>5</int>", fence: None });
     node.run(Action::LockAcquire { name: "l", owner: "o", ttl_ms: 10, wait_ms: 0 });

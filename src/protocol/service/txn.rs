@@ -219,11 +219,11 @@ impl Services {
         let Txn { compare, then, otherwise } = txn;
         let keys = compare.iter().filter_map(Comparison::key).chain(then.iter().filter_map(Operation::key));
         self.state.kv.prefetch(keys);
-        let succeeded = self.all_hold(&compare);
+        let succeeded = self.all_comparisons_hold(&compare);
         let operations = branch(succeeded, then, otherwise);
         // Copies the tables for a rollback only if needed. A single operation needs no copy, because it changes nothing
         // if it is refused.
-        let (state, may_fail) = (&self.state, operations.len() > 1 && !self.cannot_fail(&operations));
+        let (state, may_fail) = (&self.state, operations.len() > 1 && !self.cannot_be_refused(&operations));
         let undo = may_fail.then(|| (state.kv.clone(), state.board.clone(), state.files.clone(), notices.len()));
         let (mut results, mut read, mut deleted) = (Vec::with_capacity(operations.len()), 0, 0);
         for operation in operations {
@@ -249,7 +249,7 @@ impl Services {
     }
 
     /// Whether none of these operations can be refused: they only put and delete keys, and all values fit the limits.
-    fn cannot_fail(&self, operations: &[Operation<'_>]) -> bool {
+    fn cannot_be_refused(&self, operations: &[Operation<'_>]) -> bool {
         let puts = operations.iter().filter_map(|operation| match *operation {
             Operation::Write(Action::KvPut { key, value, .. }) => Some((key, value)),
             _ => None,
@@ -290,7 +290,7 @@ fn branch<T>(succeeded: bool, then: T, otherwise: T) -> T {
 
 impl Services {
     /// A transaction succeeds if and only if all its comparisons hold.
-    fn all_hold(&self, comparisons: &[Comparison<'_>]) -> bool {
+    fn all_comparisons_hold(&self, comparisons: &[Comparison<'_>]) -> bool {
         comparisons.iter().all(|comparison| self.evaluate(comparison)) || mutant!(TxnComparesNothing)
     }
 

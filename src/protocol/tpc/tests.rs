@@ -194,7 +194,7 @@ fn transactions_older_than_all_retained_records_count_as_ended() {
 
 /// On a full disk the ID's reservation may be unsaved, so a later transaction could commit under the same ID.
 #[test]
-pub(crate) fn a_full_disk_hides_the_id_of_an_aborted_transaction() {
+pub(crate) fn abort_on_a_full_disk_omits_the_transaction_id() {
     let id: TransactionId = "3.8000".parse().unwrap();
     let refusal = Refusal { account: "A".into(), reason: Reason::Busy };
     for aborted in [Failure::Refused(id, id.coordinator, refusal), Failure::Unavailable(id, vec![id.coordinator])] {

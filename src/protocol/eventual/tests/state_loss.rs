@@ -72,7 +72,7 @@ fn different_boards_with_equal_version_vectors_converge() {
 }
 
 #[test]
-fn recovery_does_not_wait_for_operations_that_every_holder_has_lost() {
+fn recovery_does_not_wait_for_operations_lost_on_all_nodes() {
     let mut world = BoardCluster::with_nodes(2, Options::default());
     let [one, two] = world.ids().try_into().unwrap();
     world.act(one, |board, out| board.post("before", out)).unwrap();

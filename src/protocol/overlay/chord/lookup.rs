@@ -173,8 +173,8 @@ impl Chord {
         self.begin_lookup(lookup, out);
     }
 
-    /// Checks for a split ring: asks another member to look up the position of one of this node's virtual nodes. If
-    /// both nodes are in the same ring, the result is that virtual node, followed by its successors.
+    /// Checks for a split ring: looks up the position of one of this node's virtual nodes, starting at another member.
+    /// If both nodes are in the same ring, the result is that virtual node, followed by its successors.
     pub(super) fn check_from_outside(&mut self, index: usize, out: &mut Out) {
         let target = self.virtuals[index].at;
         self.look_up_from_outside(target, Purpose::Outside { index }, out);
@@ -234,7 +234,7 @@ impl Chord {
         out: &mut Out,
     ) {
         if self.phase != Phase::Joined {
-            return self.send_outside(from, Some(id), out);
+            return self.send_not_in_ring(from, Some(id), out);
         }
         if silent.len() > MAX_SILENT {
             return out.ignore(from, "too many unresponsive nodes listed");
@@ -315,7 +315,7 @@ impl Chord {
                 let silent =
                     self.suspects.keys().copied().filter(|node| *node != point.node).take(MAX_SILENT).collect();
                 out.send(point.node, Message::Find { id, target: lookup.target, upkeep, silent });
-                self.due_at(until);
+                self.schedule_wakeup(until);
             }
             None => self.fail_lookup(id, out),
         }

@@ -123,7 +123,7 @@ impl Chord {
         };
         let target = operation.key().position();
         self.operations.insert(id, operation);
-        self.due_at(self.now);
+        self.schedule_wakeup(self.now);
         self.start_attempt(id, target, out);
     }
 
@@ -197,7 +197,7 @@ impl Chord {
 
     pub(super) fn on_fetch(&self, from: NodeId, id: u64, key: &Key, out: &mut Out) {
         if self.phase == Phase::Left {
-            return self.send_outside(from, Some(id), out);
+            return self.send_not_in_ring(from, Some(id), out);
         }
         let version = self.items.version(key).cloned();
         let room = version.is_some() || self.items.len() < crate::overlay::items::MAX_KEYS;
@@ -376,7 +376,7 @@ impl Chord {
 
     pub(super) fn on_compare(&mut self, from: NodeId, behind: Position, to: Position, digest: Digest, out: &mut Out) {
         if matches!(self.phase, Phase::Leaving { .. } | Phase::Left) {
-            return self.send_outside(from, None, out);
+            return self.send_not_in_ring(from, None, out);
         }
         let until = self.now + LEASE_TICKS;
         if self.leases.len() >= MAX_LEASES {
@@ -461,7 +461,7 @@ impl Chord {
 
     pub(super) fn on_copies(&mut self, from: NodeId, id: Option<u64>, items: Vec<Item>, out: &mut Out) {
         if matches!(self.phase, Phase::Leaving { .. } | Phase::Left) {
-            return self.send_outside(from, id, out);
+            return self.send_not_in_ring(from, id, out);
         }
         if items.len() > MAX_ITEMS {
             return out.ignore(from, "too many copies in one message");
@@ -492,7 +492,7 @@ impl Chord {
     }
 
     /// Hands off keys that belong to other nodes; a leaving node hands off all.
-    pub(super) fn hand_over(&mut self, out: &mut Out) {
+    pub(super) fn hand_off_keys(&mut self, out: &mut Out) {
         let leaves = matches!(self.phase, Phase::Leaving { .. });
         if self.items.is_empty() && leaves {
             return self.complete_leave(out);
@@ -525,7 +525,7 @@ impl Chord {
             self.handed_over += 1;
         }
         if matches!(self.phase, Phase::Leaving { .. }) {
-            self.hand_over(out);
+            self.hand_off_keys(out);
         }
     }
 }

@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn one_lookup_sets_all_fingers_that_start_before_its_result() {
+    fn lookup_result_sets_every_finger_whose_start_precedes_it() {
         let me = NodeId::new(1).unwrap();
         let mut table = VirtualNode::new(Position(100));
         table.set_list(me, [point(100 + (1 << 50), 2)], 3);

@@ -144,7 +144,7 @@ fn retry_through_another_node_is_deduplicated() {
 /// A request is never applied twice, as long as fewer than [`Limits::tombstones`] other clients were evicted after the
 /// client that made it. Also, `outcome` never reports an applied request as not applied.
 #[test]
-fn tombstones_are_bounded_and_evicted_requests_never_count_as_unapplied() {
+fn evicted_requests_are_never_reported_as_unapplied() {
     let (mut node, limits) = (Node::new(small()), small());
     let mut first = Command { request: None, time_ms: 0, author: 1, action: Action::Expire }.encode();
     raise(&mut first);

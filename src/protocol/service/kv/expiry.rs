@@ -52,7 +52,7 @@ impl Lifetimes {
     }
 
     /// The keys bound to a session, in order.
-    pub(super) fn of_session(&self, id: u64) -> impl Iterator<Item = &Arc<str>> {
+    pub(super) fn bound_to_session(&self, id: u64) -> impl Iterator<Item = &Arc<str>> {
         let lifetime = Lifetime::Session(id);
         self.ends.range((lifetime, Arc::from(""))..).take_while(move |(of, _)| *of == lifetime).map(|(_, key)| key)
     }

@@ -206,7 +206,7 @@ impl History {
         }
         self.is_kept = true;
         self.dropped = journal.dropped();
-        self.oldest = first_readable(self.dropped, at);
+        self.oldest = first_readable_revision(self.dropped, at);
         let mut known: OrdMap<Arc<str>, KvEntry> = OrdMap::new();
         for (at, event) in initial_changes(journal) {
             let before = known.remove(&event.key);
@@ -229,7 +229,7 @@ impl History {
     pub(super) fn count_new_values(&mut self) {
         self.counts_new_values = true;
         self.bytes = self.changes.iter().map(|(_, change)| change.bytes(true)).sum();
-        self.shrink();
+        self.compact_to_size_limit();
     }
 
     /// Changes the limits, and compacts up to the requested revision.
@@ -242,7 +242,7 @@ impl History {
             self.dropped = self.dropped.max(through);
             self.oldest = self.oldest.max(through);
         }
-        self.shrink();
+        self.compact_to_size_limit();
     }
 
     /// Adds a change.
@@ -260,11 +260,11 @@ impl History {
         self.bytes += change.bytes(self.counts_new_values);
         self.last = (at.counter, number);
         self.changes.insert(self.last, change);
-        self.shrink();
+        self.compact_to_size_limit();
     }
 
     /// Compacts the oldest changes, until the rest fits the size limit.
-    fn shrink(&mut self) {
+    fn compact_to_size_limit(&mut self) {
         while self.bytes > self.limits.history_bytes && self.compact_first() {}
     }
 
@@ -308,7 +308,7 @@ impl History {
     }
 
     /// The changes of a key in one entry, the last one first.
-    fn changes_in<'a>(&'a self, counter: u64, key: &str) -> impl Iterator<Item = &'a Change> {
+    fn changes_in_entry<'a>(&'a self, counter: u64, key: &str) -> impl Iterator<Item = &'a Change> {
         let of_entry = self.changes.range((counter, 0)..=(counter, u32::MAX)).rev().map(|(_, change)| change);
         of_entry.filter(move |change| *change.event.key == *key)
     }
@@ -317,14 +317,14 @@ impl History {
     pub(super) fn at<'a>(&'a self, key: &str, present: Option<Row<'a>>, revision: u64) -> Option<Stored<'a>> {
         let (mut state, mut counter) = (present.map(Stored::Present), self.last_change(key, present));
         while must_undo(counter, revision) {
-            let first = self.changes_in(counter, key).last()?;
+            let first = self.changes_in_entry(counter, key).last()?;
             (state, counter) = (self.state_before(counter, first).map(Stored::Replaced), first.previous());
         }
         state
     }
 
     /// A key's retained changes up to a revision, newest first.
-    pub(super) fn of_key<'a>(
+    pub(super) fn changes_of_key<'a>(
         &'a self,
         key: &'a str,
         present: Option<Row<'_>>,
@@ -332,13 +332,13 @@ impl History {
     ) -> impl Iterator<Item = (Position, KvSeen)> + use<'a> {
         let latest = Some(self.last_change(key, present)).filter(|counter| *counter > self.dropped);
         let entries = iter::successors(latest, move |counter| {
-            let previous = self.changes_in(*counter, key).last()?.previous();
+            let previous = self.changes_in_entry(*counter, key).last()?.previous();
             Some(previous).filter(|counter| *counter > self.dropped)
         });
         let changes = entries.filter(move |counter| *counter <= through);
         changes.flat_map(move |counter| {
             let seen = move |change: &Change| (Position { epoch: change.epoch, counter }, change.to_event(true));
-            self.changes_in(counter, key).map(seen)
+            self.changes_in_entry(counter, key).map(seen)
         })
     }
 
@@ -355,7 +355,7 @@ impl History {
         let oldest = if with_values { self.dropped.max(self.oldest) } else { self.dropped };
         check_retained(since, oldest)?;
         let mut page = Pager::new(limit);
-        let rows = self.changes.range((first_unseen(since), 0)..);
+        let rows = self.changes.range((first_unseen_revision(since), 0)..);
         for (scanned, ((counter, number), change)) in rows.enumerate() {
             if scanned >= MAX_SCANNED && *number == 0 {
                 return Ok(page.until(counter - 1));
@@ -396,7 +396,7 @@ impl History {
 
 /// The oldest readable revision of a history that starts in the entry `at`. Earlier states can be reconstructed only if
 /// the journal has dropped no event.
-fn first_readable(dropped: u64, at: Position) -> u64 {
+fn first_readable_revision(dropped: u64, at: Position) -> u64 {
     if dropped == 0 || mutant!(PastBeginsTooEarly) { dropped } else { at.counter }
 }
 
@@ -412,7 +412,7 @@ fn must_undo(changed: u64, revision: u64) -> bool {
 }
 
 /// A watcher gets each change once: it has seen the revision `since`, and resumes with the next.
-fn first_unseen(since: u64) -> u64 {
+fn first_unseen_revision(since: u64) -> u64 {
     since.saturating_add(u64::from(!mutant!(ToldAgain)))
 }
 
@@ -442,12 +442,12 @@ impl History {
     /// A key's state before an entry: the state that the entry's first change to the key replaced. States in the middle
     /// of a transaction are never visible.
     fn state_before<'a>(&'a self, revision: u64, first: &'a Change) -> Option<&'a KvEntry> {
-        let last = || self.changes_in(revision, &first.event.key).next();
+        let last = || self.changes_in_entry(revision, &first.event.key).next();
         Some(first).filter(|_| !mutant!(PastWithinTxn)).or_else(last)?.before.as_ref()
     }
 
     /// The deleted keys from a bound on, in order. A list at an earlier revision must consider them too.
-    pub(super) fn deleted_from<'a>(&'a self, from: Bound<&str>) -> impl Iterator<Item = &'a str> {
+    pub(super) fn deleted_keys_from<'a>(&'a self, from: Bound<&str>) -> impl Iterator<Item = &'a str> {
         let deleted = self.deleted.range::<_, str>((from, Bound::Unbounded));
         deleted.map(|(key, _)| &**key).filter(|_| !mutant!(PastWithoutDeleted))
     }

@@ -265,7 +265,7 @@ fn list_at(services: &Services, prefix: &str, options: &KeyOptions) -> Result<Li
         let count = services.kv_count(&range, after, revision);
         count.map(|count| Listed { count: Some(count), ..Listed::default() })
     } else if let Some(delimiter) = &options.delimiter {
-        services.kv_level(&range, after, delimiter, revision, most).map(|page| Listed::of_level(page, options))
+        services.kv_list_directory(&range, after, delimiter, revision, most).map(|page| Listed::of_level(page, options))
     } else {
         let page = if options.newest == Some(true) {
             services.kv_newest(&range, after, revision, most)

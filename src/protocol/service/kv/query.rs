@@ -48,7 +48,7 @@ pub(super) enum Child {
 }
 
 /// The lowest string that is greater than every string with this prefix, if there is one.
-fn past_prefix(prefix: &str) -> Option<String> {
+fn prefix_upper_bound(prefix: &str) -> Option<String> {
     let mut bound = prefix.trim_end_matches(char::MAX).to_owned();
     let next = (bound.pop()?..=char::MAX).nth(1)?;
     bound.push(next);
@@ -70,7 +70,7 @@ impl Kv {
     ) -> impl Iterator<Item = (SmolStr, Stored<'a>)> {
         let begin = range.lower_bound(after);
         let mut present = self.rows_from(begin).peekable();
-        let mut deleted = self.history.deleted_from(begin).peekable();
+        let mut deleted = self.history.deleted_keys_from(begin).peekable();
         // Merges the two sorted sequences; no key is in both.
         let keys = std::iter::from_fn(move || match (present.peek(), deleted.peek()) {
             (Some((key, _)), Some(gone)) if *gone < key.as_str() => deleted.next().map(|key| (key.into(), None)),
@@ -218,7 +218,7 @@ impl Services {
 
     /// Lists a range at a revision like a directory, grouping keys by the delimiter. Each row costs one search, however
     /// many keys it represents.
-    pub(super) fn kv_level(
+    pub(super) fn kv_list_directory(
         &self,
         range: &Range<'_>,
         after: Option<&str>,
@@ -234,7 +234,7 @@ impl Services {
         let mut last = after.map(SmolStr::from);
         let children = std::iter::from_fn(|| {
             let past = match last.as_deref().and_then(group) {
-                Some(prefix) => Some(past_prefix(&prefix)?),
+                Some(prefix) => Some(prefix_upper_bound(&prefix)?),
                 None => None,
             };
             let rest = Range { from: range.from.max(past.as_deref()), ..*range };
@@ -261,7 +261,7 @@ impl Services {
         let kv = &self.state.kv;
         // A page never splits the changes of one log entry, because the next page starts at an earlier revision.
         let mut pager = Pager::new(limit.max(1));
-        for (at, seen) in kv.history.of_key(key, kv.entries.get(key), through) {
+        for (at, seen) in kv.history.changes_of_key(key, kv.entries.get(key), through) {
             let before = seen.before.as_ref().and_then(|before| before.value.as_ref());
             let bytes = seen.event.bytes() + before.map_or(0, |value| value.as_str().len());
             if !pager.accepts(at, bytes) {
@@ -322,7 +322,7 @@ impl Services {
     /// A read is served only at a revision that is applied and retained.
     fn check_revision(&self, revision: u64) -> Result<(), Refusal> {
         let (kv, newest) = (&self.state.kv, self.state.applied.counter);
-        let oldest = self.skipped(revision).unwrap_or(0).max(kv.history.usage().oldest);
+        let oldest = self.revision_after_gap(revision).unwrap_or(0).max(kv.history.usage().oldest);
         if revision > newest {
             Err(Refusal::NotYet { revision, newest })
         } else if !kv.history.is_kept() && revision < kv.journal.last() {

@@ -25,7 +25,7 @@ pub(super) fn deadlock(locks: &Locks, name: &str, owner: &str, rules: &Rules) ->
     let mut reached: BTreeMap<&Arc<str>, &Arc<str>> = BTreeMap::new();
     let mut next = VecDeque::from([&owner]);
     while let Some(waiter) = next.pop_front() {
-        let awaited = (*waiter == owner).then_some(&name).into_iter().chain(locks.index.awaited_by(waiter));
+        let awaited = (*waiter == owner).then_some(&name).into_iter().chain(locks.index.locks_awaited_by(waiter));
         for lock in awaited.filter(|lock| visited.insert(*lock) && may_read_lock(rules, lock)) {
             for Grant { owner: holder, .. } in locks.holders(lock).take_while(blocks) {
                 if *holder == owner {

@@ -72,13 +72,13 @@ impl Index {
     }
 
     /// The locks that an owner waits for, once for each of its tickets.
-    pub(super) fn awaited_by<'a>(&'a self, owner: &'a Arc<str>) -> impl Iterator<Item = &'a Arc<str>> {
+    pub(super) fn locks_awaited_by<'a>(&'a self, owner: &'a Arc<str>) -> impl Iterator<Item = &'a Arc<str>> {
         let tickets = self.tickets.range((Arc::clone(owner), Arc::<str>::default(), 0)..);
         tickets.take_while(move |(waiter, ..)| waiter == owner).map(|(_, name, _)| name)
     }
 
     /// The waits and the grants that are bound to a session.
-    pub(super) fn of_session(&self, id: u64) -> (LockRefs, LockRefs) {
+    pub(super) fn bound_to_session(&self, id: u64) -> (LockRefs, LockRefs) {
         let (mut waits, mut grants) = (Vec::new(), Vec::new());
         for ((_, binding), name) in self.sessions.range((id, Binding::Wait(0))..=(id, Binding::Grant(u64::MAX))) {
             match binding {

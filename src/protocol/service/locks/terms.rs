@@ -58,7 +58,7 @@ impl Share {
     }
 
     /// Whether two modes are of the same kind, but disagree on the number of holders.
-    pub(super) const fn contradicts(self, other: Self) -> bool {
+    pub(super) const fn has_other_holder_count(self, other: Self) -> bool {
         match (self, other) {
             (Self::Holders(one), Self::Holders(other)) | (Self::Together(one), Self::Together(other)) => one != other,
             _ => false,

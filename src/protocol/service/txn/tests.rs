@@ -158,7 +158,7 @@ fn comparisons_choose_the_branch() {
 /// A put with a TTL or session needs `Action::TxnFor`. Otherwise nodes of different versions would disagree, or the
 /// put's session would not be renewed.
 #[test]
-fn leased_put_requires_txn_for_with_matching_session() {
+fn leased_put_needs_a_transaction_action_with_the_same_session() {
     let mut node = Node::default();
     for _ in 0..2 {
         node.run(Action::SessionOpen { name: None, caller: None, ttl_ms: 50 });

@@ -19,7 +19,7 @@ impl TpcCluster {
 
     /// Node 8000 coordinates a transfer of 20 from node 8001 to node 8002. The nodes in `cut` receive no messages of
     /// the given kind.
-    fn pay(&mut self, kind: &str, cut: &[NodeId]) -> TransactionId {
+    fn run_transfer(&mut self, kind: &str, cut: &[NodeId]) -> TransactionId {
         let coordinator = node(8000);
         self.ask(coordinator, transfer(20, (node(8001), "A"), (node(8002), "A")), 1000);
         self.deliver_except(kind, cut);
@@ -66,12 +66,12 @@ fn rolled_back_accounts_are_reported_as_lost_until_reopened() {
         } else {
             cluster.step(payer, |tpc, out| tpc.on_state_loss(1, out));
         }
-        cluster.pay("", &[]);
+        cluster.run_transfer("", &[]);
         assert!(matches!(cluster.adapter.results.pop(), Some(Err(Failure::Refused(..)))));
         cluster.restore(payer, cluster.disks[&payer].registered.tpc.clone(), 7);
         assert_eq!(cluster.nodes[&payer].lost.accounts["A"], 100);
         cluster.open(payer);
-        cluster.pay("", &[]);
+        cluster.run_transfer("", &[]);
         cluster.restore(payer, cluster.disks[&payer].registered.tpc.clone(), 7);
         assert_eq!([cluster.balance(payer), cluster.balance(payee)], [80, 120]);
         assert_eq!(cluster.nodes[&payer].lost, Lost { state_lost: true, accounts: BTreeMap::new() });
@@ -82,7 +82,7 @@ fn rolled_back_accounts_are_reported_as_lost_until_reopened() {
 fn orphaned_transaction_is_resolved_by_another_participant() {
     for is_removed in [true, false] {
         let (mut cluster, [coordinator, payer, payee]) = TpcCluster::with_accounts();
-        cluster.pay("commit", &[payee]);
+        cluster.run_transfer("commit", &[payee]);
         if is_removed {
             cluster.crash(coordinator);
             cluster.step(payee, |tpc, out| tpc.meet(&Members::new([payer, payee]).unwrap(), out));
@@ -100,17 +100,17 @@ fn transaction_with_lost_outcome_blocks_until_an_operator_resolves_it() {
     for random in [6, 8] {
         let (mut cluster, [coordinator, payer, payee]) = TpcCluster::with_accounts();
         cluster.restore(coordinator, Rows::new(), 7);
-        let id = cluster.pay("commit", &[payer, payee]);
+        let id = cluster.run_transfer("commit", &[payer, payee]);
         assert!(cluster.step(payer, |tpc, out| tpc.resolve(id, false, out)).unwrap().is_err());
         cluster.restore(coordinator, Rows::new(), random);
-        assert_ne!(cluster.pay("", &[]), id);
+        assert_ne!(cluster.run_transfer("", &[]), id);
         for participant in [payer, payee] {
             cluster.retry();
             assert!(cluster.nodes[&participant].pending()[0].why.contains("tpc.resolve"));
             cluster.step(participant, |tpc, out| tpc.resolve(id, true, out)).unwrap().unwrap();
         }
         assert!(cluster.nodes.values().all(|tpc| tpc.outcome(id) == Outcome::Unknown));
-        cluster.pay("", &[]);
+        cluster.run_transfer("", &[]);
         assert_eq!([cluster.balance(payer), cluster.balance(payee)], [60, 140]);
     }
 }
@@ -118,7 +118,7 @@ fn transaction_with_lost_outcome_blocks_until_an_operator_resolves_it() {
 #[test]
 fn a_vote_from_before_a_wipe_does_not_count() {
     let (mut cluster, [coordinator, payer, payee]) = TpcCluster::with_accounts();
-    let id = cluster.pay("prepare", &[payer]);
+    let id = cluster.run_transfer("prepare", &[payer]);
     cluster.restore(payee, Rows::new(), 7);
     cluster.step(coordinator, |tpc, _| tpc.renewed(payee));
     cluster.retry();
@@ -135,7 +135,7 @@ fn replacement_member_may_restart_with_lower_transaction_ids() {
         tpc.meet(&Members::new([payer]).unwrap(), out);
         tpc.meet(&members(3), out);
     });
-    cluster.pay("", &[]);
+    cluster.run_transfer("", &[]);
     assert_eq!(cluster.balance(payer), 80);
 }
 

@@ -157,7 +157,7 @@ impl Block {
         let (mut head, mut text) = (Vec::with_capacity(key.len() + 2 * DETAILS_BYTES), &[][..]);
         if let Some((KvEntry { value, version, at }, digest)) = entry {
             let form;
-            (form, text) = if large.is_some() { (LARGE, text) } else { without_tags(value.as_str()) };
+            (form, text) = if large.is_some() { (LARGE, text) } else { strip_tags(value.as_str()) };
             let mut buffer = [0; DETAILS_BYTES];
             let details = if value.as_str().len() > SHORT_BYTES {
                 postcard::to_slice(&(form, version, at, digest.to_le_bytes()), &mut buffer)
@@ -224,7 +224,7 @@ pub(super) fn common_bytes(one: &str, other: &str) -> usize {
 }
 
 /// Strips the XML tags from an inline value. Returns their index in [`TAGS`], and the remaining text.
-fn without_tags(value: &str) -> (u8, &[u8]) {
+fn strip_tags(value: &str) -> (u8, &[u8]) {
     let strip =
         |(form, (open, close)): (u8, (&str, &str))| Some((form, value.strip_prefix(open)?.strip_suffix(close)?));
     let (form, text) = iter::zip(0.., TAGS).find_map(strip).unwrap_or_default();

@@ -196,7 +196,7 @@ fn changes_are_compacted_by_log_time() {
 /// If history is enabled later, it starts with the journal's events. These do not always record the state that they
 /// replaced, so earlier revisions cannot be read.
 #[test]
-pub(crate) fn history_enabled_late_refuses_earlier_revisions() {
+pub(crate) fn revisions_from_before_history_was_enabled_are_refused() {
     let mut node = Node::new(small());
     for value in ["1", "2", "3", "4", "5", "6", "7", "8"] {
         node.run(write("a", Some(value)));

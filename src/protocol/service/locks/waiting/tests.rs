@@ -46,7 +46,7 @@ fn waits(position: u64) -> LockAnswer {
     LockAnswer { position: Some(position), ..LockAnswer::default() }
 }
 
-fn gave_up() -> Option<LockAnswer> {
+fn not_granted() -> Option<LockAnswer> {
     Some(LockAnswer::default())
 }
 
@@ -73,12 +73,12 @@ fn timed_out_waiter_gets_current_queue_position() {
 fn dequeued_waiter_gets_result_immediately() {
     let queue = [acquire("eve", 0), acquire("bob", MS)];
     let left = services(queue.into_iter().chain([release("bob")]));
-    assert_eq!(wait_result(&left, &bob(2, 1), false), gave_up(), "bob left the queue");
+    assert_eq!(wait_result(&left, &bob(2, 1), false), not_granted(), "bob left the queue");
     let nobody = services(queue.into_iter().chain([release("bob"), release("eve")]));
-    assert_eq!(wait_result(&nobody, &bob(2, 1), false), gave_up(), "nobody has the lock any more");
+    assert_eq!(wait_result(&nobody, &bob(2, 1), false), not_granted(), "nobody has the lock any more");
     // A call waits in the queue no longer than it asked for, in log time.
     let later = services([acquire("eve", 0), acquire("bob", 1), Action::Expire, Action::Expire]);
-    assert_eq!(wait_result(&later, &bob(2, 1), false), gave_up(), "the time is over");
+    assert_eq!(wait_result(&later, &bob(2, 1), false), not_granted(), "the time is over");
 }
 
 /// A node may lag behind the responding leader. Its state is then from before the wait began, and may show an earlier
@@ -108,7 +108,7 @@ fn wait_beyond_lock_time_limit_is_refused() {
 }
 
 #[test]
-fn a_node_that_lacks_a_leased_item_does_not_report_an_empty_queue() {
+fn lagging_node_does_not_report_an_empty_queue_after_a_lease() {
     let id = NodeId::new(1).unwrap();
     let options = crate::host::Options { strong: Some(Default::default()), ..Default::default() };
     let host = Host::new(id, crate::quorum::Members::new([id]).unwrap(), options, Default::default(), 1);
