@@ -221,7 +221,7 @@ pub enum Event {
     Done {
         /// The request's number.
         request: RequestId,
-        /// Its result.
+        /// The request's result.
         done: Done,
     },
     /// The peer set changed: the members, and the nodes that are joining or leaving.
@@ -336,7 +336,7 @@ pub enum Record {
     /// Begins a new generation, and discards all earlier records. If the node has already adopted this generation from
     /// a peer and now gets the restart request, the record only marks the generation as the node's own (see [`host`]).
     Generation {
-        /// Its number.
+        /// The number of the generation.
         generation: u64,
         /// Whether the node adopted the generation from a peer, rather than on a restart request.
         followed: bool,

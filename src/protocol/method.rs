@@ -99,7 +99,7 @@ pub trait Definition: Sized + Send + 'static {
     const LAB: bool;
     /// Whether each call is recorded in the audit log, as for all administrative methods that are not read-only.
     const IS_AUDITED: bool;
-    /// Its parameters, in order. Only the last ones may be optional.
+    /// The method's parameters, in order. Only the last ones may be optional.
     const PARAMETERS: &'static [Parameter];
     /// The XML-RPC type of the result.
     const RETURNS: &'static str;
@@ -151,10 +151,10 @@ pub struct NodeInfo {
     /// A random number generated at process start, for unique names.
     #[doc(hidden)]
     pub process: u64,
-    /// The address on which it listens.
+    /// The address on which the node listens.
     #[doc(hidden)]
     pub address: SocketAddr,
-    /// Whether it belongs to a lab.
+    /// Whether the node belongs to a lab.
     #[doc(hidden)]
     pub lab: bool,
 }
@@ -163,9 +163,9 @@ pub struct NodeInfo {
 #[derive(Debug, Clone, Copy, Default)]
 #[doc(hidden)]
 pub struct Caller<'a> {
-    /// Its user name; `None` if callers have no credentials.
+    /// The caller's user name; `None` if callers have no credentials.
     pub name: Option<&'a str>,
-    /// Its access rules; `None` if it is unrestricted.
+    /// The caller's access rules; `None` if the caller is unrestricted.
     pub rules: Option<&'a Arc<[Rule]>>,
 }
 
@@ -322,9 +322,9 @@ pub struct Parameter {
     /// How many positional arguments the parameter takes. A pair of values that belong together counts as one
     /// parameter.
     pub places: usize,
-    /// The XML-RPC types that it may have; also [`ANY`] and [`BALLOT`].
+    /// The XML-RPC types that the parameter may have; also [`ANY`] and [`BALLOT`].
     pub types: &'static [&'static str],
-    /// Whether it may be missing.
+    /// Whether a call may omit the parameter.
     pub is_optional: bool,
 }
 

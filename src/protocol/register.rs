@@ -148,7 +148,7 @@ pub enum InvalidQuorumSizes {
         write: usize,
         /// The number of nodes.
         nodes: usize,
-        /// A majority of them.
+        /// The size of a majority of the nodes.
         majority: usize,
     },
 }

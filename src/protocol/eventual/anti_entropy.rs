@@ -12,7 +12,7 @@ use crate::types::NodeId;
 #[derive(Debug, Clone)]
 pub(super) struct Repair {
     number: u64,
-    /// Whether it is a full state transfer.
+    /// Whether this repair is a full state transfer.
     whole: bool,
     /// `None` until the first page has arrived.
     target: Option<Target>,

@@ -38,7 +38,7 @@ pub enum ChangeKind {
     Deleted,
 }
 
-/// A tombstone; they are ordered by the stamps of their deletes.
+/// The marker of a deleted entry. Tombstones are ordered by the stamps of their deletes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Tombstone {
     /// The stamp of the delete.

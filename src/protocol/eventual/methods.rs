@@ -38,9 +38,9 @@ pub struct EntryRow {
     /// The text; absent if the entry was deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
-    /// The node where it was posted.
+    /// The node where the entry was posted.
     pub author: u32,
-    /// The logical clock of its last operation.
+    /// The logical clock of the entry's last operation.
     #[serde(deserialize_with = "any_u64")]
     pub clock: u64,
     /// The node that accepted the entry's last operation from a client.

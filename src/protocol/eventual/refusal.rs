@@ -14,7 +14,7 @@ pub enum Refusal {
     /// The text is too long.
     #[error("the text has {bytes} bytes; the limit is {most}")]
     TooLarge {
-        /// Its length.
+        /// The length of the text.
         bytes: usize,
         /// The maximum length.
         most: usize,

@@ -146,7 +146,7 @@ impl Default for Options {
 pub enum Phase {
     /// The node is looking up its positions.
     Joining {
-        /// The earliest tick for its next lookup.
+        /// The earliest tick at which the joining node starts its next lookup.
         pause: u64,
         /// Whether this node waits for another joining node with a lower ID to create the ring.
         defers: bool,
@@ -157,7 +157,7 @@ pub enum Phase {
     Leaving {
         /// The requests that wait for the leave.
         waiting: Vec<RequestId>,
-        /// Their deadline, as a tick.
+        /// The tick at which the waiting requests time out.
         deadline: u64,
     },
     /// The node is outside the ring, and routes requests through nodes in it.

@@ -21,7 +21,7 @@ const MAX_DELAY: usize = 2;
 /// A node's start-up parameters.
 pub struct Start {
     id: NodeId,
-    /// The nodes that it knows.
+    /// The other nodes that the starting node knows.
     contacts: Vec<NodeId>,
     /// The node with the index.
     server: NodeId,
@@ -88,7 +88,7 @@ struct Packet {
 struct NodeSlot<P> {
     node: Option<P>,
     contacts: Vec<NodeId>,
-    /// Its durable state, if it is kept.
+    /// The node's durable state, if the simulation keeps it.
     state: DurableState,
 }
 

@@ -52,7 +52,7 @@ pub enum Record {
     },
     /// Sequence numbers that may be used from now on, and must not be reused after a crash.
     Reserve {
-        /// Their namespace.
+        /// The namespace of the sequence numbers.
         shelf: Namespace,
         /// The last reserved number.
         upto: u64,

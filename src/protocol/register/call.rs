@@ -37,7 +37,7 @@ pub enum Failure {
     },
     /// The value was sent with this timestamp, but too few nodes confirmed it in time.
     Unknown {
-        /// Its timestamp.
+        /// The timestamp with which the value was sent.
         timestamp: Timestamp,
         /// The nodes that have the value, this one included.
         stored: Vec<NodeId>,

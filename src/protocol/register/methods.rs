@@ -52,7 +52,7 @@ method! {
 /// The result of `register.read`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReadAnswer {
-    /// Whether it was ever written.
+    /// Whether the register was ever written.
     pub found: bool,
     /// The value.
     #[serde(default, skip_serializing_if = "Option::is_none")]

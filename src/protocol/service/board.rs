@@ -25,7 +25,7 @@ pub struct Post {
     pub text: Arc<str>,
     /// The node that received the call.
     pub author: u32,
-    /// The entry that added it; a modification does not change this.
+    /// The log entry that added the post. Modifying the post does not change this.
     pub at: Position,
 }
 

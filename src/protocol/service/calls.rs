@@ -122,7 +122,7 @@ pub struct Freshness {
     /// The last revision that this node has applied.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "any_u64")]
     pub applied: Option<u64>,
-    /// The number of entries in its log that it has not applied.
+    /// The number of entries in this node's log that it has not applied yet.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "any_u64")]
     pub behind: Option<u64>,
     /// An upper bound on the staleness; only if the read had the option `max_behind_ms`.

@@ -69,7 +69,7 @@ pub struct Fence<'a> {
 /// A client's reference to a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SessionKey<'a> {
-    /// Its ID.
+    /// The session's ID.
     pub id: u64,
     /// The client's user name, if callers have credentials.
     pub caller: Option<&'a str>,
@@ -108,7 +108,7 @@ pub enum Action<'a> {
         key: &'a str,
         /// The value in its XML-RPC form, as [`to_fragment`](synod_xmlrpc::to_fragment) writes it.
         value: &'a str,
-        /// The token that must still hold its lock.
+        /// A fencing token: the write is refused unless this token still holds its lock.
         #[serde(borrow)]
         fence: Option<Fence<'a>>,
     },
@@ -116,7 +116,7 @@ pub enum Action<'a> {
     KvDelete {
         /// The key.
         key: &'a str,
-        /// The token that must still hold its lock.
+        /// A fencing token: the write is refused unless this token still holds its lock.
         fence: Option<Fence<'a>>,
     },
     /// Sets a key if it still has the version that the caller saw.
@@ -127,7 +127,7 @@ pub enum Action<'a> {
         version: u64,
         /// The value, as in a put.
         value: &'a str,
-        /// The token that must still hold its lock.
+        /// A fencing token: the write is refused unless this token still holds its lock.
         fence: Option<Fence<'a>>,
     },
     /// Adds a post to the board.
@@ -149,9 +149,9 @@ pub enum Action<'a> {
     },
     /// Creates an empty file.
     FileCreate {
-        /// Its name; not a path.
+        /// The name of the file; not a path.
         name: &'a str,
-        /// The token that must still hold its lock.
+        /// A fencing token: the write is refused unless this token still holds its lock.
         fence: Option<Fence<'a>>,
     },
     /// Appends a line to a file.
@@ -160,14 +160,14 @@ pub enum Action<'a> {
         name: &'a str,
         /// The text, stored byte for byte.
         text: &'a str,
-        /// The token that must still hold its lock.
+        /// A fencing token: the write is refused unless this token still holds its lock.
         fence: Option<Fence<'a>>,
     },
     /// Deletes a file.
     FileDelete {
         /// The name of the file.
         name: &'a str,
-        /// The token that must still hold its lock.
+        /// A fencing token: the write is refused unless this token still holds its lock.
         fence: Option<Fence<'a>>,
     },
     /// Acquires a lock or joins its queue, and identifies the caller by the owner's name alone: a call with the
@@ -225,7 +225,7 @@ pub enum Action<'a> {
         key: &'a str,
         /// The increment; it may be negative.
         by: i64,
-        /// The token that must still hold its lock.
+        /// A fencing token: the write is refused unless this token still holds its lock.
         fence: Option<Fence<'a>>,
     },
     /// Changes the limits of keys and values.
@@ -237,7 +237,7 @@ pub enum Action<'a> {
     Learner {
         /// The node.
         node: NodeId,
-        /// Its address; `None` removes the learner.
+        /// The learner's address; `None` removes the learner.
         address: Option<&'a str>,
     },
     /// Takes a lock from its holders, ahead of all waiters.
@@ -280,7 +280,7 @@ pub enum Action<'a> {
         /// The key's lifetime.
         #[serde(borrow)]
         lease: Lease<'a>,
-        /// The token that must still hold its lock.
+        /// A fencing token: the write is refused unless this token still holds its lock.
         fence: Option<Fence<'a>>,
     },
     /// Like [`Action::LockTake`], for a grant that is bound to a session.
@@ -307,7 +307,7 @@ pub enum Action<'a> {
         /// The encoded [`Txn`](super::txn::Txn).
         #[serde(borrow, with = "serde_bytes")]
         body: &'a [u8],
-        /// The token that must still hold its lock.
+        /// A fencing token: the write is refused unless this token still holds its lock.
         fence: Option<Fence<'a>>,
     },
     /// Like [`Action::LockTake`], in a mode that allows several holders.
@@ -330,7 +330,7 @@ pub enum Action<'a> {
         name: &'a str,
         /// The value, as in a put.
         value: &'a str,
-        /// The token that must still hold its lock.
+        /// A fencing token: the write is refused unless this token still holds its lock.
         fence: Option<Fence<'a>>,
     },
     /// Removes an item from its queue.
@@ -345,16 +345,16 @@ pub enum Action<'a> {
         /// The encoded [`Txn`](super::txn::Txn).
         #[serde(borrow, with = "serde_bytes")]
         body: &'a [u8],
-        /// The session that its puts name, if they name one.
+        /// The session to which the transaction's puts bind their keys, if any.
         session: Option<SessionKey<'a>>,
-        /// The token that must still hold its lock.
+        /// A fencing token: the write is refused unless this token still holds its lock.
         fence: Option<Fence<'a>>,
     },
     /// Marks all active sessions as idle. A new leader proposes this: see `strong::deadlines`.
     SessionsIdle,
     /// Marks renewed sessions as active again. Only leaders propose this.
     SessionsRenewed {
-        /// Their IDs, each in eight bytes, little-endian.
+        /// The IDs of the sessions, each in eight bytes, little-endian.
         #[serde(borrow, with = "serde_bytes")]
         ids: &'a [u8],
     },
@@ -380,7 +380,7 @@ pub enum Action<'a> {
     KvDeletePrefix {
         /// The prefix; not empty.
         prefix: &'a str,
-        /// The token that must still hold its lock.
+        /// A fencing token: the write is refused unless this token still holds its lock.
         fence: Option<Fence<'a>>,
     },
     /// Sets an existing key, and keeps its TTL or session.
@@ -391,7 +391,7 @@ pub enum Action<'a> {
         value: &'a str,
         /// The expected version, as in a compare-and-set; `None` for any.
         version: Option<u64>,
-        /// The token that must still hold its lock.
+        /// A fencing token: the write is refused unless this token still holds its lock.
         fence: Option<Fence<'a>>,
     },
     /// Like [`Action::TxnFor`], with the operations of version 8.
@@ -399,9 +399,9 @@ pub enum Action<'a> {
         /// The encoded [`Txn`](super::txn::Txn).
         #[serde(borrow, with = "serde_bytes")]
         body: &'a [u8],
-        /// The session that its puts name, if any.
+        /// The session to which the transaction's puts bind their keys, if any.
         session: Option<SessionKey<'a>>,
-        /// The token that must still hold its lock.
+        /// A fencing token: the write is refused unless this token still holds its lock.
         fence: Option<Fence<'a>>,
     },
     /// Like [`Action::InstanceLimit`], for the bytes of the learned values.
@@ -417,7 +417,7 @@ pub enum Action<'a> {
     },
     /// Retires Paxos instances: see [`paxos::retirement`].
     Retire {
-        /// The prefix of their names.
+        /// The prefix of the names of the instances to retire.
         prefix: &'a str,
     },
 }

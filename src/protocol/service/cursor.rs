@@ -69,11 +69,11 @@ impl HistoryId {
 /// How a position relates to this node's history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Relation {
-    /// It may belong to this history.
+    /// The position may belong to this node's history.
     Within,
-    /// This node has not reached it yet, and may be behind.
+    /// This node has not reached the position yet, perhaps because it lags behind.
     Ahead,
-    /// It belongs to another history.
+    /// The position belongs to another history.
     Foreign,
 }
 

@@ -78,9 +78,9 @@ pub struct FileInfo {
     pub lines: u64,
     /// The total length of the lines, without line ends.
     pub bytes: u64,
-    /// The entry that created it.
+    /// The log entry that created the file.
     pub created: Position,
-    /// The entry that changed it last.
+    /// The log entry that last changed the file.
     pub changed: Position,
 }
 

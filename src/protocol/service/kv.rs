@@ -40,9 +40,9 @@ pub struct KvEntry {
     /// The value, in its XML-RPC form.
     #[serde(with = "fragment")]
     pub value: Value,
-    /// Its version.
+    /// The version of the value.
     pub version: u64,
-    /// The entry that wrote it.
+    /// The log entry that wrote the value.
     pub at: Position,
 }
 

@@ -15,7 +15,7 @@ pub(crate) const ADDITIONS: u8 = 2;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct LastRequest {
     pub(crate) sequence: u64,
-    /// The hash of its action.
+    /// The hash of the request's action.
     pub(crate) fingerprint: u64,
     /// Whether the request entered the log while request IDs could lack a user name. Only then can an ID without a user
     /// name belong to an authenticated caller.

@@ -73,7 +73,7 @@ pub struct LockInfo {
     pub expires_ms: u64,
     /// The session to which the grant is bound.
     pub session: Option<u64>,
-    /// The entry that granted it.
+    /// The log entry that granted the lock.
     pub at: Position,
     /// The log time at which the lock was granted; `None` if this node restored the grant from a snapshot.
     pub since_ms: Option<u64>,

@@ -31,7 +31,7 @@ pub struct Item {
     /// The value, in its XML-RPC form.
     #[serde(with = "super::kv::fragment")]
     pub value: Value,
-    /// How often it was delivered.
+    /// How often the item was delivered.
     pub deliveries: u64,
     /// The token of the item's lease, if it is leased.
     pub token: Option<u64>,

@@ -24,28 +24,28 @@ pub enum Reply {
     Ticked,
     /// A key was written.
     Put {
-        /// The entry that wrote it.
+        /// The log entry that wrote the key.
         at: Position,
         /// The version of the value.
         version: u64,
     },
     /// A key was deleted, or did not exist.
     Deleted {
-        /// The entry that deleted it, if it existed.
+        /// The log entry that deleted the key, if the key existed.
         at: Position,
         /// The version that the entry deleted; `None` if there was no such key.
         version: Option<u64>,
     },
     /// The board has changed.
     Board {
-        /// The entry that changed it.
+        /// The log entry that changed the board.
         at: Position,
         /// The post that was added, modified or deleted.
         id: u64,
     },
     /// A file has changed.
     File {
-        /// The entry that changed it.
+        /// The log entry that changed the file.
         at: Position,
         /// The change; its `Display` is the message to the client.
         change: FileEvent,
@@ -66,17 +66,17 @@ pub enum Reply {
     Refused(Refusal),
     /// The cluster's members have changed. This response comes from the log, not from the services.
     Members {
-        /// The entry that changed them.
+        /// The log entry that changed the members.
         at: Position,
     },
     /// The members have changed, but the new member has not yet confirmed that it knows about the change.
     MemberUnaware {
-        /// The entry that changed them.
+        /// The log entry that changed the members.
         at: Position,
     },
     /// A key that holds an integer was written.
     Counted {
-        /// The entry that wrote it.
+        /// The log entry that wrote the key.
         at: Position,
         /// The version of the value.
         version: u64,
@@ -85,7 +85,7 @@ pub enum Reply {
     },
     /// The limits of keys and values have changed.
     Limited {
-        /// The entry that changed them.
+        /// The log entry that changed the limits.
         at: Position,
     },
     /// A session was opened, or an item added to a queue. Its ID is the entry's log index.
@@ -95,21 +95,21 @@ pub enum Reply {
     },
     /// A transaction was applied.
     Txn {
-        /// The entry that applied it.
+        /// The log entry that applied the transaction.
         at: Position,
         /// Whether all comparisons held.
         succeeded: bool,
-        /// The results of its operations, in order.
+        /// The results of the transaction's operations, in order.
         results: Vec<Self>,
     },
     /// A transaction read a key.
     Got {
-        /// Its state; `None` if it does not exist.
+        /// The key's state; `None` if the key does not exist.
         entry: Option<KvEntry>,
     },
     /// The keys with a prefix were deleted.
     DeletedPrefix {
-        /// The entry that deleted them.
+        /// The log entry that deleted the keys.
         at: Position,
         /// The number of keys.
         count: u64,
@@ -156,7 +156,7 @@ pub enum LockStatus {
     /// The owner waits in the queue. When the wait ends, a [`Notice`] reports it, and the request's cached reply
     /// changes.
     Queued {
-        /// Its position: 1 is next.
+        /// The owner's position in the queue: 1 is next.
         position: u64,
     },
     /// The owner neither holds the lock nor waits for it.

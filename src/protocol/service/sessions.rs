@@ -67,13 +67,13 @@ impl SessionIds {
 /// A session in a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SessionInfo {
-    /// Its ID.
+    /// The session's ID.
     pub id: u64,
     /// The session.
     pub session: Session,
-    /// The number of keys bound to it.
+    /// The number of keys bound to the session.
     pub keys: u64,
-    /// How many locks it holds.
+    /// The number of locks that the session holds.
     pub locks: u64,
 }
 

@@ -66,7 +66,7 @@ pub enum Comparison<'a> {
     Exists {
         /// The key.
         key: &'a str,
-        /// Whether it must exist.
+        /// Whether the key must exist.
         exists: bool,
     },
     /// The grant with this token holds this lock.

@@ -89,7 +89,7 @@ pub(crate) struct Envelope {
     pub(crate) sender: Sender,
     pub(crate) to: NodeId,
     pub(crate) message: Message,
-    /// The tick of its arrival.
+    /// The tick at which the message arrives.
     pub(crate) due: u64,
 }
 

@@ -147,11 +147,11 @@ pub(crate) struct Network<S: Subject> {
 pub(crate) struct ExternalInput<I> {
     pub(crate) to: NodeId,
     pub(crate) input: I,
-    /// How often it may occur.
+    /// How often this input may occur in one run.
     pub(crate) times: u8,
-    /// Whether it may occur only after that node has crashed.
+    /// Whether this input may occur only after the receiving node has crashed.
     pub(crate) after_crash: bool,
-    /// Whether it may occur only after a node has lost its disk.
+    /// Whether this input may occur only after a node has lost its disk.
     pub(crate) after_loss: bool,
 }
 
@@ -160,7 +160,7 @@ pub(crate) struct ExternalInput<I> {
 pub(crate) struct Node<S: Subject> {
     pub(crate) id: NodeId,
     pub(crate) subject: S,
-    /// Its durable state.
+    /// The node's durable state.
     pub(crate) disk: Durable,
     /// The records that are not durable yet, in order.
     pub(crate) unsynced: Vec<Record>,
@@ -168,9 +168,9 @@ pub(crate) struct Node<S: Subject> {
     pub(crate) syncing: bool,
     /// The effects that wait for the sync. They are released together, so their order and duplicates do not matter.
     pub(crate) held_back: OutputBatch<S>,
-    /// How often it has crashed.
+    /// How often the node has crashed.
     pub(crate) crashes: u8,
-    /// How often it has lost its disk.
+    /// How often the node has lost its disk.
     pub(crate) losses: u8,
     /// Whether an internal invariant is violated.
     pub(crate) broken: bool,

@@ -6,7 +6,7 @@ use crate::overlay::{chord, counter, flood, index};
 
 /// The tests that must kill the mutants of one overlay.
 struct Suite {
-    /// The common prefix of its mutants' names.
+    /// The common prefix of the names of this overlay's mutants.
     prefix: &'static str,
     scripts: &'static [&'static str],
     holds: fn(&str) -> bool,

@@ -9,9 +9,9 @@ pub const MAX_LIST: usize = 64;
 /// The tables of one virtual node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VirtualNode {
-    /// Its position.
+    /// The virtual node's position on the ring.
     pub at: Position,
-    /// The point before it, if known, and the tick of its last message.
+    /// The predecessor on the ring, if known, and the tick of the last message from it.
     pub predecessor: Option<(Point, u64)>,
     /// The next points in clockwise order; empty if this is the only point.
     pub successors: Vec<Point>,

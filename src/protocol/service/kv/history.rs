@@ -95,7 +95,7 @@ pub struct HistoryUsage {
 pub struct KvSeen {
     /// The change.
     pub event: KvEvent,
-    /// The state before it; `None` if the key did not exist.
+    /// The key's state before the change; `None` if the key did not exist.
     pub before: Option<KvBefore>,
 }
 
@@ -104,9 +104,9 @@ pub struct KvSeen {
 pub struct KvBefore {
     /// The value; `None` if it did not fit into the response.
     pub value: Option<Value>,
-    /// Its version.
+    /// The version of the replaced value.
     pub version: u64,
-    /// The entry that wrote it.
+    /// The log entry that wrote the replaced value.
     pub at: Position,
 }
 

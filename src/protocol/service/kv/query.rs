@@ -17,7 +17,7 @@ use crate::service::reply::{Position, Refusal};
 #[derive(Debug, Clone, Copy, Default)]
 #[doc(hidden)]
 pub struct Range<'a> {
-    /// The prefix of all its keys.
+    /// The prefix that all keys in the range have.
     #[doc(hidden)]
     pub prefix: &'a str,
     /// The inclusive lower bound.

@@ -305,9 +305,9 @@ impl Watcher<LockAnswer> for QueueWatcher {
 
 /// A request that waits for a lock.
 struct Queued {
-    /// The entry that put it into the queue.
+    /// The log entry that put the request into the lock's queue.
     at: Position,
-    /// Its queue position at that time.
+    /// The request's queue position right after that entry.
     position: u64,
     name: String,
     request: String,

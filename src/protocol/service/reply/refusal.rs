@@ -112,9 +112,9 @@ pub enum Refusal {
     /// A name or text is too long.
     #[error("{what} of {bytes} bytes is larger than {most}; nothing was written{}", .what.how_to_raise())]
     TooLarge {
-        /// Its kind.
+        /// The kind of name or text that is too long.
         what: Resource,
-        /// Its length.
+        /// The length of the name or text.
         bytes: u64,
         /// The greatest length allowed.
         most: u64,
@@ -122,7 +122,7 @@ pub enum Refusal {
     /// A name is empty or contains control characters.
     #[error("{what} is empty or contains control characters; nothing was done")]
     BadName {
-        /// Its kind.
+        /// The kind of object whose name is invalid.
         what: Resource,
     },
     /// A time for a lock is out of range.
@@ -227,7 +227,7 @@ pub enum Refusal {
     OtherShare {
         /// The lock.
         name: Arc<str>,
-        /// Its current mode.
+        /// The lock's current mode.
         has: Share,
         /// The requested mode.
         wanted: Share,
@@ -262,9 +262,9 @@ pub enum Refusal {
         .at.counter, if *.succeeded { "held" } else { "did not hold" }
     )]
     ResultEvicted {
-        /// The entry that applied it.
+        /// The log entry that applied the transaction.
         at: Position,
-        /// Whether all its comparisons held.
+        /// Whether all comparisons of the transaction held.
         succeeded: bool,
     },
     /// The call needs the key history, which is disabled. Only reads get this.

@@ -42,19 +42,19 @@ pub struct CompareRow {
     /// The key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
-    /// Its value.
+    /// The value that the key must have.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value: Option<Value>,
-    /// Its version; 0 if it must not exist.
+    /// The version that the key must have; 0 if the key must not exist.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<u64>,
-    /// Whether it must exist.
+    /// Whether the key must exist.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub exists: Option<bool>,
     /// The lock.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lock: Option<String>,
-    /// The token that must hold it.
+    /// The fencing token that must hold the lock.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub token: Option<u64>,
 }

@@ -19,7 +19,7 @@ const MAX_CHILDREN: usize = if crate::config::TESTING { 3 } else { 32 };
 /// outstanding.
 const PREFETCH_BATCH: usize = 8;
 
-/// The tree, and each of its nodes.
+/// A node of the B+ tree. The root node represents the whole tree.
 #[derive(Debug, Clone)]
 pub(super) enum Tree {
     Block(Block),
