@@ -60,7 +60,7 @@ impl Mutant {
         TESTING || self.is_in_museum() || (cfg!(debug_assertions) && self.is_single_decree())
     }
 
-    /// Whether an exhibit of `synod::sim::museum` needs it.
+    /// Whether an exhibit of `synod::sim::museum` uses this mutant.
     pub const fn is_in_museum(self) -> bool {
         matches!(
             self,
@@ -93,7 +93,7 @@ impl Mutant {
         )
     }
 
-    /// The mutants of single-decree Paxos come first in the list.
+    /// Whether this is a mutant of single-decree Paxos. These come first in the list, so it compares discriminants.
     const fn is_single_decree(self) -> bool {
         self as usize <= Self::ServiceFollows as usize
     }
@@ -106,7 +106,7 @@ thread_local! {
     static SHOWN: Cell<&'static [Mutant]> = const { Cell::new(&[]) };
 }
 
-/// The mutant of this process, which is a lab node.
+/// The mutant that is enabled for the whole process. Only a lab node can have one.
 #[cfg(debug_assertions)]
 static PROCESS_MUTANT: std::sync::OnceLock<Mutant> = std::sync::OnceLock::new();
 
@@ -127,7 +127,8 @@ pub fn is_active(mutant: Mutant) -> bool {
     mutant_under_test().or_else(process_mutant) == Some(mutant) || SHOWN.get().contains(&mutant)
 }
 
-/// Whether a mutant is enabled to demonstrate its consequences, which debug assertions must not pre-empt.
+/// Whether a mutant is enabled for a demonstration. Debug assertions must not fire then, or they would stop the run
+/// before the defect's consequences show.
 pub(crate) fn is_shown() -> bool {
     process_mutant().is_some() || !SHOWN.get().is_empty()
 }
@@ -173,7 +174,7 @@ pub fn quiet() {
 #[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]
 pub fn with<T>(mutant: Option<Mutant>, run: impl FnOnce() -> T) -> T {
-    set_during(&TESTED, mutant, run)
+    with_thread_local(&TESTED, mutant, run)
 }
 
 /// Runs a check with a defect, or without, and returns its error or the message of its panic.
@@ -195,10 +196,10 @@ pub fn failure(mutant: Option<Mutant>, check: impl FnOnce() -> Result<(), String
 /// Runs a simulation with these defects, on this thread.
 #[doc(hidden)]
 pub fn show<T>(mutants: &'static [Mutant], run: impl FnOnce() -> T) -> T {
-    set_during(&SHOWN, mutants, run)
+    with_thread_local(&SHOWN, mutants, run)
 }
 
-fn set_during<V: Copy, T>(variable: &'static LocalKey<Cell<V>>, value: V, run: impl FnOnce() -> T) -> T {
+fn with_thread_local<V: Copy, T>(variable: &'static LocalKey<Cell<V>>, value: V, run: impl FnOnce() -> T) -> T {
     /// Restores the previous value, even after a panic.
     struct Restore<V: Copy + 'static>(&'static LocalKey<Cell<V>>, V);
     impl<V: Copy> Drop for Restore<V> {
@@ -210,7 +211,7 @@ fn set_during<V: Copy, T>(variable: &'static LocalKey<Cell<V>>, value: V, run: i
     run()
 }
 
-/// Applies the ordering mutants to a step's effects: drops the affected `Save`, or moves it to the end.
+/// Applies the mutants that break the order of a step's effects: they drop a `Save`, or move it to the end.
 pub(crate) fn tamper(effects: &mut Vec<Effect>) {
     if mutant_under_test().is_none() && !is_shown() {
         return;

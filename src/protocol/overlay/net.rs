@@ -21,7 +21,7 @@ const MAX_DELAY: usize = 2;
 /// A node's start-up parameters.
 pub struct Start {
     id: NodeId,
-    /// The nodes that it knows.
+    /// The other nodes that the starting node knows.
     contacts: Vec<NodeId>,
     /// The node with the index.
     server: NodeId,
@@ -30,7 +30,7 @@ pub struct Start {
     rng: Pcg64Mcg,
 }
 
-/// One of the overlays, run alone so that the others cost no time.
+/// One of the overlay protocols. The simulation runs it without the other two, to save time.
 pub trait Member: Sized {
     /// Starts a node.
     fn start(start: Start) -> Self;
@@ -88,7 +88,7 @@ struct Packet {
 struct NodeSlot<P> {
     node: Option<P>,
     contacts: Vec<NodeId>,
-    /// Its durable state, if it is kept.
+    /// The node's durable state, if the simulation keeps it.
     state: DurableState,
 }
 
@@ -218,7 +218,7 @@ impl<P: Member> Net<P> {
         request
     }
 
-    /// A new request id, for calls that are not about a key.
+    /// Returns a new request ID, for a join or leave request.
     pub const fn name(&mut self) -> RequestId {
         self.next_request += 1;
         RequestId(self.next_request)

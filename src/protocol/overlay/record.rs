@@ -12,7 +12,7 @@ pub enum Namespace {
     Flood,
     /// Keys set on this node, for the index.
     Index,
-    /// The index itself: without values; the node in the stamp is the holder.
+    /// The entries of the central index. They have no values; the node in an entry's stamp is the key's holder.
     Directory,
 }
 
@@ -52,7 +52,7 @@ pub enum Record {
     },
     /// Sequence numbers that may be used from now on, and must not be reused after a crash.
     Reserve {
-        /// Their namespace.
+        /// The namespace of the sequence numbers.
         shelf: Namespace,
         /// The last reserved number.
         upto: u64,

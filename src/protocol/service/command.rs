@@ -41,13 +41,14 @@ pub(super) const V8: u8 = 8;
 /// The version in which clusters have an ID, acceptors follow the members, and the limit on instances can be set.
 #[doc(hidden)]
 pub const V7: u8 = 7;
-/// The version that adds client tombstones, idle marks of sessions and restore gaps to the state, keeps key history
-/// from the start, and expires objects only after their deadline.
+/// The command version that adds three things to the state: tombstones of evicted clients, idle marks of sessions, and
+/// the gaps that restores skip. It also keeps key history by default, and expires objects only after their deadline.
 #[doc(hidden)]
 pub const V6: u8 = 6;
 /// The first version.
 const FIRST: u8 = 1;
-/// The lowest version that [`raise`] may give a command whose action is from an earlier version.
+/// The lowest version that [`raise`] may write into a command. From this version on, a command may have a higher
+/// version than its action needs.
 const RAISED: u8 = 5;
 
 /// The length of the fixed header, which holds the version and the log time.
@@ -68,7 +69,7 @@ pub struct Fence<'a> {
 /// A client's reference to a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SessionKey<'a> {
-    /// Its ID.
+    /// The session's ID.
     pub id: u64,
     /// The client's user name, if callers have credentials.
     pub caller: Option<&'a str>,
@@ -107,7 +108,7 @@ pub enum Action<'a> {
         key: &'a str,
         /// The value in its XML-RPC form, as [`to_fragment`](synod_xmlrpc::to_fragment) writes it.
         value: &'a str,
-        /// The token that must still hold its lock.
+        /// A fencing token: the write is refused unless this token still holds its lock.
         #[serde(borrow)]
         fence: Option<Fence<'a>>,
     },
@@ -115,7 +116,7 @@ pub enum Action<'a> {
     KvDelete {
         /// The key.
         key: &'a str,
-        /// The token that must still hold its lock.
+        /// A fencing token: the write is refused unless this token still holds its lock.
         fence: Option<Fence<'a>>,
     },
     /// Sets a key if it still has the version that the caller saw.
@@ -126,7 +127,7 @@ pub enum Action<'a> {
         version: u64,
         /// The value, as in a put.
         value: &'a str,
-        /// The token that must still hold its lock.
+        /// A fencing token: the write is refused unless this token still holds its lock.
         fence: Option<Fence<'a>>,
     },
     /// Adds a post to the board.
@@ -148,9 +149,9 @@ pub enum Action<'a> {
     },
     /// Creates an empty file.
     FileCreate {
-        /// Its name; not a path.
+        /// The name of the file; not a path.
         name: &'a str,
-        /// The token that must still hold its lock.
+        /// A fencing token: the write is refused unless this token still holds its lock.
         fence: Option<Fence<'a>>,
     },
     /// Appends a line to a file.
@@ -159,14 +160,14 @@ pub enum Action<'a> {
         name: &'a str,
         /// The text, stored byte for byte.
         text: &'a str,
-        /// The token that must still hold its lock.
+        /// A fencing token: the write is refused unless this token still holds its lock.
         fence: Option<Fence<'a>>,
     },
     /// Deletes a file.
     FileDelete {
         /// The name of the file.
         name: &'a str,
-        /// The token that must still hold its lock.
+        /// A fencing token: the write is refused unless this token still holds its lock.
         fence: Option<Fence<'a>>,
     },
     /// Acquires a lock or joins its queue, and identifies the caller by the owner's name alone: a call with the
@@ -201,11 +202,11 @@ pub enum Action<'a> {
         /// The token of the grant; if the caller gives one, it must match.
         token: Option<u64>,
     },
-    /// Does nothing but advance the log time. The leader proposes it when a grant or a waiter's time ends.
+    /// Only advances the log time. The leader proposes this when the deadline of a grant or a waiter has passed.
     Expire,
-    /// Acquires a lock or joins its queue, for the calling client. A call with the token of the current grant renews
-    /// it. A client that already waits under this owner name keeps its position. Any other call with the same owner
-    /// waits separately.
+    /// Acquires a lock for the calling client, or joins the lock's queue. A call with the token of the current grant
+    /// renews that grant. A client that already waits under this owner name keeps its position. Any other call with the
+    /// same owner name gets its own position.
     LockTake {
         /// The lock.
         name: &'a str,
@@ -224,7 +225,7 @@ pub enum Action<'a> {
         key: &'a str,
         /// The increment; it may be negative.
         by: i64,
-        /// The token that must still hold its lock.
+        /// A fencing token: the write is refused unless this token still holds its lock.
         fence: Option<Fence<'a>>,
     },
     /// Changes the limits of keys and values.
@@ -236,7 +237,7 @@ pub enum Action<'a> {
     Learner {
         /// The node.
         node: NodeId,
-        /// Its address; `None` removes the learner.
+        /// The learner's address; `None` removes the learner.
         address: Option<&'a str>,
     },
     /// Takes a lock from its holders, ahead of all waiters.
@@ -279,7 +280,7 @@ pub enum Action<'a> {
         /// The key's lifetime.
         #[serde(borrow)]
         lease: Lease<'a>,
-        /// The token that must still hold its lock.
+        /// A fencing token: the write is refused unless this token still holds its lock.
         fence: Option<Fence<'a>>,
     },
     /// Like [`Action::LockTake`], for a grant that is bound to a session.
@@ -306,7 +307,7 @@ pub enum Action<'a> {
         /// The encoded [`Txn`](super::txn::Txn).
         #[serde(borrow, with = "serde_bytes")]
         body: &'a [u8],
-        /// The token that must still hold its lock.
+        /// A fencing token: the write is refused unless this token still holds its lock.
         fence: Option<Fence<'a>>,
     },
     /// Like [`Action::LockTake`], in a mode that allows several holders.
@@ -329,7 +330,7 @@ pub enum Action<'a> {
         name: &'a str,
         /// The value, as in a put.
         value: &'a str,
-        /// The token that must still hold its lock.
+        /// A fencing token: the write is refused unless this token still holds its lock.
         fence: Option<Fence<'a>>,
     },
     /// Removes an item from its queue.
@@ -344,16 +345,16 @@ pub enum Action<'a> {
         /// The encoded [`Txn`](super::txn::Txn).
         #[serde(borrow, with = "serde_bytes")]
         body: &'a [u8],
-        /// The session that its puts name, if they name one.
+        /// The session to which the transaction's puts bind their keys, if any.
         session: Option<SessionKey<'a>>,
-        /// The token that must still hold its lock.
+        /// A fencing token: the write is refused unless this token still holds its lock.
         fence: Option<Fence<'a>>,
     },
     /// Marks all active sessions as idle. A new leader proposes this: see `strong::deadlines`.
     SessionsIdle,
     /// Marks renewed sessions as active again. Only leaders propose this.
     SessionsRenewed {
-        /// Their IDs, each in eight bytes, little-endian.
+        /// The IDs of the sessions, each in eight bytes, little-endian.
         #[serde(borrow, with = "serde_bytes")]
         ids: &'a [u8],
     },
@@ -379,7 +380,7 @@ pub enum Action<'a> {
     KvDeletePrefix {
         /// The prefix; not empty.
         prefix: &'a str,
-        /// The token that must still hold its lock.
+        /// A fencing token: the write is refused unless this token still holds its lock.
         fence: Option<Fence<'a>>,
     },
     /// Sets an existing key, and keeps its TTL or session.
@@ -390,7 +391,7 @@ pub enum Action<'a> {
         value: &'a str,
         /// The expected version, as in a compare-and-set; `None` for any.
         version: Option<u64>,
-        /// The token that must still hold its lock.
+        /// A fencing token: the write is refused unless this token still holds its lock.
         fence: Option<Fence<'a>>,
     },
     /// Like [`Action::TxnFor`], with the operations of version 8.
@@ -398,9 +399,9 @@ pub enum Action<'a> {
         /// The encoded [`Txn`](super::txn::Txn).
         #[serde(borrow, with = "serde_bytes")]
         body: &'a [u8],
-        /// The session that its puts name, if any.
+        /// The session to which the transaction's puts bind their keys, if any.
         session: Option<SessionKey<'a>>,
-        /// The token that must still hold its lock.
+        /// A fencing token: the write is refused unless this token still holds its lock.
         fence: Option<Fence<'a>>,
     },
     /// Like [`Action::InstanceLimit`], for the bytes of the learned values.
@@ -416,7 +417,7 @@ pub enum Action<'a> {
     },
     /// Retires Paxos instances: see [`paxos::retirement`].
     Retire {
-        /// The prefix of their names.
+        /// The prefix of the names of the instances to retire.
         prefix: &'a str,
     },
 }
@@ -500,7 +501,8 @@ pub fn stamp(bytes: &mut [u8], time_ms: u64) {
     }
 }
 
-/// Gives an encoded command the newest version, so that it raises the cluster's. Does nothing to an empty entry.
+/// Sets an encoded command's version to the newest one, so that applying it raises the cluster's version. Does nothing
+/// to an empty entry.
 pub fn raise(bytes: &mut [u8]) {
     if let Some(version) = bytes.first_mut() {
         *version = VERSION;
@@ -669,7 +671,7 @@ impl<'a> Action<'a> {
         }
     }
 
-    /// The session that the action names, and thereby renews.
+    /// The session that the action refers to. Using a session in an action also renews it.
     #[doc(hidden)]
     pub const fn session(&self) -> Option<SessionKey<'a>> {
         match *self {

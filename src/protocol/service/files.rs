@@ -18,7 +18,8 @@ pub mod methods;
 #[cfg(test)]
 mod tests;
 
-/// A change of a file. It is also the message to the client that made it, and a line of the history.
+/// A change of a file. Its text form is both the response to the client that made the change, and a line of
+/// `files.history`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct FileEvent {
     /// The name of the file.
@@ -77,9 +78,9 @@ pub struct FileInfo {
     pub lines: u64,
     /// The total length of the lines, without line ends.
     pub bytes: u64,
-    /// The entry that created it.
+    /// The log entry that created the file.
     pub created: Position,
-    /// The entry that changed it last.
+    /// The log entry that last changed the file.
     pub changed: Position,
 }
 
@@ -110,7 +111,8 @@ impl FileText {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Files {
     files: Table<Arc<str>, FileInfo>,
-    /// By file and line number, so that the cost of an append does not depend on the file's length.
+    /// The lines of all files, keyed by file name and line number, so that the cost of an append does not depend on the
+    /// file's length.
     lines: Table<(Arc<str>, u64), Arc<str>>,
     /// The size of all files, as the limits count it.
     counted: u64,

@@ -31,13 +31,13 @@ pub struct Item {
     /// The value, in its XML-RPC form.
     #[serde(with = "super::kv::fragment")]
     pub value: Value,
-    /// How often it was delivered.
+    /// How often the item was delivered.
     pub deliveries: u64,
     /// The token of the item's lease, if it is leased.
     pub token: Option<u64>,
 }
 
-/// An item's queue, and its ID: the log index of the entry that added it.
+/// Identifies an item by the name of its queue and by its ID. The ID is the log index of the entry that added the item.
 type ItemKey = (Arc<str>, u64);
 
 /// The items of all queues.
@@ -107,7 +107,7 @@ impl Items {
     }
 
     /// The item leased with this token, and its ID.
-    pub(super) fn taken(&self, token: u64) -> Option<(u64, &Item)> {
+    pub(super) fn leased_item(&self, token: u64) -> Option<(u64, &Item)> {
         let item_key = self.index.taken.get(&token)?;
         Some((item_key.1, self.rows.get(item_key)?))
     }

@@ -66,7 +66,7 @@ pub enum Comparison<'a> {
     Exists {
         /// The key.
         key: &'a str,
-        /// Whether it must exist.
+        /// Whether the key must exist.
         exists: bool,
     },
     /// The grant with this token holds this lock.
@@ -134,8 +134,8 @@ impl<'a> Txn<'a> {
         }
     }
 
-    /// Runs the checks that need no state. [`Command::check`] checks only the size of the encoded transaction in
-    /// `whole`, so that no node decodes it twice.
+    /// Runs the checks that need no state. `whole` is the action that carries this transaction. [`Command::check`]
+    /// checks only the size of the encoded transaction, so that no node has to decode it twice.
     fn check(&self, whole: &Action<'_>, limits: &Limits) -> Result<(), Refusal> {
         let Self { compare, then, otherwise } = self;
         let longest = compare.len().max(then.len()).max(otherwise.len());
@@ -219,10 +219,11 @@ impl Services {
         let Txn { compare, then, otherwise } = txn;
         let keys = compare.iter().filter_map(Comparison::key).chain(then.iter().filter_map(Operation::key));
         self.state.kv.prefetch(keys);
-        let succeeded = self.all_hold(&compare);
+        let succeeded = self.all_comparisons_hold(&compare);
         let operations = branch(succeeded, then, otherwise);
-        // A single operation changes nothing if it is refused.
-        let (state, may_fail) = (&self.state, operations.len() > 1 && !self.cannot_fail(&operations));
+        // Copies the tables for a rollback only if needed. A single operation needs no copy, because it changes nothing
+        // if it is refused.
+        let (state, may_fail) = (&self.state, operations.len() > 1 && !self.cannot_be_refused(&operations));
         let undo = may_fail.then(|| (state.kv.clone(), state.board.clone(), state.files.clone(), notices.len()));
         let (mut results, mut read, mut deleted) = (Vec::with_capacity(operations.len()), 0, 0);
         for operation in operations {
@@ -248,7 +249,7 @@ impl Services {
     }
 
     /// Whether none of these operations can be refused: they only put and delete keys, and all values fit the limits.
-    fn cannot_fail(&self, operations: &[Operation<'_>]) -> bool {
+    fn cannot_be_refused(&self, operations: &[Operation<'_>]) -> bool {
         let puts = operations.iter().filter_map(|operation| match *operation {
             Operation::Write(Action::KvPut { key, value, .. }) => Some((key, value)),
             _ => None,
@@ -289,11 +290,12 @@ fn branch<T>(succeeded: bool, then: T, otherwise: T) -> T {
 
 impl Services {
     /// A transaction succeeds if and only if all its comparisons hold.
-    fn all_hold(&self, comparisons: &[Comparison<'_>]) -> bool {
+    fn all_comparisons_hold(&self, comparisons: &[Comparison<'_>]) -> bool {
         comparisons.iter().all(|comparison| self.evaluate(comparison)) || mutant!(TxnComparesNothing)
     }
 
-    /// Atomicity: a refused transaction has no effect. `undo` has the tables and the number of notices before it.
+    /// Atomicity: a refused transaction has no effect. `undo` holds the tables and the number of notices from before
+    /// the transaction.
     fn roll_back(&mut self, undo: Option<(Kv, Board, Files, usize)>, notices: &mut Vec<Notice>) {
         if let Some((kv, board, files, notice_count)) = undo.filter(|_| !mutant!(TxnHalfDone)) {
             (self.state.kv, self.state.board, self.state.files) = (kv, board, files);

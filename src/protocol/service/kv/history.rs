@@ -30,9 +30,9 @@ pub(crate) mod tests;
 
 /// The overhead of a change besides its strings.
 const CHANGE_OVERHEAD: u64 = 192;
-/// The maximum number of changes that one log entry compacts by age. Later entries continue.
+/// The maximum number of expired changes that one log entry compacts. Later entries continue the compaction.
 const COMPACTION_BATCH: usize = 256;
-/// The maximum number of changes that one check of a watcher scans.
+/// The maximum number of changes that a watch scans each time it checks for new events.
 const MAX_SCANNED: usize = 20_000;
 /// The highest allowed limits: ten years, and 1 TiB.
 const MAX_MS: u64 = 10 * 366 * 24 * 60 * 60 * 1000;
@@ -43,7 +43,8 @@ const MAX_BYTES: u64 = 1 << 40;
 pub struct HistoryLimits {
     /// The maximum age, in milliseconds of log time.
     pub history_ms: u64,
-    /// Bytes of keys, new values and replaced values, and 192 for each change; 0 if history is disabled.
+    /// The maximum size of the history in bytes; 0 disables it. Each change counts its key, its new value, the replaced
+    /// value and an overhead of 192.
     pub history_bytes: u64,
 }
 
@@ -94,7 +95,7 @@ pub struct HistoryUsage {
 pub struct KvSeen {
     /// The change.
     pub event: KvEvent,
-    /// The state before it; `None` if the key did not exist.
+    /// The key's state before the change; `None` if the key did not exist.
     pub before: Option<KvBefore>,
 }
 
@@ -103,9 +104,9 @@ pub struct KvSeen {
 pub struct KvBefore {
     /// The value; `None` if it did not fit into the response.
     pub value: Option<Value>,
-    /// Its version.
+    /// The version of the replaced value.
     pub version: u64,
-    /// The entry that wrote it.
+    /// The log entry that wrote the replaced value.
     pub at: Position,
 }
 
@@ -117,7 +118,7 @@ pub(super) enum Stored<'a> {
 }
 
 impl Stored<'_> {
-    /// The entry of the log that wrote it.
+    /// The position of the log entry that wrote this state.
     pub(super) fn at(self) -> Position {
         match self {
             Self::Present(row) => row.at(),
@@ -140,7 +141,8 @@ struct Change {
     epoch: u64,
     time_ms: u64,
     before: Option<KvEntry>,
-    /// The revision that last deleted the key, if that change was still retained; otherwise 0.
+    /// If this change recreates a deleted key: the revision of that deletion. It is 0 otherwise, or if the deletion was
+    /// already compacted.
     deleted: u64,
 }
 
@@ -163,15 +165,16 @@ impl Change {
 /// The retained changes.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(in crate::service) struct History {
-    /// By revision, and by number within the revision, because a transaction makes several.
+    /// The changes, keyed by revision and by index within the revision. A transaction makes several changes in one
+    /// revision.
     changes: Table<(u64, u32), Change>,
     is_kept: bool,
     limits: HistoryLimits,
     bytes: u64,
-    /// The oldest revision after which all changes are kept, for watchers.
+    /// The oldest revision from which a watcher can resume: all later changes are retained.
     dropped: u64,
-    /// The oldest revision whose state can be read. It is later than `dropped` while there are changes whose previous
-    /// state is unknown.
+    /// The oldest revision whose state can be read. It is later than `dropped` as long as the history contains changes
+    /// that do not record the state they replaced.
     oldest: u64,
     /// The key of the last change in `changes`.
     last: (u64, u32),
@@ -203,7 +206,7 @@ impl History {
         }
         self.is_kept = true;
         self.dropped = journal.dropped();
-        self.oldest = first_readable(self.dropped, at);
+        self.oldest = first_readable_revision(self.dropped, at);
         let mut known: OrdMap<Arc<str>, KvEntry> = OrdMap::new();
         for (at, event) in initial_changes(journal) {
             let before = known.remove(&event.key);
@@ -222,11 +225,11 @@ impl History {
         dropped.max(last.0)
     }
 
-    /// Counts new values from now on: a snapshot stores them a second time.
+    /// From now on, new values also count towards the history's size, because a snapshot stores a second copy of them.
     pub(super) fn count_new_values(&mut self) {
         self.counts_new_values = true;
         self.bytes = self.changes.iter().map(|(_, change)| change.bytes(true)).sum();
-        self.shrink();
+        self.compact_to_size_limit();
     }
 
     /// Changes the limits, and compacts up to the requested revision.
@@ -239,7 +242,7 @@ impl History {
             self.dropped = self.dropped.max(through);
             self.oldest = self.oldest.max(through);
         }
-        self.shrink();
+        self.compact_to_size_limit();
     }
 
     /// Adds a change.
@@ -257,18 +260,19 @@ impl History {
         self.bytes += change.bytes(self.counts_new_values);
         self.last = (at.counter, number);
         self.changes.insert(self.last, change);
-        self.shrink();
+        self.compact_to_size_limit();
     }
 
     /// Compacts the oldest changes, until the rest fits the size limit.
-    fn shrink(&mut self) {
+    fn compact_to_size_limit(&mut self) {
         while self.bytes > self.limits.history_bytes && self.compact_first() {}
     }
 
     /// Advances to the next entry's time, and compacts a bounded number of expired changes.
     pub(in crate::service) fn advance_time(&mut self, time_ms: u64, limits: &Limits) {
         self.time_ms = time_ms;
-        // With the default age limit, watchers get at least as many changes as the journal would keep.
+        // With the default age limit, the newest changes are kept regardless of their age. Watchers thus have at least
+        // as many changes available as without a history.
         let is_default = self.counts_new_values && self.limits.history_ms == HistoryLimits::default().history_ms;
         let spared = if is_default { limits.events } else { 0 };
         for _ in 0..COMPACTION_BATCH {
@@ -304,7 +308,7 @@ impl History {
     }
 
     /// The changes of a key in one entry, the last one first.
-    fn changes_in<'a>(&'a self, counter: u64, key: &str) -> impl Iterator<Item = &'a Change> {
+    fn changes_in_entry<'a>(&'a self, counter: u64, key: &str) -> impl Iterator<Item = &'a Change> {
         let of_entry = self.changes.range((counter, 0)..=(counter, u32::MAX)).rev().map(|(_, change)| change);
         of_entry.filter(move |change| *change.event.key == *key)
     }
@@ -313,14 +317,14 @@ impl History {
     pub(super) fn at<'a>(&'a self, key: &str, present: Option<Row<'a>>, revision: u64) -> Option<Stored<'a>> {
         let (mut state, mut counter) = (present.map(Stored::Present), self.last_change(key, present));
         while must_undo(counter, revision) {
-            let first = self.changes_in(counter, key).last()?;
+            let first = self.changes_in_entry(counter, key).last()?;
             (state, counter) = (self.state_before(counter, first).map(Stored::Replaced), first.previous());
         }
         state
     }
 
     /// A key's retained changes up to a revision, newest first.
-    pub(super) fn of_key<'a>(
+    pub(super) fn changes_of_key<'a>(
         &'a self,
         key: &'a str,
         present: Option<Row<'_>>,
@@ -328,13 +332,13 @@ impl History {
     ) -> impl Iterator<Item = (Position, KvSeen)> + use<'a> {
         let latest = Some(self.last_change(key, present)).filter(|counter| *counter > self.dropped);
         let entries = iter::successors(latest, move |counter| {
-            let previous = self.changes_in(*counter, key).last()?.previous();
+            let previous = self.changes_in_entry(*counter, key).last()?.previous();
             Some(previous).filter(|counter| *counter > self.dropped)
         });
         let changes = entries.filter(move |counter| *counter <= through);
         changes.flat_map(move |counter| {
             let seen = move |change: &Change| (Position { epoch: change.epoch, counter }, change.to_event(true));
-            self.changes_in(counter, key).map(seen)
+            self.changes_in_entry(counter, key).map(seen)
         })
     }
 
@@ -351,7 +355,7 @@ impl History {
         let oldest = if with_values { self.dropped.max(self.oldest) } else { self.dropped };
         check_retained(since, oldest)?;
         let mut page = Pager::new(limit);
-        let rows = self.changes.range((first_unseen(since), 0)..);
+        let rows = self.changes.range((first_unseen_revision(since), 0)..);
         for (scanned, ((counter, number), change)) in rows.enumerate() {
             if scanned >= MAX_SCANNED && *number == 0 {
                 return Ok(page.until(counter - 1));
@@ -365,8 +369,8 @@ impl History {
             if !page.accepts(at, bytes) {
                 return Ok(page.end_before(*counter));
             }
-            // A transaction's changes stay together even if they overflow the response; previous values are then
-            // omitted.
+            // All changes of a transaction go into one response, even if it is full. To limit the overflow, their
+            // previous values are then omitted.
             let seen = change.to_event(with_values && page.fits(bytes));
             page.push(at, seen, bytes);
         }
@@ -392,7 +396,7 @@ impl History {
 
 /// The oldest readable revision of a history that starts in the entry `at`. Earlier states can be reconstructed only if
 /// the journal has dropped no event.
-fn first_readable(dropped: u64, at: Position) -> u64 {
+fn first_readable_revision(dropped: u64, at: Position) -> u64 {
     if dropped == 0 || mutant!(PastBeginsTooEarly) { dropped } else { at.counter }
 }
 
@@ -401,13 +405,14 @@ fn initial_changes(journal: &Journal<KvEvent>) -> impl Iterator<Item = &(Positio
     journal.all().filter(|_| !mutant!(HistoryBeginsEmpty))
 }
 
-/// A revision denotes the state after its entry, so a read at `revision` undoes exactly the later changes.
+/// Whether a read at `revision` must undo a change. A revision denotes the state after its log entry, so only later
+/// changes are undone.
 fn must_undo(changed: u64, revision: u64) -> bool {
     (changed > revision || (changed == revision && mutant!(PastTooEarly))) && !mutant!(PastIsPresent)
 }
 
 /// A watcher gets each change once: it has seen the revision `since`, and resumes with the next.
-fn first_unseen(since: u64) -> u64 {
+fn first_unseen_revision(since: u64) -> u64 {
     since.saturating_add(u64::from(!mutant!(ToldAgain)))
 }
 
@@ -421,7 +426,8 @@ impl Change {
 }
 
 impl History {
-    /// A recreated key links to its deletion, so that its earlier history stays reachable. Returns that revision, or 0.
+    /// Removes a key from the index of deleted keys, and returns the revision of its deletion, or 0. A recreated key
+    /// stores this revision, so that its earlier history stays reachable.
     fn take_deletion(&mut self, key: &str) -> u64 {
         self.deleted.remove(key).filter(|_| !mutant!(DeletionUnlinked)).unwrap_or(0)
     }
@@ -436,12 +442,12 @@ impl History {
     /// A key's state before an entry: the state that the entry's first change to the key replaced. States in the middle
     /// of a transaction are never visible.
     fn state_before<'a>(&'a self, revision: u64, first: &'a Change) -> Option<&'a KvEntry> {
-        let last = || self.changes_in(revision, &first.event.key).next();
+        let last = || self.changes_in_entry(revision, &first.event.key).next();
         Some(first).filter(|_| !mutant!(PastWithinTxn)).or_else(last)?.before.as_ref()
     }
 
     /// The deleted keys from a bound on, in order. A list at an earlier revision must consider them too.
-    pub(super) fn deleted_from<'a>(&'a self, from: Bound<&str>) -> impl Iterator<Item = &'a str> {
+    pub(super) fn deleted_keys_from<'a>(&'a self, from: Bound<&str>) -> impl Iterator<Item = &'a str> {
         let deleted = self.deleted.range::<_, str>((from, Bound::Unbounded));
         deleted.map(|(key, _)| &**key).filter(|_| !mutant!(PastWithoutDeleted))
     }

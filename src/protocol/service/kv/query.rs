@@ -17,7 +17,7 @@ use crate::service::reply::{Position, Refusal};
 #[derive(Debug, Clone, Copy, Default)]
 #[doc(hidden)]
 pub struct Range<'a> {
-    /// The prefix of all its keys.
+    /// The prefix that all keys in the range have.
     #[doc(hidden)]
     pub prefix: &'a str,
     /// The inclusive lower bound.
@@ -47,8 +47,8 @@ pub(super) enum Child {
     Prefix(String),
 }
 
-/// The lowest string above all that have this prefix, if there is one.
-fn past_prefix(prefix: &str) -> Option<String> {
+/// The lowest string that is greater than every string with this prefix, if there is one.
+fn prefix_upper_bound(prefix: &str) -> Option<String> {
     let mut bound = prefix.trim_end_matches(char::MAX).to_owned();
     let next = (bound.pop()?..=char::MAX).nth(1)?;
     bound.push(next);
@@ -70,7 +70,7 @@ impl Kv {
     ) -> impl Iterator<Item = (SmolStr, Stored<'a>)> {
         let begin = range.lower_bound(after);
         let mut present = self.rows_from(begin).peekable();
-        let mut deleted = self.history.deleted_from(begin).peekable();
+        let mut deleted = self.history.deleted_keys_from(begin).peekable();
         // Merges the two sorted sequences; no key is in both.
         let keys = std::iter::from_fn(move || match (present.peek(), deleted.peek()) {
             (Some((key, _)), Some(gone)) if *gone < key.as_str() => deleted.next().map(|key| (key.into(), None)),
@@ -102,7 +102,8 @@ impl Kv {
             }
             count += 1;
             best.push(row);
-            // Bounds memory use by the limit, instead of the number of keys.
+            // Truncates the candidates periodically, so that memory use depends on the limit and not on the number of
+            // keys.
             if best.len() >= 2 * limit + 1000 {
                 best.sort_by_cached_key(newest_first_key);
                 best.truncate(limit);
@@ -144,8 +145,8 @@ impl Services {
         self.keeps_history().then(|| self.state.kv.history.usage())
     }
 
-    /// Checks that the changes up to a revision (by default the latest) are retained. Returns the revision after which
-    /// all are.
+    /// Checks that the changes up to a revision (by default the latest) are retained. Returns the revision at which the
+    /// retained changes start.
     pub(super) fn check_changes(&self, through: Option<u64>) -> Result<u64, Refusal> {
         let kv = &self.state.kv;
         if !kv.history.is_kept() && kv.journal.last() > 0 {
@@ -217,7 +218,7 @@ impl Services {
 
     /// Lists a range at a revision like a directory, grouping keys by the delimiter. Each row costs one search, however
     /// many keys it represents.
-    pub(super) fn kv_level(
+    pub(super) fn kv_list_directory(
         &self,
         range: &Range<'_>,
         after: Option<&str>,
@@ -233,7 +234,7 @@ impl Services {
         let mut last = after.map(SmolStr::from);
         let children = std::iter::from_fn(|| {
             let past = match last.as_deref().and_then(group) {
-                Some(prefix) => Some(past_prefix(&prefix)?),
+                Some(prefix) => Some(prefix_upper_bound(&prefix)?),
                 None => None,
             };
             let rest = Range { from: range.from.max(past.as_deref()), ..*range };
@@ -258,9 +259,9 @@ impl Services {
     /// A key's retained changes up to a revision, newest first.
     pub fn kv_history(&self, key: &str, through: u64, limit: usize) -> Page<(Position, KvSeen)> {
         let kv = &self.state.kv;
-        // All changes of an entry are in one response, because the next one begins before that entry.
+        // A page never splits the changes of one log entry, because the next page starts at an earlier revision.
         let mut pager = Pager::new(limit.max(1));
-        for (at, seen) in kv.history.of_key(key, kv.entries.get(key), through) {
+        for (at, seen) in kv.history.changes_of_key(key, kv.entries.get(key), through) {
             let before = seen.before.as_ref().and_then(|before| before.value.as_ref());
             let bytes = seen.event.bytes() + before.map_or(0, |value| value.as_str().len());
             if !pager.accepts(at, bytes) {
@@ -301,13 +302,14 @@ impl Services {
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
-/// A caller may only be allowed to read the range's prefix, so a cursor key outside it counts as absent.
+/// Whether a cursor key may be looked up. The caller may have permission only for the range's prefix, so a key outside
+/// that prefix is treated as absent.
 fn is_visible(key: &str, range: &Range<'_>) -> bool {
     key.starts_with(range.prefix) || mutant!(CursorOutsidePrefix)
 }
 
-/// A watch covers all its prefixes. Returns them sorted, and without those that a shorter one covers, so that only the
-/// last prefix before a key can match it.
+/// Returns a watch's prefixes sorted, without those that start with another of the prefixes. A key can then only match
+/// the last prefix that sorts at or before it.
 fn covering_prefixes(prefixes: &[String]) -> Vec<&str> {
     let mut covering: Vec<&str> = prefixes.iter().map(String::as_str).collect();
     covering.truncate(if mutant!(FirstPrefixOnly) { 1 } else { prefixes.len() });
@@ -320,7 +322,7 @@ impl Services {
     /// A read is served only at a revision that is applied and retained.
     fn check_revision(&self, revision: u64) -> Result<(), Refusal> {
         let (kv, newest) = (&self.state.kv, self.state.applied.counter);
-        let oldest = self.skipped(revision).unwrap_or(0).max(kv.history.usage().oldest);
+        let oldest = self.revision_after_gap(revision).unwrap_or(0).max(kv.history.usage().oldest);
         if revision > newest {
             Err(Refusal::NotYet { revision, newest })
         } else if !kv.history.is_kept() && revision < kv.journal.last() {

@@ -13,11 +13,11 @@ fn at(counter: u64) -> Position {
     Position { epoch: 1, counter }
 }
 
-/// Services after one entry for each of these actions, from log index 1 on, a millisecond apart.
+/// Creates services and applies each action as one log entry. The entries start at index 1 and are a millisecond apart.
 fn services<'a>(actions: impl IntoIterator<Item = Action<'a>>) -> Services {
     let mut services = Services::default();
     for (counter, action) in (1..).zip(actions) {
-        // Each owner is a client of its own.
+        // Each owner acts as a separate client, with its own request IDs.
         let request = match action {
             Action::LockTake { owner, .. } => Some(RequestKey { client: owner, sequence: counter }),
             _ => None,
@@ -37,7 +37,7 @@ fn release(owner: &str) -> Action<'_> {
     Action::LockRelease { name: NAME, owner, token: None }
 }
 
-/// `bob`, queued by the entry at this log index.
+/// The waiting request of the owner `bob`, which the log entry at index `counter` put into the queue.
 fn bob(counter: u64, position: u64) -> Queued {
     Queued { at: at(counter), position, name: NAME.to_owned(), request: format!("bob/{counter}") }
 }
@@ -46,7 +46,7 @@ fn waits(position: u64) -> LockAnswer {
     LockAnswer { position: Some(position), ..LockAnswer::default() }
 }
 
-fn gave_up() -> Option<LockAnswer> {
+fn not_granted() -> Option<LockAnswer> {
     Some(LockAnswer::default())
 }
 
@@ -73,12 +73,12 @@ fn timed_out_waiter_gets_current_queue_position() {
 fn dequeued_waiter_gets_result_immediately() {
     let queue = [acquire("eve", 0), acquire("bob", MS)];
     let left = services(queue.into_iter().chain([release("bob")]));
-    assert_eq!(wait_result(&left, &bob(2, 1), false), gave_up(), "bob left the queue");
+    assert_eq!(wait_result(&left, &bob(2, 1), false), not_granted(), "bob left the queue");
     let nobody = services(queue.into_iter().chain([release("bob"), release("eve")]));
-    assert_eq!(wait_result(&nobody, &bob(2, 1), false), gave_up(), "nobody has the lock any more");
+    assert_eq!(wait_result(&nobody, &bob(2, 1), false), not_granted(), "nobody has the lock any more");
     // A call waits in the queue no longer than it asked for, in log time.
     let later = services([acquire("eve", 0), acquire("bob", 1), Action::Expire, Action::Expire]);
-    assert_eq!(wait_result(&later, &bob(2, 1), false), gave_up(), "the time is over");
+    assert_eq!(wait_result(&later, &bob(2, 1), false), not_granted(), "the time is over");
 }
 
 /// A node may lag behind the responding leader. Its state is then from before the wait began, and may show an earlier
@@ -108,7 +108,7 @@ fn wait_beyond_lock_time_limit_is_refused() {
 }
 
 #[test]
-fn a_node_that_lacks_a_leased_item_does_not_report_an_empty_queue() {
+fn lagging_node_does_not_report_an_empty_queue_after_a_lease() {
     let id = NodeId::new(1).unwrap();
     let options = crate::host::Options { strong: Some(Default::default()), ..Default::default() };
     let host = Host::new(id, crate::quorum::Members::new([id]).unwrap(), options, Default::default(), 1);
