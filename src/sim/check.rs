@@ -44,13 +44,13 @@ use super::report::Tally;
 /// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct BrokenInvariant {
-    /// The invariant's name, the same every time.
+    /// The invariant's name. It contains no details of the run, so violations can be compared by name.
     pub(super) rule: String,
     /// The node that violated it, and how.
     pub(super) what: String,
 }
 
-/// A pseudo-invariant that ends a run without a violation, at a fault that the guarantees exclude.
+/// A pseudo-invariant. It ends a run without a violation when a fault occurs that the guarantees do not cover.
 pub(super) const UNDETECTABLE: &str = "no fault is undetectable";
 
 /// The result of a hook.
@@ -152,7 +152,8 @@ pub(super) struct NodeIdentity {
     pub(super) starts: u64,
     /// The generation at the reported step.
     pub(super) generation: u64,
-    /// The incarnation at that step; the node may have lost its state before the disk released the message.
+    /// The node's incarnation at the reported step. It may be outdated: a node can lose its state while a message waits
+    /// for a disk sync.
     pub(super) incarnation: u64,
 }
 
@@ -162,7 +163,7 @@ pub(super) struct Subjects {
     all: Vec<Box<dyn Subject>>,
     /// Whether the run continues after a violation, without further checks.
     keep_going: bool,
-    /// The first violation of such a run.
+    /// The first violation of a run that continues after violations.
     pub(super) broken: Option<BrokenInvariant>,
 }
 
@@ -225,12 +226,12 @@ pub(super) trait Subject: fmt::Debug + BoxedClone + Send + Sync {
     /// The true time has advanced.
     fn set_time(&mut self, _now_ms: u64) {}
 
-    /// The options for the nodes' election, log and services; `None` if they have none.
+    /// The options for the election, the log and the services; `None` if the nodes do not run these protocols.
     fn replicated(&self) -> Option<strong::Options> {
         None
     }
 
-    /// The options for the nodes' protocols of the registry; they run only those that have some.
+    /// The options for the protocols in the registry. A node runs a protocol only if its options are set.
     fn registry(&self) -> registry::Options {
         registry::Options::default()
     }
@@ -253,7 +254,7 @@ pub(super) trait Subject: fmt::Debug + BoxedClone + Send + Sync {
     /// The parts of a node's persistent state that its disk may lose.
     fn parts(&self) -> &'static [Part];
 
-    /// Whether these nodes, once healed, must make progress: they are a majority of the present members.
+    /// Whether these nodes must make progress once they are healed. That requires a majority of the current members.
     fn must_progress(&self, _core: &[NodeId]) -> bool {
         true
     }
@@ -271,20 +272,21 @@ pub(super) trait Subject: fmt::Debug + BoxedClone + Send + Sync {
     /// A node starts with `disk` after a disk fault.
     fn on_loss(&mut self, _node: NodeId, _disk: &Durable, _harmed: DiskFaultEffects) {}
 
-    /// The fault phase: returns the call that a client makes in this tick, if any, and its node. The call must depend
-    /// on nothing but the generator, so that a run with fewer faults has the same clients.
+    /// Returns the client call for this tick of the fault phase, if any, and the node to call. The call must depend
+    /// only on `rng`, so that removing faults from a run does not change the calls.
     fn next_call(&mut self, members: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)>;
 
     /// Faults have ended for a majority; from now on `next_probe` generates the calls.
     fn on_heal(&mut self);
 
-    /// The healed core must make progress: returns the call that a client makes in this tick, if any.
+    /// Returns the client call for this tick of the liveness phase, if any. These calls test that the healed nodes make
+    /// progress.
     fn next_probe(&mut self, core: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)>;
 
     /// Whether these nodes have made all the required progress; the error describes what is missing.
     fn check_converged(&self, core: &[&Host]) -> Result<(), String>;
 
-    /// A call finds that its node is down.
+    /// Called when a client's call cannot be delivered because the node is down.
     fn call_undeliverable(&mut self, _call: &Call) {}
 
     /// A call reaches a node.

@@ -73,11 +73,11 @@ pub const MAX_INITIAL_MEMBERS: u32 = 7;
 pub struct Case {
     /// Determines the parameters, and all events before the first branch.
     pub seed: u64,
-    /// The points at which the run takes another course, in order.
+    /// The points at which the run switches to another random seed, in time order.
     pub branches: Vec<Branch>,
 }
 
-/// From this virtual time on, a run draws its faults from another seed. Written `MS:SEED`.
+/// A point in virtual time from which a run draws its faults from another seed. Its text form is `MS:SEED`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Branch {
     /// The time, in milliseconds.
@@ -100,15 +100,15 @@ pub struct Options {
 /// The result of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Report {
-    /// The run.
+    /// The case that was run.
     pub case: Case,
-    /// The invariant that ended it, if any.
+    /// The violation that ended the run, if any.
     pub violation: Option<Violation>,
-    /// Its length in virtual time.
+    /// The run's length in virtual time.
     pub duration: Duration,
     /// A hash of all requests and responses, with their times.
     pub hash: u64,
-    /// The states that it reached.
+    /// The states that the run reached.
     pub coverage: Coverage,
     /// One line per event, if requested.
     pub events: String,

@@ -1,7 +1,8 @@
 //! Recognises a second bootstrap that no node can detect.
 //!
-//! The guide's chapter `guarantees` excludes wiped nodes that list only each other as contacts, unless a peer with data
-//! reaches them first. Both simulators inject such wipes freely, and end a run only if no such peer has.
+//! Wiped nodes that list only each other as contacts bootstrap a new cluster, unless a peer with data reaches them
+//! first. The guide's chapter `guarantees` excludes this case. Both simulators still inject these wipes, and end the
+//! run early only if the second bootstrap really happens without contact from a peer with data.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,12 +29,12 @@ pub(crate) struct Witnesses {
 struct Node {
     health: Health,
     started: u64,
-    /// The time since which it has held client data.
+    /// The time since which the node has held client data.
     filled: Option<u64>,
-    /// The nodes whose messages have reached its present process.
+    /// The peers whose messages this node has received since it last started.
     reached_by: BTreeSet<NodeId>,
     was_wiped: bool,
-    /// Whether its present disk has ever held client data or a membership change.
+    /// Whether the node's current disk has ever held client data or a membership change.
     was_used: bool,
 }
 
@@ -62,7 +63,8 @@ impl Witnesses {
         self.node(id).reached_by.insert(from);
     }
 
-    /// The messages of a batch that cannot be saved count as lost.
+    /// After a failed write the node reloads its state, and forgets the messages of that batch. So a peer counts as
+    /// having reached the node only if the node's durable state records the contact.
     pub(crate) fn save_failed(&mut self, host: &Host) {
         let peer_states = &host.recovery().durable().heard;
         self.node(host.id()).reached_by.retain(|peer| peer_states.get(peer).is_some_and(PeerState::is_first_hand));

@@ -94,20 +94,20 @@ struct Epoch {
 #[derive(Debug, Clone, Default)]
 struct Seen {
     coordinator: Option<EpochKey>,
-    /// The rank that follows from its log.
+    /// The node's election rank, which is derived from its log.
     rank: (Option<Ballot>, u64),
-    /// The epoch that it has promised on disk.
+    /// The epoch that the node has durably promised.
     promised: Option<EpochKey>,
-    /// The last epoch that it campaigned for.
+    /// The last epoch that the node campaigned for.
     campaigned: Option<EpochKey>,
 }
 
-/// A healed core.
+/// The progress of the election among the healed nodes.
 #[derive(Debug, Clone)]
 struct Healing {
     core: BTreeSet<NodeId>,
     ticks: u64,
-    /// The epoch of its final coordinator, and since when.
+    /// The epoch of the coordinator that must stay in office, and the tick since which it must.
     kept: Option<(EpochKey, u64)>,
     /// The number of election messages until the final coordinator was elected.
     messages: u64,
@@ -175,8 +175,8 @@ impl ElectionChecker {
         let equal = core().all(|(_, seen)| seen.rank.0 == Some(key.1));
         let by_rank = equal && best.is_some_and(|(_, id)| id == key.1.node);
         let all = healing.core.len() == self.members.len();
-        // Outside the core, forced elections and pre-emption continue, and a node that learns of one becomes a
-        // candidate too.
+        // Nodes outside the healed core still force elections and pre-empt the coordinator. A core node that learns of
+        // such an election also becomes a candidate.
         let may_be_replaced = self.options.bully.preempt || (self.election_rate > 0 && !all);
         agreed && !outbid && healing.core.contains(&key.1.node) && (!may_be_replaced || (all && by_rank))
     }
@@ -318,7 +318,8 @@ impl Subject for ElectionChecker {
         seen.rank = strong.log().durable().rank();
         let news = std::mem::replace(&mut seen.coordinator, key) != key;
         match key {
-            // The coordinator's own promise may still be on its way to disk, but no other node knows of it.
+            // A new coordinator's own promise may not be durable yet. That is safe, because no other node has learned
+            // of the promise.
             Some(_) if news && coordinates.is_some() => self.tally.epochs += 1,
             Some(key) if news => self.check_promised(who.node, key)?,
             _ => {}

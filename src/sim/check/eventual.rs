@@ -50,16 +50,17 @@ pub(crate) struct Boards {
     goals: u64,
     /// By generation: the texts that clients wrote.
     written: BTreeMap<u64, BTreeSet<String>>,
-    /// By generation: the operation of each stamp.
+    /// For each generation, the operation that each stamp identifies.
     operations: BTreeMap<u64, BTreeMap<Stamp, Operation>>,
     /// The durable state of each disk, and its generation.
     stored_states: BTreeMap<NodeId, (u64, DurableState)>,
-    /// A node's version vector when it detected a loss of state; it may have announced that vector earlier in the same
-    /// batch.
+    /// Each node's version vector at the moment when it detected a state loss. The node may have sent that vector
+    /// earlier in the same batch, so the durability check still allows it.
     covered: BTreeMap<NodeId, VectorClock>,
     /// By node and generation: the entries that the node has seen durably deleted.
     deleted: BTreeMap<(NodeId, u64), BTreeSet<Stamp>>,
-    /// By generation: the operations that some node had not received when their server lost its state.
+    /// The generation and stamp of each operation that had not reached all nodes when its originating server lost its
+    /// state.
     unreplicated: BTreeSet<(u64, Stamp)>,
     /// The nodes whose disk was rolled back and that do not know it yet, so they may reuse stamps.
     rolled_back: BTreeSet<NodeId>,
@@ -107,7 +108,7 @@ impl Boards {
         self.texts.to_string()
     }
 
-    /// A node sends an operation: it must be the only one with its stamp, and come from a client.
+    /// Checks an operation that a node sends: no different operation has the same stamp, and a client wrote its text.
     fn check_sent(&mut self, who: NodeIdentity, operation: &Operation) -> Verdict {
         let known = self.operations.entry(who.generation).or_default();
         let first = known.entry(operation.stamp).or_insert_with(|| operation.clone());
@@ -195,8 +196,8 @@ impl Subject for Boards {
     /// All nodes must be in the same generation, show the same entries, and have the same version vector; and no saved
     /// operation may be missing.
     fn check_converged(&self, core: &[&Host]) -> Result<(), String> {
-        // A node that is no member does not synchronise its board; neither does a removed one that has not learned of
-        // its removal.
+        // Skip non-members, because they do not synchronise their boards. This includes removed nodes that have not
+        // learned of their removal.
         let logs = core.iter().filter_map(|host| Some((host.generation(), host.strong()?.log())));
         let newest = logs.max_by_key(|(generation, log)| (*generation, log.durable().committed));
         let ours = |host: &&Host| newest.is_none_or(|(_, log)| log.members().contains(host.id()));
@@ -249,7 +250,8 @@ impl Subject for Boards {
         };
         let Message::Spread(spread) = message else { return Ok(()) };
         let Some(board) = host.protocol::<Eventual>() else { return Ok(()) };
-        // The node's own operations in the same step may be later ones; each must be above the previous one.
+        // Compare only with the stamps of other servers, because this step may have produced later operations of this
+        // node. The node's own stamps only need to exceed their predecessor.
         let stored = board.board().durable();
         let stamps = stored.entries.iter().flat_map(|(id, entry)| [*id, entry.stamp]);
         let seen = stamps.map(|stamp| (stamp.server, stamp.clock)).chain(stored.versions.iter());
@@ -286,8 +288,8 @@ impl Subject for Boards {
                     let covered = stored_state.versions.clone();
                     stored_state.forget();
                     let generation = self.stored_state(node).0;
-                    // With its version vector the node has lost track of the removed tombstones, until it recovers from
-                    // its peers.
+                    // The node has lost its version vector, so it no longer knows which tombstones it has removed. It
+                    // learns that again when it recovers from its peers.
                     self.deleted.remove(&(node, generation));
                     self.covered.insert(node, covered);
                 }

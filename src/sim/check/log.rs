@@ -117,7 +117,7 @@ impl LogChecker {
         }
     }
 
-    /// Lets the members change, if there is a generator to decide how; `ids` are all nodes.
+    /// Enables membership changes if `rng` is given. `ids` lists all nodes that may become members.
     pub(crate) fn changing(mut self, ids: &[NodeId], rng: Option<Pcg64Mcg>) -> Self {
         for node in ids {
             self.replicas.stored_log_mut(*node);
@@ -127,7 +127,7 @@ impl LogChecker {
         self
     }
 
-    /// The members chosen in the newest generation that has chosen any.
+    /// The latest chosen membership of the newest generation.
     fn newest_members(&self) -> &Members {
         self.replicas.ledgers.values().next_back().map_or(&self.members, Ledger::members)
     }
@@ -146,7 +146,7 @@ impl LogChecker {
         Ok(())
     }
 
-    /// A node reports, or acts on, a commit index.
+    /// Checks a commit index that a node reports or acts on, and replays the newly chosen entries.
     fn committed(&mut self, who: NodeIdentity, slot: u64) -> Verdict {
         self.replicas.ledger(who.generation).committed(who.node, slot)?;
         self.catch_up(who.generation)
@@ -158,15 +158,16 @@ impl LogChecker {
         self.replay(who.generation).promise_session(id, until_ms * MS)
     }
 
-    /// Ends the run at an undetectable second bootstrap. Only the initial members are contacts, so they can be wiped
-    /// together once others have joined.
+    /// Ends the run if wiped nodes bootstrap a second cluster and cannot detect it. This can happen after other nodes
+    /// have joined: the initial members list only each other as contacts, and may all be wiped.
     fn assume_contact(&mut self, host: &Host) -> Verdict {
         if self.changes.is_none() {
             return Ok(());
         }
         let view = View::of(host);
         if self.witnesses.is_undetectable_bootstrap(host, &view, &self.members) {
-            // Clocks jump here, so only the node's own ticks count. A lab restart resets them.
+            // This simulator makes clocks jump, so measure the wait in the node's own ticks. A lab restart resets the
+            // tick count.
             let waited_ms = host.strong().map_or(0, |strong| strong.now_ticks() * TICK_MS);
             let must_listen = self.members.len() == 1 && host.generation() == 1 && view.incarnation == 0;
             ensure(!must_listen || waited_ms >= EMPTY_LISTENS_MS, LISTENS, || {
@@ -181,7 +182,7 @@ impl LogChecker {
     /// Compares a node's response with the replay of the chosen entries.
     fn on_reply(&mut self, who: NodeIdentity, request: RequestId, reply: &Reply) -> Verdict {
         let Some(replay) = self.replays.get(&who.generation) else { return Ok(()) };
-        // If the client has given up the call, it may have repeated it and get the answer elsewhere.
+        // Skip calls that the client has abandoned: it may have retried them, and get the response from another node.
         let Some(key) = self.clients.key_of(request) else { return Ok(()) };
         let first = match key {
             Some((client, sequence)) => {
@@ -224,7 +225,8 @@ impl Subject for LogChecker {
         &[Part::Log]
     }
 
-    /// Requires a majority of the current members, in the newest generation and in that of the core.
+    /// Progress is required only if `core` holds a majority of the members, both in the newest generation of any node
+    /// and in the newest generation within `core`.
     fn must_progress(&self, core: &[NodeId]) -> bool {
         let generation = |node| self.replicas.stored_logs.get(node).map(|(generation, _)| *generation);
         let newest =
@@ -235,8 +237,8 @@ impl Subject for LogChecker {
                 .all(|generation| self.replicas.form_majority(generation, core, |node| self.replicas.may_vote(node)))
     }
 
-    /// If members change, all other members must be intact, because the membership decides which of them the node
-    /// recovers from.
+    /// In runs with membership changes, a node may lose its state only while all other members are intact. The reason
+    /// is that the peers it needs for recovery depend on which membership wins.
     fn may_lose_state(&self, node: NodeId) -> bool {
         let Some((generation, _)) = self.replicas.stored_logs.get(&node).filter(|_| self.changes.is_some()) else {
             return true;
@@ -279,7 +281,8 @@ impl Subject for LogChecker {
     /// Checks convergence: all nodes are in the same generation, may vote, and have applied the same entries, including
     /// the last liveness probe; no client is still waiting.
     fn check_converged(&self, core: &[&Host]) -> Result<(), String> {
-        // A node that is a member in no generation may have been restarted separately, and then talks to no other node.
+        // Ignore non-members when finding the newest generation. A non-member may have had a lab restart of its own,
+        // after which it talks to no other node.
         let by = |generation| self.replicas.ledgers.get(&generation).map_or(&self.members, Ledger::members);
         let ours = |host: &&&Host| self.changes.is_none() || by(host.generation()).contains(host.id());
         let newest = core.iter().filter(ours).map(|host| host.generation()).max();
@@ -354,7 +357,7 @@ impl Subject for LogChecker {
     fn on_effect(&mut self, who: NodeIdentity, host: &Host, effect: &Effect) -> Verdict {
         match (effect, host.strong()) {
             (Effect::Notify(Event::Done { request, done: Done::Readable(Ok(())) }), Some(strong)) => {
-                // A sole member serves reads in the step of its bootstrap.
+                // A sole member can bootstrap and serve a read in the same step, so check for a second bootstrap first.
                 self.assume_contact(host)?;
                 let mut readers = self.readers.iter_mut();
                 readers.try_for_each(|readers| readers.on_readable(who, *request, strong.applied()))?;
@@ -408,7 +411,8 @@ impl Subject for LogChecker {
             Done::Applied { result, entry } => {
                 if let Ok(reply) = result {
                     if let Some(slot) = entry {
-                        // The leader may have counted an acceptance that its node has lost since.
+                        // A successful response implies a commit. Tell the ledger, which may not consider the slot
+                        // chosen if an acceptor has since lost its state.
                         self.committed(who, *slot)?;
                     }
                     self.on_reply(who, *request, reply)?;

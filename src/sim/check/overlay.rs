@@ -4,8 +4,9 @@
 //! once, so a value identifies its call. No disk is wiped or rolled back here; [`crate::overlay::measure`] shows how
 //! well replication protects the keys.
 //!
-//! None of the three guarantees much while links are cut. So most invariants concern which data are durable when they
-//! are acknowledged, and which may not appear; the others apply to the quiescent phase. [`rule`] names the invariants.
+//! The three overlays guarantee little while links are cut. So most invariants only check that acknowledged data are
+//! durable and that no invalid data appear. The remaining invariants apply once the network has healed. [`rule`] names
+//! the invariants.
 //!
 //! # Liveness
 //!
@@ -58,7 +59,7 @@ mod rule {
 
 /// The number of keys per overlay; the first half is never removed.
 const KEYS: usize = 6;
-/// The time in which the slowest clock catches up.
+/// Extra ticks allowed after a deadline, so that the node with the slowest clock also reaches it.
 const LATE_TICKS: u64 = 400;
 
 /// The state of the overlays in one simulation.

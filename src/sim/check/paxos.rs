@@ -57,8 +57,8 @@ type InstanceKey = (u64, Instance);
 #[derive(Debug, Clone)]
 pub(crate) struct Paxos {
     members: Members,
-    /// Proposals per thousand ticks, how many instances are used at a time, and how many proposals each such set gets.
-    /// One instance gives long conflicts, four give many short ones.
+    /// Proposals per thousand ticks. Clients use `width` instances at a time, and move to new ones after `turn`
+    /// proposals. A width of one gives long conflicts, and a width of four gives many short ones.
     call_rate: u32,
     width: u64,
     turn: u64,
@@ -69,7 +69,7 @@ pub(crate) struct Paxos {
     /// The waiting clients, each with its node.
     requests: BTreeMap<RequestId, (NodeId, InstanceKey, Value)>,
     next_request: u64,
-    /// The instance that a healed core must decide, and its client.
+    /// The instance that the healed nodes must decide to show liveness.
     goal: Instance,
     goals: u32,
     goal_request: Option<RequestId>,
@@ -287,8 +287,7 @@ impl Subject for Paxos {
         if self.goal_request.is_some_and(|request| self.requests.contains_key(&request)) {
             return None;
         }
-        // The call has returned, but perhaps with a timeout or because of a restart: a client retries until all nodes
-        // know the value.
+        // The previous call may have ended in a timeout or a restart, so keep proposing until all nodes know the value.
         let request = self.request();
         self.goal_request = Some(request);
         let value = Value::new(&format!("<int>{}</int>", request.0));
@@ -417,7 +416,8 @@ impl Subject for Paxos {
                     if held.saved_acceptance.as_ref().is_none_or(|(saved, _)| saved < ballot) {
                         held.saved_acceptance = Some((*ballot, value.clone()));
                     }
-                    // No proposer counts this vote, and the recovery replaces it.
+                    // Ignore a fast-ballot vote from a node that has not detected its rollback: no proposer counts the
+                    // vote, and recovery replaces it.
                     if !(is_fast(*ballot) && self.unaware.contains(&node)) {
                         let record = self.instance_records.entry((*generation, instance.clone())).or_default();
                         record.accepted(node, *ballot, value, &self.members)?;
@@ -429,7 +429,7 @@ impl Subject for Paxos {
                 }
                 Record::Generation { generation, .. } => _ = self.generations.insert(node, *generation),
                 Record::Recovery(Memories::Renew { .. }) => _ = self.unaware.remove(&node),
-                // Copied from another node: this is no vote of the node.
+                // This acceptance was copied from another node, so it does not count as this node's vote.
                 Record::Inherit { instance, ballot, value } => {
                     let held = self.held(node, *generation, instance);
                     held.saved_promise = held.saved_promise.max(Some(*ballot));
@@ -543,7 +543,8 @@ impl Subject for Paxos {
         let Request::Propose(value) = request else { return None };
         let proposal =
             Proposal { instance: Instance::default(), value: Value::new(value), impatient: 0, ballot_ticks: None };
-        // People may propose one value twice, and a refusal of one of these calls would say nothing about the value.
+        // Use no deadline. An interactive user may propose the same value twice, so one failed call would not prove
+        // that the value is never chosen.
         Some(Call::Ask { request: self.request(), ask: Ask::Propose(proposal), deadline_ticks: u64::MAX })
     }
 
@@ -558,7 +559,7 @@ fn on_disk<'a>(disk: &'a Durable, who: NodeIdentity, instance: &Instance) -> Opt
     (disk.generation == who.generation).then(|| disk.instances.get(instance))
 }
 
-/// The Paxos messages in a message.
+/// Unpacks the Paxos messages that a host message carries; empty for other protocols.
 fn parts(message: &HostMessage) -> &[Message] {
     if let HostMessage::Paxos(message) = message { message.parts() } else { &[] }
 }

@@ -1,4 +1,5 @@
-//! A search over many runs. It keeps those that reach new abstract states, and branches from them at these states.
+//! A coverage-guided search. It remembers runs that reach new abstract states, and starts new runs that branch off at
+//! those states.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -23,7 +24,7 @@ pub struct Campaign {
     seeds: Range<u64>,
     /// The number of runs that have reached each abstract state.
     states: BTreeMap<u64, u64>,
-    /// States, each with the first run that reached it, and when.
+    /// The branch points: an abstract state, the first case that reached it, and the time at which it did.
     kept: VecDeque<(u64, Case, u32)>,
     totals: Totals,
 }
@@ -77,7 +78,8 @@ impl Campaign {
             *runs += 1;
             new.extend((*runs == 1).then_some((state, at_ms)));
         }
-        // Only two per run, or the largest clusters would crowd out the others.
+        // Keep at most two new states per run. Large clusters reach many more states, and would crowd out the small
+        // ones.
         self.kept.extend(new.into_iter().take(2).map(|(state, at_ms)| (state, report.case.clone(), at_ms)));
         self.kept.drain(..self.kept.len().saturating_sub(KEPT));
         let totals = &mut self.totals;

@@ -1,4 +1,4 @@
-//! Clients that call the nodes over XML-RPC, one call at a time each, and retry writes that have a request ID.
+//! Simulated XML-RPC clients. Each client makes one call at a time, and retries writes that have a request ID.
 
 mod board;
 mod keys;
@@ -33,7 +33,8 @@ pub(super) struct Clients {
     /// Numbers the calls, and their attempts.
     calls: u64,
     attempts: u64,
-    /// A component of every key name, raised by each restore, because a history must begin with empty objects.
+    /// A number included in every key name. Each restore increments it, because the history checker expects keys to
+    /// start out empty.
     namespace: u64,
     /// The highest revision up to which a compaction was requested.
     compacted: u64,
@@ -45,7 +46,7 @@ pub(super) struct Clients {
 struct Client {
     role: Role,
     tasks: VecDeque<Task>,
-    /// The node that it calls until a call fails.
+    /// The node that this client calls. The client switches nodes when a call fails.
     node: Option<usize>,
     pending: Option<Pending>,
     /// The sequence numbers of its acknowledged request IDs.
@@ -140,7 +141,7 @@ impl Clients {
 
 impl World {
     pub(super) fn start_clients(&mut self) {
-        // Some clusters meet their first faults before their first write.
+        // Delay the first call, so that some clusters suffer faults before their first write.
         self.clients.idle_until = self.now + self.dice.scaled(MS, self.setup.fault_phase / 3);
         (0..self.setup.clients).for_each(|_| _ = self.spawn(Client::default()));
     }

@@ -19,7 +19,7 @@ pub(super) enum Corruption {
     Row,
     /// A flipped bit, a zeroed sector, or a file that is truncated or missing.
     File,
-    /// Some pages of the database, or all of it, as they were earlier.
+    /// Some or all database pages are reverted to an earlier version.
     Stale,
 }
 
@@ -47,7 +47,7 @@ impl Corruption {
     }
 }
 
-/// Half of the time the entry is a recent one, which may be uncommitted.
+/// Flips a bit in a stored log entry. Half of the time it prefers recent entries, which may be uncommitted.
 fn flip_entry(database: &Connection, dice: &mut Dice) -> rusqlite::Result<String> {
     let rows = count(database, "log")?;
     let back = if dice.one_in(2) { dice.scaled(1, rows) } else { dice.between(1, rows) } - 1;

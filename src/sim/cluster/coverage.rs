@@ -1,4 +1,4 @@
-//! What a run has reached: named conditions that some run must meet, and abstract states.
+//! The coverage of a run: named conditions that at least one run must meet, and the abstract states reached.
 
 use std::collections::BTreeMap;
 
@@ -107,7 +107,8 @@ impl Sometimes {
         Self::Snapshot,
     ];
 
-    /// The RPC methods that a node needs to leave this state; blocking them keeps it there.
+    /// The RPC methods whose messages a node must exchange to leave this state. Blocking them keeps the node in the
+    /// state.
     pub(super) const fn awaited(self) -> &'static [&'static str] {
         match self {
             Self::Campaign | Self::LeadershipTransfer => &["log.promise"],

@@ -26,7 +26,7 @@ pub(super) const WAL: &str = "node.db-wal";
 #[derive(Default)]
 pub(super) struct Disk {
     dir: PathBuf,
-    /// The time of the next sync, and what a slow disk adds to it.
+    /// The duration of the next sync; `stall` is the extra delay of a slow disk.
     pub(super) sync: u64,
     pub(super) stall: u64,
     pub(super) space: Space,
@@ -83,7 +83,7 @@ impl Disk {
         (self.stall, self.space) = (0, Space::Enough);
     }
 
-    /// The process has ended. Returns whether writes were lost.
+    /// Handles the end of the node's process. A power failure discards unsynced writes; returns whether it did.
     pub(super) fn stop(&mut self, crash: Crash) -> io::Result<bool> {
         (self.crash_point, self.has_refused_write) = (None, false);
         self.written.clear();
@@ -201,7 +201,8 @@ impl Image {
         self.0.iter().try_for_each(|(name, bytes)| fs::write(dir.join(name), bytes))
     }
 
-    /// The files in the middle of the write that leads to `after`. The store syncs its other files before the transaction.
+    /// Builds the files that a torn write leaves: only `percent` of the changed WAL sectors match `after`. The store
+    /// syncs its other files before the transaction, so they cannot be torn.
     fn torn(mut self, mut after: Self, percent: usize) -> Self {
         let (wal, new) = (self.0.entry(WAL.to_owned()).or_default(), after.0.remove(WAL).unwrap_or_default());
         wal.resize(wal.len().max(new.len()), 0);

@@ -1,7 +1,7 @@
 //! Duplicates recent messages when a node changes its state.
 //!
-//! A duplicate is harmless while its sender and its receiver are in the state in which they first handled it. So most
-//! duplicates at random times test nothing.
+//! A duplicate is harmless as long as neither its sender nor its receiver has changed state since the original. So most
+//! duplicates injected at random times would test nothing.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +25,7 @@ impl World {
         let is_repeatable = match message {
             Message::Bully(message) => !matches!(message, bully::Message::Heartbeat { .. }),
             Message::Strong(message) => !message.is_sent_once(),
-            // Responses to Paxos messages need a connection, so only the network repeats these messages.
+            // Skip Paxos messages: their responses need a connection, so only the simulated network can duplicate them.
             Message::Paxos(_) => false,
             _ => true,
         };
@@ -36,7 +36,8 @@ impl World {
         }
     }
 
-    /// Redelivers a node's recent incoming messages, and later its outgoing ones, mostly after its new responses.
+    /// Schedules duplicates of a node's recent messages. Incoming messages are repeated soon. Outgoing ones are
+    /// repeated later, so that they usually arrive after the node's newer responses.
     pub(super) fn schedule_echoes(&mut self, at: usize) {
         let (round, mut echoes) = (self.setup.round(), Vec::new());
         for (&(from, to, _), (time, sender, message)) in &self.echoes.0 {

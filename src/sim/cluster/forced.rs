@@ -1,7 +1,8 @@
 //! Ends a run with the loss of a majority and a forced recovery.
 //!
-//! Acknowledged writes may be lost then, so the oracle stops. Three rules remain: one cluster ID has one history, what a
-//! survivor has committed is kept, and the cluster works again.
+//! A forced recovery may lose acknowledged writes, so the oracle is switched off. Three invariants are still checked:
+//! nodes with the same cluster ID have the same log, entries committed by a survivor are kept, and the cluster makes
+//! progress again.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -59,7 +60,7 @@ impl World {
         let (survivors, lost) = members.split_at((members.len() - self.oracle.members().majority()).max(1));
         let Some(host) = self.machines[survivors[0]].host() else { return Ok(()) };
         let (former, committed) = (host.cluster().id, replicated(host).applied());
-        // The survivors miss some writes.
+        // Stop the survivors first, so that they miss some writes.
         survivors.iter().try_for_each(|at| self.crash(*at, Crash::Process))?;
         (0..5).for_each(|_| self.visit(lost[0], vec![Task::ProbePut]));
         self.run_until(self.now + SECOND + 10 * self.setup.round())?;
@@ -84,7 +85,8 @@ impl World {
             let delay = self.dice.scaled(MS, 2 * SECOND);
             self.run_until(self.now + delay)?;
         }
-        // The other member of two can readmit a node, so that nothing is lost.
+        // In a two-member cluster the survivor can readmit the wiped node without data loss, so the cluster ID need not
+        // change.
         let former = former.filter(|_| is_new_cluster || members.len() > 2);
         self.require_recovery(&order, former, committed, patience)
     }

@@ -1,7 +1,7 @@
 //! Requires progress exactly where the guide's chapter `guarantees` promises it.
 //!
-//! First a *core* is chosen: a set of nodes that meets the promise's conditions, mostly a smallest one. The other nodes
-//! stay down, and nothing on any disk is repaired for them. Then all nodes are started.
+//! First the check chooses a *core*: a set of nodes, usually a minimal one, for which progress is guaranteed. The core
+//! must make progress while the other nodes stay down and no disk is repaired. Then all nodes are started.
 
 use std::collections::BTreeSet;
 
@@ -45,7 +45,8 @@ impl World {
             disk.crash_point = None;
             machine.is_in_use |= self.oracle.members().contains(node_id(at));
         }
-        // Only a start reveals corruption. Nodes outside the core are stopped again before they send anything.
+        // Start all nodes, because corruption is only detected at start-up. Nodes outside the core are stopped again
+        // before they send anything.
         let all = self.in_use();
         all.iter().try_for_each(|at| self.start(*at))?;
         let (promise, mut core) = (self.promise(&all), all.clone());
@@ -75,9 +76,10 @@ impl World {
             let tasks = [Task::ProbePropose, Task::Propose, Task::ReadInstance, Task::ReadRegister];
             probes.push((at, Promise::LogAndAcceptors, self.probe(at, &tasks)));
         }
-        // Safety must hold in a cluster that cannot recover, too.
+        // Run for a while even if no progress is guaranteed, because safety must still hold.
         let (began, mut patience) = (self.now, 2 * SECOND + 10 * self.setup.round());
-        // The second estimate includes what was appended meanwhile, such as the calls that waited for a leader.
+        // Estimate the time limit twice, because the log may grow during the first wait, for example by calls that
+        // waited for a leader.
         for _ in 0..2 {
             patience = if promise == Promise::Nothing { patience } else { patience.max(self.patience()) };
             let is_missing = |world: &Self| world.missing_progress(core, promise.max(Promise::Log), &probes).is_some();
@@ -85,8 +87,8 @@ impl World {
                 self.run_until(self.now + POLL)?;
             }
         }
-        // A membership change or the first write may have begun meanwhile, which changes the guarantee. A node that
-        // discards its own state does not change it.
+        // Recompute the guarantee if a membership change or the first write began meanwhile. A node that was intact
+        // before still counts as intact, so discarding its own state cannot weaken the guarantee.
         if before != circumstances(self) {
             let now = self.intactness(core);
             intactness.iter_mut().flatten().zip(now.iter().flatten()).for_each(|(was, is)| *was |= is);
@@ -112,7 +114,8 @@ impl World {
         Ok(())
     }
 
-    /// Time for several timeouts and elections, and for transferring the whole log a few times.
+    /// The time limit for progress. It allows for several timeouts and elections, and for transferring the whole log a
+    /// few times.
     pub(super) fn patience(&self) -> u64 {
         let (entries, bytes) = self.oracle.ledger.as_ref().map_or((0, 0), |ledger| ledger.size());
         // Uncommitted entries are transferred too.
@@ -162,8 +165,8 @@ impl World {
         self.oracle.nodes.iter().enumerate().map(of).collect()
     }
 
-    /// The guarantee for these nodes. Progress needs a majority that is up, whose intact members intersect every
-    /// majority.
+    /// The liveness guarantee that applies when only the nodes in `up` run. Progress needs a majority to be up, and
+    /// enough intact nodes among them to intersect every majority.
     fn promise_to(&self, up: &[usize], intactness: &[[bool; 2]]) -> Promise {
         let suffice = |sets: &[Members], part: usize| {
             sets.iter().all(|members| {
@@ -186,7 +189,8 @@ impl World {
         }
     }
 
-    /// Whether a member that is down keeps the cluster at a version whose acceptors do not follow the members.
+    /// Whether the upgrade to `V7` is blocked by a member that is down. Before `V7`, the set of acceptors does not
+    /// follow membership changes.
     fn awaits_upgrade(&self, up: &[usize]) -> bool {
         let (members, ledger) = (self.oracle.members(), self.oracle.ledger.as_ref());
         let state = ledger.and_then(|ledger| ledger.state_at(self.oracle.committed()));
@@ -223,7 +227,8 @@ impl World {
         up.iter().filter_map(|at| Some(replicated(self.machines[*at].host()?).log().durable()))
     }
 
-    /// Whether each corrupt entry of a node has a good copy on a member that is up, or is in the snapshot of an intact one.
+    /// Whether every corrupt entry of a node can be repaired: a running member must hold an intact copy, or an intact
+    /// member's snapshot must cover the entry.
     fn can_repair(&self, at: usize, up: &[usize]) -> bool {
         let members: Vec<usize> = self.members_in(up).collect();
         let is_available = |slot: u64| {

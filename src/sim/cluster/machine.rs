@@ -24,7 +24,7 @@ use super::swarm::{Dice, MS, SECOND, Setup};
 use super::world::{Event, Step, Stop, World, node_id};
 use crate::check::BrokenInvariant;
 
-/// The most by which a clock is slow, per million. The guarantees allow 0.1 %.
+/// The maximum rate by which a clock runs slow, in parts per million. The guarantees allow 0.1 %.
 const MAX_DRIFT: u64 = 900;
 /// The longest time until a woken thread runs. Inputs that arrive meanwhile join its batch.
 const MAX_SCHEDULING: u64 = 100;
@@ -42,7 +42,7 @@ pub(super) struct Machine {
     pub(super) is_new: bool,
     /// Whether the operator keeps a node running here.
     pub(super) is_in_use: bool,
-    /// Without power a machine does not even refuse connections.
+    /// Whether the machine has power. Without it, connection attempts time out instead of being refused.
     pub(super) has_power: bool,
     pub(super) boot: u64,
     pub(super) process: Option<Process>,
@@ -52,7 +52,7 @@ pub(super) struct Machine {
 pub(super) struct Process {
     pub(super) node: SteppedNode,
     pub(super) calls: Vec<OpenCall>,
-    /// The connection to each peer that it has called.
+    /// The process's connection to each peer that it has called.
     pub(super) links: BTreeMap<NodeId, Link>,
     pub(super) paused_until: u64,
     /// When the driver's current iteration ends.
@@ -115,7 +115,7 @@ impl Machine {
         Duration::from_micros(now - now * self.drift / 1_000_000)
     }
 
-    /// The process, with the thread's clock set to this machine's.
+    /// Sets the thread's virtual clock to this machine's time, and returns the machine's process.
     pub(super) fn enter(&mut self, now: u64) -> Option<&mut Process> {
         clock::set_virtual_time(Some(self.local_time(now)));
         self.process.as_mut()
@@ -154,13 +154,14 @@ impl World {
         machine.enter(self.now);
         disk::prepare(&machine.dir)?;
         let disk = Arc::clone(&machine.disk);
-        // A store repairs any row, but a corrupt header may name another format.
+        // Only file corruption may make the start fail: the store repairs any corrupt row, but a corrupt header may
+        // look like another format.
         let observed = &self.oracle.nodes[at];
         let may_refuse = observed.is_faulty && observed.last_fault == Some(Action::CorruptFile);
         let wrap = |store| Box::new(FaultyStore { store, disk: Arc::clone(&disk) }) as _;
         let node = match SteppedNode::start(settings, &mut || self.dice.any(), &wrap) {
             Ok(node) => node,
-            // The error message advises the operator to move the directory away.
+            // Wipe the directory and start again, as the error message advises the operator to do.
             Err(NodeError::Store(
                 StoreError::Damaged { .. } | StoreError::Format { .. } | StoreError::Migration { .. },
             )) if may_refuse => {
@@ -272,7 +273,8 @@ impl World {
             self.reach(Sometimes::TornWrite);
             self.assume_interrupted_turn(at)?;
         }
-        // The responses that the driver released before the write have left the machine.
+        // Deliver the responses that the driver released before the write, because they left the machine before the
+        // power failed.
         self.send_responses(at);
         self.crash(at, Crash::Power)
     }
@@ -323,7 +325,8 @@ impl World {
     }
 }
 
-/// Ends the run on a store error that no injected fault explains. "Disk full" then refers to the host's real disk.
+/// Ends the run on a store error that no injected fault explains. A full disk or an OS error comes from the real host,
+/// so it is reported as an I/O error instead of a violation.
 fn store_failure(at: usize, error: StoreError) -> Stop {
     match error {
         StoreError::NoRoom { .. } => io::Error::other(error).into(),

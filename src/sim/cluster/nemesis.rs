@@ -64,8 +64,8 @@ actions! {
 }
 
 impl Action {
-    /// Faults that lose state. Each seed favours one fault from this list, `DELAY` and `CHANGE`, because most bugs need
-    /// one of each.
+    /// Faults that lose state. Each seed favours one fault from each of `STATE_LOSS`, `DELAY` and `CHANGE`, because
+    /// most bugs need all three kinds.
     pub(super) const STATE_LOSS: [Self; 4] = [Self::Wipe, Self::Wipe, Self::CorruptEntry, Self::Rollback];
     pub(super) const DELAY: [Self; 4] = [Self::Block, Self::Block, Self::Isolate, Self::Flaky];
     pub(super) const CHANGE: [Self; 4] = [Self::Transfer, Self::Transfer, Self::Add, Self::Replace];
@@ -87,7 +87,8 @@ impl World {
             .choose(&self.in_use())
             .filter(|_| self.dice.one_in(3))
             .map_or(Ok(()), |at| self.copy_directory(at))?;
-        // Some bugs need a working cluster, which frequent faults never leave.
+        // Sometimes skip the fault until the cluster has recovered. Some bugs need a working cluster, and constant
+        // faults would prevent that.
         let nodes = &self.oracle.nodes;
         let has_recovered = nodes.iter().any(|node| node.view.leads.is_some())
             && self.oracle.members().iter().all(|member| nodes[index(member)].is_intact());
@@ -113,7 +114,8 @@ impl World {
         self.stress(at, state);
         let weight = self.faults.targets.iter().filter(|target| **target == state).count();
         let mut window = 30 * self.setup.round();
-        // Most states last for one round trip, in which little else can happen.
+        // Sometimes keep the node in this state by blocking the messages that it awaits. Otherwise most states end
+        // after one round trip, too soon to overlap with other events.
         if weight > 0
             && self.aims_left > 0
             && self.dice.per_thousand(self.faults.holds)
@@ -134,8 +136,8 @@ impl World {
         }
     }
 
-    /// Injects the follow-up faults that every seed has: it may fail the write that ends a repair, or make the node
-    /// leader, because many bugs in a rewritten log show only then.
+    /// Injects follow-up faults that all seeds use: failing the write that completes a repair, or making a
+    /// just-repaired node the leader. Many bugs in a rewritten log show only in these cases.
     fn stress(&mut self, at: usize, state: Sometimes) {
         let is_restoring = matches!(state, Sometimes::RecoveryAnswered | Sometimes::Repairing | Sometimes::Fetching);
         if is_restoring && self.dice.per_thousand(self.faults.failed_writes) {
@@ -223,7 +225,8 @@ impl World {
     fn announce_power_failure(&mut self, at: usize) {
         let machine = &self.machines[at];
         if machine.process.is_some() {
-            // A seal on another disk is not part of the image, so it would count a torn write.
+            // If the seal is on another disk, let the write complete. The disk image does not include that seal, so the
+            // seal would count a batch that the torn write lost.
             let torn = CrashPoint::Torn(if self.setup.has_seal_disk { 100 } else { self.dice.index(101) });
             machine.disk.lock().crash_point =
                 Some(self.dice.pick(&[CrashPoint::BeforeWrite, torn, CrashPoint::Torn(100)]));
@@ -255,8 +258,8 @@ impl World {
         (0..self.dice.between(1, 40)).for_each(|_| self.visit(at, vec![Task::ProbePut]));
     }
 
-    /// Several machines fail together, each with its own disk fault, and start again before their uplink does. Mostly
-    /// the leader survives, since only a running node has votes to miscount.
+    /// Crashes several machines together, each with its own disk fault. They restart before their network links return.
+    /// The leader is usually spared, because only a running node can miscount votes.
     fn zone_outage(&mut self, lasts: u64) -> Step {
         let mut machines = self.dice.shuffled(self.in_use());
         if !self.dice.one_in(4) {
@@ -275,8 +278,8 @@ impl World {
         Ok(())
     }
 
-    /// Ends a run with an outage that may destroy any number of disks, and checks safety alone. The fault phase seldom does that
-    /// to a healthy cluster, because the rest of the run would be wasted.
+    /// Ends a run with an outage that may destroy any number of disks, and checks only safety. The fault phase seldom
+    /// injects such an outage, because the cluster could do nothing for the rest of the run.
     pub(super) fn play_disaster(&mut self) -> Step {
         let lasts = self.dice.scaled(60 * MS, 479 * MS) + 4 * self.setup.round();
         self.faults = FaultMix { interval: lasts, outage: lasts, recklessness: 1000, ..FaultMix::default() };
@@ -303,12 +306,13 @@ impl World {
         self.after(lasts, Event::Network(NetworkEvent::Heal(cut)));
     }
 
-    /// Stops a node and injects a disk fault. Most seeds seldom destroy more than the cluster can recover, because
-    /// nothing happens in a cluster that waits for an operator.
+    /// Stops a node and injects a disk fault. Faults that the cluster cannot recover from are rare in most seeds,
+    /// because the cluster then just waits for an operator and tests nothing.
     fn inject_disk_fault(&mut self, mut action: Action, at: usize) -> Step {
         let is_survivable = self.can_spare(at) || action == Action::CorruptEntry && self.oracle.members().len() > 2;
         let is_allowed = is_survivable || self.dice.per_thousand(self.faults.recklessness);
-        // One fault could hide another on the same disk, as a lost seal hides a stale database.
+        // Inject at most one fault per disk between starts, because one fault could hide another. For example, a lost
+        // seal hides a stale database.
         if self.oracle.nodes[at].is_faulty || !self.machines[at].dir.exists() || !is_allowed {
             return self.copy_directory(at);
         }
@@ -330,7 +334,8 @@ impl World {
             (Action::Wipe, _) => self.wipe(at).map(|()| Some("wiped".to_owned()))?,
             _ => None,
         };
-        // A seal that is older than a stale database cannot reveal it, so the fault amounts to a rollback.
+        // If the seal is even older than the stale database, the node cannot detect the staleness. Treat this fault as
+        // a rollback.
         if let Some(earlier) = earlier.filter(|_| what.as_deref() == Some(EARLIER_DATABASE))
             && earlier.is_ahead_of(&Image::of(&self.machines[at].dir)?)
         {
@@ -347,7 +352,7 @@ impl World {
         Ok(())
     }
 
-    /// Takes a snapshot of a file system, to which a later fault may go back.
+    /// Copies a node's data directory, so that a later fault can roll the directory back to this copy.
     fn copy_directory(&mut self, at: usize) -> Step {
         let machine = &mut self.machines[at];
         if machine.dir.exists() && !self.oracle.nodes[at].is_faulty {

@@ -34,8 +34,8 @@ pub(super) struct Network {
     /// Until when each machine's connections fail often.
     pub(super) flaky_until: Vec<u64>,
     filters: Vec<Filter>,
-    /// Responses to calls that have already failed, each with the time from which it may be misdelivered to another
-    /// call.
+    /// Late responses to calls that have already failed. Each is stored with the earliest time at which it may be
+    /// misdelivered to another call.
     late: Vec<(u64, Packet)>,
     /// Each machine's share of the latency.
     distances: Vec<u64>,
@@ -47,8 +47,8 @@ pub(super) struct Network {
     recorded: BTreeMap<(usize, usize, Kind), BTreeMap<Shape, Vec<Packet>>>,
 }
 
-/// Blocks some methods between one machine and some others, while the rest passes. That keeps a protocol in the middle of
-/// a step for as long as a partition would, without its peers suspecting each other.
+/// Blocks selected RPC methods between one machine and some peers. This stalls a protocol in the middle of a step as a
+/// partition would, but heartbeats still pass, so the nodes do not suspect each other.
 struct Filter {
     at: usize,
     peers: Vec<usize>,
@@ -151,7 +151,7 @@ impl World {
         machine.process.iter_mut().for_each(|process| _ = process.links.insert(link.peer(), link.clone()));
         self.network.next_exchange += 1;
         self.network.exchanges.insert(exchange, Exchange { link, caller, boot: machine.boot, since: self.now });
-        // The first end tag is that of the method's name.
+        // Hash the body up to the first `/`. That prefix ends with the method name, so the hash identifies the method.
         let method = xxh3_64(body.split(|byte| *byte == b'/').next().unwrap_or_default());
         let route = Route { caller, callee, exchange, method, is_sent_once };
         let packet = Packet { route, kind: Kind::Request, body: Rc::new(body), sent: self.now };
@@ -190,7 +190,8 @@ impl World {
         if kept.len() < RECORDED {
             return kept.push(packet.clone());
         }
-        // Each position is overwritten eight times less often than the one before, so the packets have all ages.
+        // Each position is overwritten eight times less often than the previous one, so both recent and very old
+        // packets are kept.
         kept[(self.dice.any().trailing_zeros() as usize / 3).min(RECORDED - 1)] = packet.clone();
     }
 
@@ -202,7 +203,7 @@ impl World {
         self.dice.choose(packets)
     }
 
-    /// Over this time, a machine receives a sample of all requests that were ever sent to it.
+    /// Replays a sample of all requests ever sent to a machine, spread over the duration `lasts`.
     pub(super) fn replay_requests(&mut self, at: usize, lasts: u64) {
         let links =
             self.network.recorded.iter().filter(|((_, callee, kind), _)| (*callee, *kind) == (at, Kind::Request));

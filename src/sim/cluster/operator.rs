@@ -25,7 +25,7 @@ pub(super) struct Operator {
 }
 
 impl World {
-    /// Lists the initial members, the current members, or any one of them.
+    /// Chooses a node's contact list: the initial members, the current members, or a single node from either set.
     pub(super) fn choose_contacts(&mut self, at: usize) {
         let listed = if self.dice.one_in(2) { &self.oracle.initial } else { self.oracle.members() };
         let mut contacts: Vec<NodeId> = listed.iter().collect();
@@ -37,7 +37,7 @@ impl World {
         (machine.contacts, machine.is_new) = (contacts, false);
     }
 
-    /// Adds a node that is not a member, which may have been one before, and removes the one that it replaces.
+    /// Adds a non-member, possibly a former member, to the cluster. If `replaced` is given, also removes that node.
     pub(super) fn add_node(&mut self, replaced: Option<usize>) -> Step {
         let outsiders = (0..self.machines.len()).filter(|at| !self.oracle.members().contains(node_id(*at)));
         let Some(at) = self.dice.choose(&outsiders.collect::<Vec<_>>()).filter(|_| self.has_idle_operator()) else {
@@ -53,7 +53,8 @@ impl World {
         Ok(())
     }
 
-    /// A node's removal was acknowledged. The operator sometimes leaves it running.
+    /// Shuts down a node after its removal was acknowledged. Sometimes leaves it running instead, as a careless
+    /// operator might.
     pub(super) fn decommission(&mut self, at: usize) -> Step {
         let is_needed = self.memberships(&self.in_use()).iter().any(|members| members.contains(node_id(at)));
         if self.is_fault_phase() && !is_needed && !self.dice.one_in(3) {

@@ -33,7 +33,7 @@ use crate::check::log::votes::Votes;
 pub(super) use crate::check::view::{Health, View, replicated};
 use crate::check::{NodeIdentity, Verdict, ensure};
 
-/// The checker state for one cluster. A restore begins another.
+/// The checker state for one cluster. Restoring a backup creates a new cluster, and so a new `Oracle`.
 pub(super) struct Oracle {
     pub(super) generation: u64,
     pub(super) initial: Members,
@@ -45,13 +45,14 @@ pub(super) struct Oracle {
     pub(super) calls: Calls,
     pub(super) has_held_data: bool,
     pub(super) witnesses: Witnesses,
-    /// `None` once a majority has lost its state before the first write: the new bootstrap may reuse epochs and indexes.
+    /// The cross-node log checker. `None` once a majority has lost its state before the first write, because the new
+    /// bootstrap may reuse epochs and indexes.
     replicas: Option<Replicas>,
-    /// The epochs since the first client data. These are unique even without `replicas`.
+    /// The epochs that have begun since the first client write. They must be unique even if `replicas` is `None`.
     epochs: BTreeSet<Ballot>,
     pub(super) instances: instances::Instances,
-    /// For each register, the nodes that were asked to write it, each with its count of state losses before its first
-    /// write.
+    /// For each register, the nodes that were asked to write it. Each node maps to the number of its state losses
+    /// before its first write.
     writers: BTreeMap<String, BTreeMap<usize, u64>>,
 }
 
@@ -59,36 +60,37 @@ pub(super) struct Oracle {
 #[derive(Default)]
 pub(super) struct Observed {
     pub(super) view: View,
-    /// Whether its disk has a fault that no start has seen yet.
+    /// Whether a disk fault was injected since the node last started.
     pub(super) is_faulty: bool,
     pub(super) last_fault: Option<Action>,
-    /// Whether its directory was rolled back, and it does not know that yet.
+    /// Whether the node's directory was rolled back and the node has not detected that yet.
     pub(super) is_rolled_back: bool,
-    /// Whether a peer has reported a later state to its present process.
+    /// Whether a peer has warned the node, since its last start, that it was rolled back.
     was_warned: bool,
     stale_boots: Vec<BootId>,
-    /// The rolled-back nodes that reached it while it had no state itself, and whose responses it still trusts.
+    /// The rolled-back peers whose messages this node received while it had no state of its own, and which it still
+    /// trusts.
     misled_by: BTreeSet<usize>,
-    /// How often it has loaded its state from its disk or from a peer's snapshot.
+    /// How often the node has loaded its state from disk or from a peer's snapshot.
     pub(super) loads: u64,
-    /// How often it has started after a state loss, or has lost state again.
+    /// How often the node has started after a state loss, or has lost state again.
     renewals: u64,
     pub(super) last_heard: Option<usize>,
-    /// The hashes of the entries that it has written, by log index.
+    /// The hashes of the entries that the node has written, by log index.
     pub(super) hashes: BTreeMap<u64, u64>,
     started: u64,
-    /// Whether it started with a non-empty log that named it as the only member.
+    /// Whether the node started with a non-empty log that named it as the only member.
     started_alone: bool,
     started_as_sole_acceptor: bool,
     votes: Votes,
-    /// The highest promise and log that it has ever had on disk.
+    /// The highest promised epoch and the highest log rank that the node has ever had on disk.
     highest: (Option<Ballot>, (Option<Ballot>, u64)),
-    /// The Paxos ballots for which it was asked to vote.
+    /// The Paxos ballots in which the node was asked to vote.
     asked: BTreeSet<(Instance, Ballot)>,
-    /// Its last state as a voter, unless it has lost that.
+    /// The node's state when it was last seen as a voter; `None` after a state loss.
     last_vote: Option<View>,
-    /// The state that it must recover before it votes: the commit index and the newest epoch at its loss, and the
-    /// chosen values.
+    /// The commit index and the newest epoch at the time of the node's state loss. The node must recover these, and the
+    /// chosen values in `owed_values`, before it votes again.
     owed_log: Option<(u64, Option<Ballot>)>,
     owed_values: Option<Vec<Instance>>,
 }
@@ -117,7 +119,7 @@ impl Oracle {
         self.writers.entry(register).or_default().entry(at).or_insert(earlier);
     }
 
-    /// How many gaps a register's timestamps may have.
+    /// How many gaps a register's timestamps may have: one for each state loss of a node that has written it.
     pub(super) fn allowed_gaps(&self, register: &str) -> u64 {
         self.writers.get(register).into_iter().flatten().map(|(&at, earlier)| self.nodes[at].renewals - earlier).sum()
     }
@@ -140,7 +142,7 @@ impl Oracle {
         self.ledger.as_ref().map_or(0, Replay::committed)
     }
 
-    /// The position up to which no other entry can be chosen.
+    /// The highest log position known to be committed.
     pub(super) fn final_position(&self) -> Position {
         let state = self.ledger.as_ref().and_then(|ledger| ledger.state_at(ledger.committed()));
         state.map_or(self.committed_early, |state| state.applied())
@@ -188,7 +190,8 @@ impl Oracle {
         Ok(())
     }
 
-    /// Checks that a voter has kept its state or, after a loss, recovered all that was chosen until then.
+    /// Checks that a voting node has kept its state. After a state loss, checks that it has recovered everything chosen
+    /// before the loss.
     fn check_voter(&mut self, host: &Host, view: &View) -> Verdict {
         let (id, committed, newest) = (host.id(), self.committed(), self.epochs.last().copied());
         let node = &mut self.nodes[index(id)];
@@ -200,7 +203,8 @@ impl Oracle {
             return Ok(());
         }
         if let Some(last) = node.last_vote.replace(*view).filter(|last| last.incarnation == view.incarnation) {
-            // A snapshot of a later epoch proves that the entries after it were never chosen.
+            // The log rank may fall when the node installs a snapshot from a later epoch, which proves that the
+            // discarded entries were never chosen.
             let is_superseded = view.snapshot > last.snapshot && view.snapshot == view.rank.1;
             ensure(view.promised >= last.promised && (view.rank >= last.rank || is_superseded), rule::KEPT, || {
                 format!("node {id} goes from ({last}) to ({view})")
@@ -247,8 +251,8 @@ impl World {
             let lost = log.corrupt_slots().count();
             ensure(lost <= 2, rule::SALVAGED, || format!("node {} has lost {lost} entries", host.id()))?;
         }
-        // With the seal on another disk, the node must detect the rollback at once, so the checks make no allowance for
-        // it.
+        // If the seal is on another disk, the node must detect a rollback at start-up. So do not exempt it from any
+        // check.
         node.is_rolled_back &= !self.setup.has_seal_disk;
         self.oracle.witnesses.started(host.id(), &view, self.now);
         let is_faulty = node.is_faulty;
@@ -273,7 +277,8 @@ impl World {
     pub(super) fn observe_crash(&mut self, at: usize) {
         let view = &mut self.oracle.nodes[at].view;
         (view.leads, view.campaigns, view.is_fetching) = (None, None, false);
-        // Its last turn may have sent messages without being observed.
+        // The node's last turn was not observed. It may have learned of the latest commit then, and reported its older
+        // entries as lost.
         self.oracle.calls.supersede(node_id(at), self.oracle.final_position().epoch);
         self.cover_abstract_state();
     }
@@ -315,7 +320,7 @@ impl World {
         self.oracle.calls.supersede(host.id(), known.epoch);
         let (view, node) = (View::of(host), &mut self.oracle.nodes[at]);
         node.loads += u64::from(has_reloaded);
-        // The messages of a batch that cannot be saved count as lost.
+        // After a failed write the node reloads its state, so it loses any rollback warning that it has received.
         node.was_warned &= !has_reloaded;
         if has_reloaded {
             self.oracle.witnesses.save_failed(host);

@@ -77,8 +77,8 @@ impl World {
             return Ok(());
         }
         for PeerRequest { link, body, .. } in node.requests() {
-            // A node that does not know the member treats the duplicate as an ordinary joining node: see the
-            // guarantees.
+            // Call only nodes that already know the real member. Any other node treats the duplicate as an ordinary
+            // joining node, as the guarantees allow.
             let knows = |host: &Host| {
                 let address = replicated(host).log().membership().addresses().get(&id);
                 host.cluster().id.is_some() && host.acceptors().contains(id) && address.is_some_and(|it| !it.is_empty())

@@ -125,7 +125,8 @@ impl Setup {
             workload.extend([Task::ProbePropose, Task::Ballast, Task::WriteRegister, Task::ReadRegister]);
         }
         Self {
-            // The cost of a run grows with the square of the members, and five suffice for any two themes to meet.
+            // Keep themed clusters small: a run's cost grows with the square of the member count, and five members
+            // suffice for any two themes to overlap.
             members: match is_themed {
                 true => dice.pick(&[1, 2, 3, 3, 3, 3, 4, 4, 5, 5]),
                 false => dice.pick(&[1, 1, 1, 2, 2, 3, 3, 3, 3, 4, 5, 5, 6, 7]),

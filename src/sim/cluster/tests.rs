@@ -51,7 +51,7 @@ fn case(options: &str) -> Option<Case> {
     Some(Case { seed, branches: parts.map(|part| part.parse().ok()).collect::<Option<_>>()? })
 }
 
-/// Other runs with the set-up and the fault mix of a case.
+/// Returns 12 variants of a case, which share its set-up and fault mix but draw different random events.
 #[cfg(feature = "testing")]
 fn branches(options: &str) -> Vec<String> {
     let Some(Case { seed, .. }) = options.strip_prefix("--seed ").and_then(case) else { return Vec::new() };
@@ -194,7 +194,7 @@ mod known_bugs {
         recorded::assert_current(FILE, bugs::KNOWN);
     }
 
-    /// `show` keeps the bug in the control run too, as if the product had it.
+    /// `mutants::show` keeps the bug enabled in the control run too, which imitates a real bug in the product.
     #[test]
     #[ignore = "slow"]
     #[should_panic = "fails without any mutant"]

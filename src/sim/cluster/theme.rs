@@ -1,20 +1,21 @@
 //! Themes: the activities of a cluster that a seed can concentrate on.
 //!
-//! Each activity takes a few round trips, so independent faults seldom make two of them overlap, and most bugs need that.
-//! A themed seed draws two, provokes both in quick succession, and prolongs them by delaying their messages.
+//! Most bugs need two activities to overlap. Independent faults seldom achieve that, because each activity lasts only a
+//! few round trips. So a themed seed picks two activities, triggers both in quick succession, and prolongs them by
+//! delaying their messages.
 
 use super::coverage::Sometimes;
 use super::nemesis::Action;
 
 #[derive(Debug)]
 pub(super) struct Theme {
-    /// The actions that start it.
+    /// The actions that start this activity.
     pub(super) causes: &'static [Action],
-    /// The states that it passes through.
+    /// The node states that occur during this activity.
     pub(super) states: &'static [Sometimes],
-    /// The methods that it waits for.
+    /// The RPC methods that this activity needs to complete.
     pub(super) methods: &'static [&'static str],
-    /// Whether it needs faults at the leader, with calls in flight.
+    /// Whether this activity needs faults at the leader while calls are in flight.
     pub(super) needs_busy_leader: bool,
 }
 

@@ -75,13 +75,14 @@ pub(super) struct World {
     pub(super) operator: Operator,
     pub(super) oracle: Oracle,
     pub(super) strays: Strays,
-    /// Replaces the oracle once a majority is lost.
+    /// The checker that replaces the oracle once a majority is lost.
     pub(super) histories: Option<Histories>,
     pub(super) coverage: Coverage,
     queue: Queue<Event>,
     hash: u64,
     events: Option<String>,
-    /// Last, so that the stores are closed before their files are deleted.
+    /// The run's temporary directory. It is the last field, so that the stores are dropped before their files are
+    /// deleted.
     pub(super) root: TempDir,
 }
 

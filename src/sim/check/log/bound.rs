@@ -28,7 +28,7 @@ impl Bound {
         Self { keys: keys.collect(), ended: BTreeSet::new() }
     }
 
-    /// The command in this slot was applied.
+    /// Updates the expected keys with an applied command, and compares them with the actual keys.
     pub(super) fn applied(&mut self, command: &Command<'_>, slot: u64, reply: &Reply, services: &Services) -> Verdict {
         let (time_ms, grace_ms) = (services.time_ms(), u64::from(services.version() >= V6));
         self.keys.retain(|_, lifetime| !matches!(lifetime, Lifetime::Until(ends_ms) if *ends_ms + grace_ms <= time_ms));
@@ -36,7 +36,7 @@ impl Bound {
         let is_now = reply.position().is_some_and(|at| at.counter == slot);
         match command.action {
             put @ Action::KvPutFor { .. } if is_now => self.put(&put, time_ms),
-            // These transactions have no comparisons.
+            // The workload's transactions with TTLs have no comparisons, so the `then` branch always runs.
             Action::TxnFor { body, .. } if is_now => {
                 for operation in Txn::decode(body).unwrap_or_default().then {
                     if let Operation::Write(put) = operation {

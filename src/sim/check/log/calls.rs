@@ -22,7 +22,7 @@ pub(crate) enum CallId {
 }
 
 impl CallId {
-    /// `None` for the commands that a leader proposes by itself.
+    /// Identifies a call by its encoded command. Returns `None` for internal commands, which no client sent.
     pub(super) fn of_command(bytes: &[u8]) -> Option<Self> {
         let command = Command::decode(bytes).ok()?;
         let is_internal = matches!(
@@ -37,7 +37,7 @@ impl CallId {
                 | Action::SessionsRenewed { .. }
                 | Action::SessionExpire { .. }
         );
-        // The leader fills in the version and the time.
+        // Skip the first nine bytes: they hold the version and the time, which the leader fills in.
         let hash = xxh3_64(bytes.get(9..)?);
         (!is_internal).then_some(Self::Command { hash, has_request_id: command.request.is_some() })
     }
@@ -57,7 +57,7 @@ pub(crate) enum ChangeKind {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Calls {
     calls: BTreeMap<CallId, Call>,
-    /// The latest round in which each node knows an entry to be committed.
+    /// For each node, the latest ballot round in which it has seen an entry committed.
     rounds: BTreeMap<NodeId, u64>,
     /// Every membership change that was requested.
     pub(crate) changes: BTreeSet<(NodeId, ChangeKind)>,
@@ -72,12 +72,12 @@ struct Call {
     sent: u64,
     is_refused: bool,
     is_committed: bool,
-    /// The log indexes and epochs of its entries on any disk, by hash.
+    /// The log index and epoch of each entry that carries this call on any disk, by entry hash.
     entries: BTreeMap<u64, (u64, Ballot)>,
 }
 
 impl Call {
-    /// How many of its entries may still be chosen. Those whose index is committed cannot.
+    /// Counts the call's entries that may still be chosen, which are those beyond the commit index.
     fn open_entries(&self, committed: u64) -> usize {
         self.entries.values().filter(|(slot, _)| *slot > committed).count()
     }
@@ -110,8 +110,8 @@ impl Calls {
         })
     }
 
-    /// Checks a node's claim that a command was not appended to the log. With a request ID, earlier attempts may have
-    /// been.
+    /// Checks a node's claim that a command was not appended to the log. Calls with a request ID are exempt, because an
+    /// earlier attempt may have been appended.
     pub(crate) fn check_returned(&mut self, command: &[u8], committed: u64) -> Verdict {
         let Some((id, call)) = self.find(command).filter(|(id, _)| !id.has_request_id()) else { return Ok(()) };
         ensure(!call.is_committed && call.open_entries(committed) == 0, rule::TAKEN_BACK, || {
@@ -119,8 +119,8 @@ impl Calls {
         })
     }
 
-    /// Records that a node has seen a commit in this ballot round. Only then may it treat its entries of earlier rounds
-    /// as lost.
+    /// Records that a node has seen a commit in this ballot round. From then on, the node may report that its
+    /// uncommitted entries from earlier rounds are lost.
     pub(crate) fn supersede(&mut self, node: NodeId, round: u64) {
         let known = self.rounds.entry(node).or_default();
         if round > *known {
@@ -177,7 +177,8 @@ impl Calls {
     }
 }
 
-/// The highest number that follows the label: a transaction also names earlier values, in its comparisons.
+/// Returns the highest number that follows `label` in `bytes`. The highest is the newly written value; a transaction's
+/// comparisons may also mention older values.
 fn number_after(label: &[u8], bytes: &[u8]) -> Option<u64> {
     let number = |at: usize| {
         let digits = bytes[at + label.len()..].split(|byte| !byte.is_ascii_digit()).next()?;

@@ -59,14 +59,15 @@ pub(super) struct Clients {
     about_sessions: u64,
     /// The true time.
     pub(super) now_ms: u64,
-    /// Whether clients make transactions. Then the history of all keys is checked at once, which takes longer.
+    /// Whether clients use transactions. If so, the linearizability check must cover all keys together, which is
+    /// slower.
     transacts: bool,
     ticks: u64,
     next_request: u64,
     next_value: u64,
     /// The tracked writes of each generation.
     calls: BTreeMap<u64, Calls>,
-    /// The session that the last response has renewed, and until when.
+    /// The ID of the session that the last response renewed, and the time until which the session must last.
     pub(super) renewal: Option<(u64, u64)>,
     /// The highest slot that a client knows to be applied, by generation.
     acknowledged: BTreeMap<u64, u64>,
@@ -81,7 +82,7 @@ pub(super) struct Clients {
 struct Client {
     name: String,
     state: ClientState,
-    /// The generation in which it opened its session.
+    /// The generation in which the client opened its session.
     generation: u64,
     open: Option<Open>,
 }
@@ -96,16 +97,16 @@ struct Open {
     node: NodeId,
     generation: Option<u64>,
     tries: u32,
-    /// Whether it may have been applied although the client got no answer.
+    /// Whether an attempt may have been applied although the client got no response.
     is_in_doubt: bool,
     until: u64,
     /// Whether the client retries the call if its outcome is unknown.
     retries: bool,
-    /// The highest acknowledged slot when it began.
+    /// The highest slot that was acknowledged to any client when this call began.
     floor: u64,
     /// The result of a read.
     found: Option<Answer>,
-    /// The true time when it began.
+    /// The true time at which the call began.
     begun_ms: u64,
 }
 
@@ -167,7 +168,7 @@ impl Clients {
             return None;
         }
         let mut call = self.draw(at, &mut Dice::new(chance.random()));
-        // A write goes without a request ID only if no other call can be mistaken for it.
+        // Omit the request ID only from writes with a unique value, which the checker can still identify in the log.
         let is_distinct = matches!(call.op, Some(Op::Put { .. } | Op::Cas { .. } | Op::Txn { .. }));
         if call.takes_request_id && (!is_distinct || chance.random_range(0..100) < self.keyed) {
             let Client { name, state, .. } = &mut self.clients[at];
@@ -336,7 +337,7 @@ impl Clients {
             .position(|client| client.open.as_ref().is_some_and(|open| open.request == request && !open.retries))
     }
 
-    /// A node reports that it may answer a read from its state.
+    /// Called when a node is ready to serve a read. Checks that its state is not stale, and records the result.
     pub(super) fn on_readable(&mut self, who: NodeIdentity, request: RequestId, services: &Services) -> Verdict {
         let Some(at) = self.client_of(request) else { return Ok(()) };
         let Client { open: Some(open), state, generation, .. } = &mut self.clients[at] else { return Ok(()) };
@@ -354,7 +355,7 @@ impl Clients {
         Ok(())
     }
 
-    /// A read gets its answer.
+    /// Handles the response to a read.
     pub(super) fn read(&mut self, request: RequestId, result: &Result<(), Failure>) {
         let Some(at) = self.client_of(request) else { return };
         let found = self.clients[at].open.as_mut().and_then(|open| open.found.take());
@@ -367,7 +368,7 @@ impl Clients {
         }
     }
 
-    /// A command gets its response.
+    /// Handles the response to a command.
     pub(super) fn on_reply(
         &mut self,
         who: NodeIdentity,
@@ -415,7 +416,8 @@ impl Clients {
         }
     }
 
-    /// The request id of a call that a client is waiting for, if it has one.
+    /// Returns `None` if no client is waiting for `request`. Otherwise the inner option holds the call's request ID, if
+    /// it has one.
     pub(super) fn key_of(&self, request: RequestId) -> Option<Option<(&str, u64)>> {
         let client = &self.clients[self.client_of(request)?];
         client.open.as_ref().map(|open| open.keyed.then_some((client.name.as_str(), client.state.sequence)))
@@ -458,7 +460,8 @@ impl Clients {
         self.renewal = renewed.map(|(id, ttl_ms)| (id, open.begun_ms + ttl_ms));
         match methods::answer(reply) {
             Some(answer) => self.on_result(at, answer, reply.position().map(|at| at.counter)),
-            // Either a refusal because of a token, or a call that has no history. A refused call did nothing.
+            // The reply has no counterpart in the history: either a token was refused, or the call is not recorded. A
+            // refused attempt had no effect, but an earlier attempt may have had one.
             None if is_in_doubt && self.clients[at].open.as_ref().is_some_and(|open| !open.keyed) => {
                 self.on_unknown(at, false)
             }
@@ -479,7 +482,8 @@ impl Clients {
         }
     }
 
-    /// This attempt had no effect, but an earlier one may have had.
+    /// Handles an attempt that had no effect. The call fails definitely, unless an earlier attempt may have taken
+    /// effect.
     fn on_no_effect(&mut self, at: usize) {
         match &self.clients[at].open {
             Some(open) if open.is_in_doubt => self.on_unknown(at, true),
@@ -493,7 +497,7 @@ impl Clients {
         }
     }
 
-    /// The call may have had an effect. With a request id the client may repeat it.
+    /// Handles an attempt whose outcome is unknown. The client may retry the call if it has a request ID.
     fn on_unknown(&mut self, at: usize, may_retry: bool) {
         let Some(open) = &mut self.clients[at].open else { return };
         if !matches!(open.ask, Ask::Command { .. }) {
@@ -511,8 +515,8 @@ impl Clients {
         }
     }
 
-    /// The run has ended: checks the histories of all keys. A lab restart deletes all keys, so then there is nothing to
-    /// check.
+    /// Checks at the end of a run that the history of all keys is linearizable. Skips runs with a lab restart, which
+    /// deletes all keys.
     pub(super) fn on_run_end(&mut self) -> Verdict {
         if self.generations.len() > 1 {
             return Ok(());

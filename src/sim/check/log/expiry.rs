@@ -25,7 +25,7 @@ pub(super) enum Lease {
     Key(String),
 }
 
-/// The leases after an entry.
+/// The leases that exist after a log entry has been applied.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Leases {
     time_ms: u64,
@@ -52,9 +52,10 @@ impl Leases {
 /// The leases and sessions of one generation.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Expiry {
-    /// Each lease's deadline in log time, and the true time until which its client counts on it.
+    /// For each lease: its deadline in log time, and the true time before which it must not expire.
     leases: BTreeMap<Lease, (u64, u64)>,
-    /// For each session, the log time of the first idle mark since its last use; `None` if there is no such mark yet.
+    /// For each session, the log time of the first `SessionsIdle` entry since the session was last used, if there is
+    /// one.
     idle: BTreeMap<u64, Option<u64>>,
     /// The last slot that `idle` reflects.
     slot: u64,
@@ -63,7 +64,7 @@ pub(crate) struct Expiry {
     starts: BTreeMap<Ballot, u64>,
 }
 
-/// A node's applied index, and when it got there.
+/// A node's applied index, and when the node reached it.
 #[derive(Debug, Clone, Copy, Default)]
 struct View {
     starts: u64,
@@ -71,12 +72,13 @@ struct View {
     applied: u64,
     /// The true time of the step.
     seen_ms: u64,
-    /// The true time at which it applied the last entry that has a time, or started.
+    /// The true time at which the node last applied a timestamped entry, or else its start time.
     since_ms: u64,
 }
 
 impl Expiry {
-    /// A command is chosen at the true time `now_ms`. Its client first sent it at `sent_ms`.
+    /// Checks that a command expires no lease early, and records the leases that it creates. Its client first sent it
+    /// at the true time `sent_ms`, and it is chosen at `now_ms`.
     pub(crate) fn chosen(&mut self, command: &[u8], slot: u64, after: &Leases, sent_ms: u64, now_ms: u64) -> Verdict {
         for (lease, &(deadline, promised_ms)) in &self.leases {
             let has_expired = deadline < after.time_ms && after.deadlines.get(lease) != Some(&deadline);
@@ -91,7 +93,8 @@ impl Expiry {
         self.leases = leases.collect();
         self.slot = slot;
         let Ok(Command { action, time_ms, .. }) = Command::decode(command) else { return Ok(()) };
-        // Log time would stand still until this leader's clock has caught up.
+        // Timestamps must not go backwards. Otherwise log time would stall until the leader's clock caught up, and
+        // leases would expire late.
         ensure(time_ms >= after.time_ms, rule::LATE, || {
             format!("entry {slot} has the time {time_ms} ms, but the log has reached {} ms", after.time_ms)
         })?;
@@ -122,7 +125,8 @@ impl Expiry {
         let kept = before.filter(|view| view.applied <= applied && !(view.applied + 1..=applied).any(has_time));
         let since_ms = kept.map_or(now_ms, |view| view.since_ms);
         self.views.insert(who.node, View { starts: who.starts, ticks, applied, seen_ms: now_ms, since_ms });
-        // Not every tick is reported, so the time of the previous step is the only lower bound for this tick.
+        // The checker does not see every tick, so it uses the time of the node's previous step as a lower bound for the
+        // time of this tick.
         let Some(View { seen_ms: tick_ms, .. }) = kept.filter(|view| view.ticks < ticks && view.applied == applied)
         else {
             return Ok(());
@@ -130,7 +134,7 @@ impl Expiry {
         if strong.log().leads().is_none() || applied < durable.length() {
             return Ok(());
         }
-        // A thousandth is the allowance for drift.
+        // Allow for 0.1 % of clock drift.
         let reached = (services.time_ms() + (tick_ms - since_ms) * 999 / 1000).saturating_sub(ROUNDING_MS);
         let overdue = services.next_deadline().filter(|deadline| *deadline < reached);
         ensure(overdue.is_none(), rule::LATE, || {
@@ -141,8 +145,8 @@ impl Expiry {
             return Ok(());
         }
         let sessions = services.sessions_list(0, usize::MAX).entries;
-        // For a session that this leader opened, the TTL runs from when it applied the opening, even if it logs an idle
-        // mark later.
+        // Skip sessions opened under the current leader. It measures their TTL from when it applied the opening entry,
+        // regardless of later `SessionsIdle` entries.
         let is_own =
             |id| strong.log().leads().and_then(|epoch| self.starts.get(&epoch)).is_some_and(|start| id > *start);
         let deadline = |id, ttl_ms| Some(self.idle.get(&id).copied().filter(|_| !is_own(id))?? + ttl_ms);

@@ -31,7 +31,7 @@ impl Grants {
         Self { held: held(services), items, ..Self::default() }
     }
 
-    /// The command in this slot was applied.
+    /// Checks the invariants of locks and queue items after a command has been applied.
     pub(super) fn applied(&mut self, command: &Command<'_>, slot: u64, reply: &Reply, services: &Services) -> Verdict {
         let now = held(services);
         self.check_ended(command, slot, &now, services.time_ms())?;
@@ -41,7 +41,8 @@ impl Grants {
         self.check_items(command, slot, reply, services)
     }
 
-    /// Whether a grant with this token is held, on the fence's lock if it names one.
+    /// Whether the fence's token belongs to a current grant. If the fence names a lock, the grant must be for that
+    /// lock.
     pub(super) fn holds(&self, Fence { token, lock }: Fence<'_>) -> bool {
         self.held.get(&token).is_some_and(|info| lock.is_none_or(|lock| *lock == *info.name))
     }

@@ -14,27 +14,27 @@ use synod_protocol::types::{Ballot, NodeId};
 use super::rule;
 use crate::check::{Verdict, ensure};
 
-/// Consecutive entries as their hashes, with the memberships among them.
+/// A run of consecutive entries. Each element holds the entry's hash and, for a membership entry, its members.
 type Rest = Vec<(u64, Option<Members>)>;
 
 /// The epoch that a log has accepted, and its length.
 type Rank = (Option<Ballot>, u64);
 
-/// The durable state of one node's log; of each entry only the hash of the chain.
+/// The durable state of one node's log. Entries are represented only by their chain hashes.
 #[derive(Debug, Clone, Default)]
 pub(super) struct StoredLog {
     pub(super) promised: Option<Ballot>,
     pub(super) accepted: Option<Ballot>,
     pub(super) proven: bool,
-    /// Whether its latest acceptances may never reach a peer, so they do not yet count towards a majority.
+    /// Whether the node's latest acceptances may never reach a peer. If so, they do not yet count towards a majority.
     pub(super) is_tentative: bool,
     /// The memberships by slot: those in entries of the log, and that of a snapshot.
     members: BTreeMap<u64, Members>,
     base: u64,
     base_hash: u64,
     hashes: Vec<u64>,
-    /// The intact runs after corrupt entries: the last corrupt slot, its hash, and the following hashes with their
-    /// memberships.
+    /// The intact entries that follow each gap of corrupt entries. Each element holds the gap's last slot, that slot's
+    /// hash, and the intact entries after it.
     gaps: Vec<(u64, u64, Rest)>,
     /// The highest epoch and length that the log had when a peer's log replaced it.
     replaced: Rank,
@@ -66,8 +66,9 @@ impl StoredLog {
         self.base + self.hashes.len() as u64
     }
 
-    /// The highest epoch and length that a message may report. A vote must match the current log. Other messages may
-    /// describe an earlier one, because a recovering node can adopt a shorter log before they are sent or delivered.
+    /// The highest epoch and length that a message from this node may report. A vote must match the current log. Any
+    /// other message may describe the node's previous log, because a recovering node can adopt a shorter log while the
+    /// message is in transit.
     pub(super) fn reportable(&self, is_vote: bool) -> Rank {
         let now = (self.accepted, self.length());
         if is_vote { now } else { now.max(self.replaced) }
@@ -84,7 +85,7 @@ impl StoredLog {
         self.hashes.get(usize::try_from(slot.checked_sub(self.base)?).ok()?.checked_sub(1)?).copied()
     }
 
-    /// Whether the log has this entry in a slot, or had it before it discarded the slot.
+    /// Whether the log holds the entry with `hash` at `slot`, or has already compacted that slot.
     pub(super) fn has(&self, slot: u64, hash: u64) -> bool {
         slot < self.base || self.hash_at(slot) == Some(hash)
     }
@@ -146,7 +147,7 @@ struct Epoch {
     promised: BTreeSet<NodeId>,
     /// The lowest log rank (epoch and length) that each node has reported in a vote.
     votes: BTreeMap<NodeId, Rank>,
-    /// The log with which its leader began; later entries are appended to it.
+    /// The leader's log at the start of the epoch.
     began: Option<StoredLog>,
     /// The leader's memberships by slot: the first one, and later changes.
     members: BTreeMap<u64, Members>,
@@ -156,16 +157,17 @@ struct Epoch {
     slots: BTreeMap<u64, u64>,
     /// The last slot that each node has accepted in this epoch.
     accepted: BTreeMap<NodeId, u64>,
-    /// Like `accepted`, for nodes that have lost the acceptance since: the leader may have counted them before.
+    /// Like `accepted`, but for acceptances that nodes have since lost. The leader may have counted them before the
+    /// loss.
     lost_acceptances: BTreeMap<NodeId, u64>,
     /// The leader, and its boot number.
     leader: Option<(NodeId, u64)>,
 }
 
 impl Epoch {
-    /// The last slot that a majority has accepted. During a membership change, up to its second entry, that takes
-    /// majorities of both the old and the new members. With `ever`, acceptances count even if their nodes have lost
-    /// them since.
+    /// The last slot that a majority has accepted. Between the first and the second entry of a membership change,
+    /// majorities of both the old and the new members are needed. If `ever` is set, acceptances that nodes have since
+    /// lost also count.
     fn accepted_by_majority(&self, ever: bool) -> u64 {
         let of = |node: NodeId| {
             let lost_acceptances = self.lost_acceptances.get(&node).filter(|_| ever);
@@ -294,7 +296,7 @@ impl Ledger {
         self.epochs.iter().filter(|(_, run)| run.began.is_some()).map(|(epoch, _)| *epoch)
     }
 
-    /// A node gives its vote for an epoch, with its log.
+    /// Records a node's vote for an epoch, and the log rank that it reported in the vote.
     pub(super) fn on_vote(&mut self, node: NodeId, epoch: Ballot, rank: Rank) {
         let lowest = self.epochs.entry(epoch).or_default().votes.entry(node).or_insert(rank);
         *lowest = rank.min(*lowest);
@@ -306,7 +308,7 @@ impl Ledger {
         Some((run.members.values().next()?, &run.votes))
     }
 
-    /// A record of a node has become durable.
+    /// Applies a durable record to the checker's copy of the node's log, and checks the invariants.
     pub(super) fn take(&mut self, node: NodeId, stored_log: &mut StoredLog, record: &Record) -> Verdict {
         let before = stored_log.clone();
         match record {
@@ -317,7 +319,7 @@ impl Ledger {
                 stored_log.promised = Some(*epoch);
                 self.count_promise(node, stored_log);
                 if epoch.node == node {
-                    // A candidate sends no promise to itself.
+                    // Record the candidate's own vote here, because it sends no Promise message to itself.
                     self.on_vote(node, *epoch, stored_log.reportable(true));
                 }
                 return Ok(());
@@ -354,7 +356,7 @@ impl Ledger {
                     let members = snapshot.members.as_ref().map(|members| (snapshot.slot, members.members().clone()));
                     stored_log.members = members.into_iter().collect();
                 }
-                // Copied entries are no vote in that epoch until the node reports that it has accepted them.
+                // Entries copied from peers count as accepted only once the node reports them to the leader.
                 return self.append(node, stored_log, *after, entries);
             }
             Record::Sync { epoch, after, entries } => {
@@ -396,7 +398,7 @@ impl Ledger {
         }
     }
 
-    /// A node accepts an epoch.
+    /// Records that a node accepts an epoch, and checks that it has not promised a higher one.
     fn follow(&mut self, node: NodeId, stored_log: &mut StoredLog, epoch: Ballot) -> Verdict {
         ensure(Some(epoch) >= stored_log.promised, rule::PROMISE_FALLS, || {
             format!("{node} accepts {epoch} after it promised {:?}", stored_log.promised)
@@ -443,7 +445,7 @@ impl Ledger {
 
     /// Records that a node has stored the initial log of an epoch. If it is the epoch's leader, the epoch begins.
     fn on_initial_log(&mut self, node: NodeId, stored_log: &StoredLog, epoch: Ballot) -> Verdict {
-        // This log need not contain what is chosen in later epochs.
+        // The initial log must contain the entries chosen in earlier epochs, but not those chosen in later ones.
         let chosen = self.chosen_in(|earlier| earlier < epoch);
         let members = self.in_force(stored_log).clone();
         let joint_with = stored_log
@@ -484,7 +486,8 @@ impl Ledger {
         self.epochs.get(&epoch).and_then(|run| run.accepted.get(&node)).copied().unwrap_or(0)
     }
 
-    /// The leader may count this acceptance, but it does not make an entry chosen until the leader commits.
+    /// Records an acceptance that the leader may or may not count. It makes an entry chosen only if the leader commits
+    /// that entry.
     pub(super) fn may_count(&mut self, node: NodeId, epoch: Ballot, length: u64) {
         let known = self.epochs.entry(epoch).or_default().lost_acceptances.entry(node).or_default();
         *known = length.max(*known);
@@ -516,7 +519,7 @@ impl Ledger {
         self.choose(node, epoch, through, Some(stored_log))
     }
 
-    /// All entries up to this slot are chosen, as accepted in an epoch.
+    /// Marks all entries up to `through` as chosen, using the entries that were accepted in `epoch`.
     fn choose(&mut self, node: NodeId, epoch: Ballot, through: u64, stored_log: Option<&StoredLog>) -> Verdict {
         for slot in self.chosen() + 1..=through {
             let run = &self.epochs[&epoch];
@@ -553,7 +556,7 @@ impl Ledger {
         Ok(())
     }
 
-    /// A node reports, or acts on, a commit index.
+    /// Checks that all entries up to a node's commit index are chosen.
     pub(super) fn committed(&mut self, node: NodeId, slot: u64) -> Verdict {
         if slot > self.chosen() {
             self.choose_from_report(node, slot)?;
@@ -563,8 +566,8 @@ impl Ledger {
         })
     }
 
-    /// Marks entries as chosen from a reported commit index: the leader may have counted acceptances of nodes that have
-    /// lost their state since.
+    /// Marks entries as chosen because a node reports them as committed. This is valid if a majority ever accepted
+    /// them, even if some of those nodes have since lost their state.
     fn choose_from_report(&mut self, node: NodeId, slot: u64) -> Verdict {
         let counted = |run: &Epoch| {
             let start = run.began.as_ref().map_or(u64::MAX, StoredLog::length);
@@ -589,7 +592,7 @@ impl Ledger {
         })
     }
 
-    /// A node becomes the leader.
+    /// Records a new leader, and checks that its epoch has had no other leader.
     pub(super) fn leads(&mut self, node: NodeId, starts: u64, epoch: Ballot) -> Verdict {
         let initial_members = self.initial_members.clone();
         let run = self.epochs.entry(epoch).or_default();

@@ -18,7 +18,7 @@ use super::calls::ChangeKind;
 use crate::check::Call;
 use crate::report::Tally;
 
-/// The administrators' first request number; those of the services' clients are lower.
+/// The first request number that administrators use. It is high enough not to collide with those of other clients.
 const FIRST_REQUEST: u64 = 1 << 40;
 /// The most changes requested at the same time.
 const MAX_OPEN: usize = 2;
@@ -33,7 +33,7 @@ pub(super) struct Changes {
     call_rate: u32,
     ticks: u64,
     next_request: u64,
-    /// The running calls: the change, the one to request after it, and the deadline.
+    /// For each running call: the requested change, an optional follow-up change, and the deadline.
     open: BTreeMap<RequestId, (Change, Option<Change>, u64)>,
     /// The addition that follows a removal, when a member is replaced.
     then: Option<Change>,
@@ -94,7 +94,8 @@ impl Changes {
         self.ids[self.rng.random_range(0..self.ids.len())]
     }
 
-    /// An addition, a removal, or a removal followed by an addition; mostly one that is possible.
+    /// Draws a random addition, removal, or removal followed by an addition. The change is usually valid for the
+    /// current members.
     fn draw(&mut self, members: &Members) -> (Change, Option<Change>) {
         let any = self.pick();
         let inside: Vec<NodeId> = members.iter().collect();
@@ -106,11 +107,11 @@ impl Changes {
             count => nodes[self.rng.random_range(0..count)],
         };
         let (leaves, joins) = (of(&inside), of(&outside));
-        // A cluster of two needs both for a majority, and a cluster of one its only node.
+        // Seldom shrink a small cluster: with one or two members, a single failure stops all progress.
         let small = inside.len() <= 2 || outside.is_empty() && inside.len() <= 3;
         match self.rng.random_range(0..10) {
             0..2 => (add(joins), None),
-            // A learner, and mostly its promotion.
+            // Add a learner, and usually promote it afterwards.
             2..4 => {
                 let then = (!senseless).then(|| add(joins));
                 (Change::Learn { node: joins, address: "".into() }, then)

@@ -16,9 +16,9 @@ use crate::check::{NodeIdentity, Verdict, ensure};
 /// The state that a node must recover after a disk fault, because its peers may rely on it.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct LostState {
-    /// The last chosen slot in its log.
+    /// The last chosen slot that the node's log held before the fault.
     slot: u64,
-    /// The highest epoch, up to the node's promise, that has had a leader.
+    /// The highest epoch that has had a leader and does not exceed the node's promise.
     epoch: Option<Ballot>,
 }
 
@@ -35,7 +35,7 @@ impl Replicas {
         self.had.insert((node, *generation), LostState { slot, epoch });
     }
 
-    /// Whether as many nodes as a majority of the initial members have lost a promise for a started epoch.
+    /// Whether a majority, by the size of the initial membership, has lost promises for epochs that have had a leader.
     pub(crate) fn has_lost_majority(&self) -> bool {
         self.had.values().filter(|lost| lost.epoch.is_some()).count() >= self.members.majority()
     }
@@ -61,7 +61,8 @@ impl Replicas {
     /// promised at least the newest epoch that has had a leader.
     pub(super) fn check_majorities(&self, generation: u64) -> Verdict {
         let nodes: Vec<NodeId> = self.stored_logs.keys().copied().collect();
-        // During a membership change, the majorities depend on which log is adopted.
+        // Skip the check during a membership change, because the majorities then depend on which log the next leader
+        // adopts.
         let (Some(ledger), [members]) = (self.ledgers.get(&generation), &self.memberships(generation, &nodes)[..])
         else {
             return Ok(());
@@ -126,7 +127,8 @@ mod tests {
         Record::Sync { epoch: epoch(), after: 0, entries: vec![Entry::after(0, epoch(), Command::Noop)] }
     }
 
-    /// Three nodes, of which the first leads with the second's promise. `holders` have stored the epoch's first entry.
+    /// Builds three replicas in which node 1 leads with the promise of node 2. The nodes in `holders` have stored the
+    /// epoch's first entry.
     fn begun(holders: &[u32]) -> Replicas {
         let mut watch = Replicas::new(Members::new((1..=3).map(node)).unwrap());
         let mut save = |number, record| watch.on_record(node(number), 1, &record).unwrap();
@@ -153,7 +155,7 @@ mod tests {
         ] {
             let mut watch = begun(holders);
             watch.on_loss(node(2), 1, &DurableState::default(), WIPED);
-            // As if its vote had been counted only after the loss.
+            // Clearing `had` simulates a vote that was counted only after the node lost its state.
             watch.had.retain(|_, _| is_known_to_have_had);
             regained.iter().for_each(|record| watch.on_record(node(2), 1, record).unwrap());
             assert_eq!(violated_rule(watch.on_record(node(2), 1, &Record::Prove)), rule, "{holders:?}, {regained:?}");

@@ -28,7 +28,7 @@ pub(super) struct Readers {
     next_request: u64,
     /// The staleness bound and the start of each running read, in ticks.
     open: BTreeMap<RequestId, (u64, u64)>,
-    /// The slots that clients knew to be applied, with the tick since when: by generation, in ascending order.
+    /// For each generation, the slots acknowledged to clients, as (tick, slot) pairs in ascending order.
     acknowledged: BTreeMap<u64, Vec<(u64, u64)>>,
     pub(super) answered: u64,
 }
@@ -62,7 +62,7 @@ impl Readers {
         }
     }
 
-    /// A node reports that it may answer a read from its state, which is that after the slot `applied`.
+    /// Checks that a read served from the state at slot `applied` meets its staleness bound.
     pub(super) fn on_readable(&mut self, who: NodeIdentity, request: RequestId, applied: u64) -> Verdict {
         let Some((most_ticks, begun)) = self.open.remove(&request) else { return Ok(()) };
         self.answered += 1;

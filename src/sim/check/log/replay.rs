@@ -38,7 +38,7 @@ pub(crate) struct Replay {
     memberships: BTreeMap<u64, Members>,
     pub(crate) expiry: Expiry,
     locks: Vec<LockInfo>,
-    /// For each session: until when its client was promised that it lasts, and when it expired, if it has.
+    /// For each session: the time until which it must stay alive, and the time at which it expired, if it has.
     sessions: BTreeMap<u64, (u64, Option<u64>)>,
     /// The last request of each client, and the first answer to it.
     requests: BTreeMap<String, (u64, Reply)>,
@@ -58,7 +58,7 @@ pub(crate) struct Replay {
 struct Slot {
     hash: u64,
     state: Services,
-    /// When it was first committed.
+    /// The time at which the slot was first committed.
     time: u64,
 }
 
@@ -98,7 +98,7 @@ impl Replay {
         self.base + self.slots.partition_point(|slot| slot.time < time).saturating_sub(1) as u64
     }
 
-    /// About how many rows and entries a state transfer has, and how many bytes.
+    /// Estimates the size of a state transfer: the number of rows and entries, and the number of bytes.
     pub(crate) fn size(&self) -> (usize, usize) {
         (self.slots.len() + if self.base > 0 { self.bytes / 100 } else { 0 }, self.bytes)
     }
@@ -205,7 +205,7 @@ impl Replay {
         })
     }
 
-    /// A response reports that the entry at this index has made the change.
+    /// Checks that the entry at `slot` really makes the membership change that a response acknowledged.
     pub(crate) fn check_change(&self, node: NodeId, kind: ChangeKind, slot: u64) -> Verdict {
         let (members, learned) = (self.memberships.get(&slot), self.learned.get(&slot));
         let is_member = members.map(|members| members.contains(node));
@@ -238,7 +238,8 @@ impl Replay {
             };
             let (waited, waits) = (waiters(&before), waiters(&self.locks));
             self.awaited_grants += u64::from(waited.contains(&grant.owner));
-            // An owner may wait twice, and the entry's own client may have joined the queue again.
+            // Count an owner's places in the queue, because it may wait twice. Skip owners named in this command, which
+            // may have rejoined the queue.
             let still_waits = |owner: &&Arc<str>| {
                 let count = |queue: &[_]| queue.iter().filter(|other| other == owner).count();
                 count(&waits) >= count(&waited) && !command.windows(owner.len()).any(|bytes| bytes == owner.as_bytes())
@@ -252,7 +253,8 @@ impl Replay {
     /// Checks exactly-once semantics: a retried request must change nothing, and get the same response.
     fn check_retry(&mut self, RequestKey { client, sequence }: RequestKey<'_>, reply: Reply) -> Verdict {
         match self.requests.get(client) {
-            // A client that waited for a lock gets the outcome under the same request id when the wait ends.
+            // A retried lock request may get a different response, because the wait for the lock may have ended
+            // meanwhile.
             Some((last, first)) if *last == sequence => {
                 let waited = matches!((first, &reply), (Reply::Lock { .. }, Reply::Lock { .. }));
                 ensure(waited || *first == reply, rule::ONCE, || {

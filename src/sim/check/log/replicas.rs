@@ -21,9 +21,11 @@ use crate::disk::DiskFaultEffects;
 pub(crate) struct Replicas {
     /// The initial members.
     pub(super) members: Members,
-    /// Nodes that do not know yet that their disk was rolled back. The others do, and ignore their votes.
+    /// The nodes that have not yet detected that their disk was rolled back. Their peers have detected it, and ignore
+    /// their votes.
     pub(super) rolled_back: BTreeSet<NodeId>,
-    /// The state that nodes had in a generation before a disk fault, until they vote again.
+    /// The state that each node held before a disk fault, by node and generation. An entry is removed when the node
+    /// votes again.
     pub(super) had: BTreeMap<(NodeId, u64), quorums::LostState>,
     /// The durable state of each disk, and its generation.
     pub(super) stored_logs: BTreeMap<NodeId, (u64, StoredLog)>,
@@ -32,7 +34,7 @@ pub(crate) struct Replicas {
     seen: BTreeMap<NodeId, Fingerprint>,
 }
 
-/// The values that show whether a node has changed.
+/// A summary of a node's log state, compared between steps to detect changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Fingerprint {
     generation: u64,
@@ -90,7 +92,7 @@ impl Replicas {
         })
     }
 
-    /// All saves of a node are durable. Returns whether its log has changed since the last call.
+    /// Checks a node that has no pending writes. Returns whether its log has changed since the last call.
     pub(crate) fn on_idle(&mut self, who: NodeIdentity, strong: &Strong) -> Result<bool, BrokenInvariant> {
         let (log, memory) = (strong.log(), strong.log().durable());
         let snapshot = memory.snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);
@@ -142,7 +144,7 @@ impl Replicas {
         verdict
     }
 
-    /// Checks a message that a node has sent at some earlier time.
+    /// Checks the claims in a message. The sender's state may have changed since it sent the message.
     pub(crate) fn on_report(&mut self, who: NodeIdentity, message: &HostMessage) -> Verdict {
         let committed = match message {
             HostMessage::Log(Message::Promise { epoch, holds, votes, .. }) => {
@@ -173,8 +175,8 @@ impl Replicas {
         })
     }
 
-    /// All memberships that one of these nodes may use in a generation: the chosen one, and those at the end of logs
-    /// that are not chosen.
+    /// All memberships that these nodes may use in a generation: the chosen membership, and any membership in their
+    /// logs that is not chosen yet.
     pub(super) fn memberships(&self, generation: u64, nodes: &[NodeId]) -> Vec<&Members> {
         let ledger = self.ledgers.get(&generation);
         let chosen = ledger.map_or(0, Ledger::chosen);
@@ -191,7 +193,7 @@ impl Replicas {
         self.stored_logs.get(&node).is_some_and(|(_, stored_log)| stored_log.proven && stored_log.is_whole())
     }
 
-    /// Whether these nodes have a majority in every membership that may matter.
+    /// Whether these nodes form a majority of every membership that [`Self::memberships`] returns.
     pub(super) fn form_majority(&self, generation: u64, nodes: &[NodeId], counts: impl Fn(NodeId) -> bool) -> bool {
         self.memberships(generation, nodes).into_iter().all(|members| {
             nodes.iter().filter(|node| members.contains(**node) && counts(**node)).count() >= members.majority()
@@ -247,7 +249,7 @@ impl Replicas {
         })
     }
 
-    /// A leader uses these members, perhaps before it has saved them.
+    /// Records the membership that a leader uses, which may not be durable yet.
     fn observe(&mut self, who: NodeIdentity, epoch: Ballot, slot: u64, members: &Members) -> Verdict {
         if !self.ledger(who.generation).observe(epoch, slot, members) {
             return Ok(());
@@ -296,8 +298,7 @@ impl Replicas {
         self.ledger(who.generation).on_accept(who.node, &stored_log)
     }
 
-    /// When no record waits for the disk, a node's state must equal its disk's, and what it considers committed must be
-    /// chosen.
+    /// Checks that a node without pending writes has the same log state in memory as on disk.
     fn check_matches_disk(&self, who: NodeIdentity, memory: &DurableState, leads: bool) -> Verdict {
         let Some(stored_log) = self.stored_log(who) else {
             return ensure(false, rule::DURABLE, || format!("the generation of {} is not on its disk", who.node));

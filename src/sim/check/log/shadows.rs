@@ -17,8 +17,8 @@ pub(super) struct Shadows {
 }
 
 impl Shadows {
-    /// The reference has applied an entry. A copy that keeps only one client record must give the same response, unless
-    /// the entry is a retry: then the outcome or the result may be unknown.
+    /// Applies an entry to the copy that keeps only one client record, and checks that it responds like the reference
+    /// state machine. For a retry, the copy may instead report that the outcome or the result is unknown.
     pub(super) fn applied(&mut self, bytes: &[u8], is_retry: bool, reply: &Reply, services: &Services) -> Verdict {
         let Some(evicting) = &mut self.evicting else {
             if services.version() >= V6 {

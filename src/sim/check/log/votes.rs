@@ -24,7 +24,7 @@ pub(crate) struct Votes {
     promises: BTreeMap<(Ballot, NodeId), Vec<Promise>>,
     /// The highest accepted length, by epoch and sender.
     acceptances: BTreeMap<(Ballot, NodeId), u64>,
-    /// The newest incarnation that has reported its log.
+    /// For each peer, the newest incarnation from which a recovery response with its log has arrived.
     recovery_responses: BTreeMap<NodeId, u64>,
 }
 
@@ -45,7 +45,8 @@ impl Votes {
         }
     }
 
-    /// Quorums are crash-consistent: a node holds no vote that it knows its sender to have lost.
+    /// Checks that a node counts no vote whose sender it knows to have lost its state since voting (crash-consistent
+    /// quorums).
     pub(crate) fn check_held(&self, host: &Host) -> Verdict {
         let (me, log) = (host.id(), replicated(host).log());
         let current = |node| host.recovery().durable().heard.get(&node).map_or(0, |peer| peer.life.incarnation);
@@ -69,7 +70,7 @@ impl Votes {
         Ok(())
     }
 
-    /// The leader of this epoch has advanced its commit index.
+    /// Checks that a majority has acknowledged the leader's new commit index.
     pub(crate) fn check_commit(&self, host: &Host, epoch: Ballot) -> Verdict {
         let log = replicated(host).log();
         let slot = log.durable().committed;

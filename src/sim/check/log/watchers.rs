@@ -90,7 +90,8 @@ fn change(revision: u64, KvEvent { key, change, version }: KvEvent) -> Change {
     Change { revision, row: Row { key: key.to_string(), value, version } }
 }
 
-/// The oldest retained revision, from a "compacted" error. Any other error gives 0, which fails the history check.
+/// Extracts the oldest retained revision from a "compacted" error. Any other error yields 0, so that the history check
+/// fails.
 const fn compacted(refusal: &Refusal) -> (u64, Answer) {
     let oldest = match refusal {
         Refusal::Forgotten { oldest, .. } | Refusal::Compacted { oldest, .. } => *oldest,

@@ -21,7 +21,7 @@ pub(super) struct Ledger {
     removals: BTreeSet<(u64, OverlayKind, Key)>,
     /// Every version that a disk stored or a node sent.
     versions: BTreeMap<(ItemKey, Stamp), Option<Value>>,
-    /// The first stamp that left a node for each value of the hash table.
+    /// For each value in the hash table, the lowest stamp with which any node has sent it.
     first: BTreeMap<Value, Stamp>,
     /// Values that a node has decided to hold.
     held: BTreeSet<Value>,
@@ -31,12 +31,12 @@ pub(super) struct Ledger {
     saved: BTreeMap<(ItemKey, NodeId), Stamp>,
     /// The entries of the index, as stored on its disk.
     entries: BTreeMap<(u64, Key), Stamp>,
-    /// All entries that ever existed.
+    /// All index entries that ever existed.
     entered: BTreeSet<(u64, Key, Stamp)>,
-    /// By receiver and message id: the entry that a message asked it to store or delete.
+    /// The index entry that each message asked its receiver to store or delete, by receiver and message ID.
     asked: BTreeMap<(NodeId, u64), (Key, Stamp)>,
-    /// Like `asked`, for deletions in the flooding overlay. Setting the key again cancels one, because the new version
-    /// need not be the highest: the node does not know all versions.
+    /// Like `asked`, but for deletions in the flooding overlay. Setting the key again cancels a pending deletion. The
+    /// node does not know all versions, so its new version may have a lower stamp than the deleted one.
     deletes: BTreeMap<(NodeId, u64), (Key, Stamp)>,
 }
 
@@ -61,7 +61,7 @@ impl Ledger {
         self.origins.get(value)
     }
 
-    /// Whether any node has decided to hold it.
+    /// Whether any node has decided to store this value.
     pub(super) fn is_held(&self, value: &Value) -> bool {
         self.held.contains(value)
     }
@@ -109,7 +109,7 @@ impl Ledger {
         of_it.map(|((_, _, key), _)| key.clone()).collect()
     }
 
-    /// Whether any client asked to remove it.
+    /// Whether any client asked to remove this key.
     pub(super) fn may_be_removed(&self, generation: u64, of: OverlayKind, key: &Key) -> bool {
         self.removals.contains(&(generation, of, key.clone()))
     }
@@ -119,7 +119,7 @@ impl Ledger {
         self.entries.get(&(generation, key.clone())).copied()
     }
 
-    /// The values that an entry may refer to: its own, and those with which its holder has replaced it.
+    /// The values that an index entry may resolve to: the version that it names, and later versions on the same node.
     pub(super) fn entered_values(&self, generation: u64, key: &Key, entry: Stamp) -> BTreeSet<&Value> {
         let from = ((generation, Namespace::Index, key.clone()), Stamp { counter: entry.counter, node: NodeId::GUEST });
         let rows = self.versions.range(from.clone()..).take_while(|((of, _), _)| *of == from.0);
@@ -228,7 +228,8 @@ impl Ledger {
         }
     }
 
-    /// A message leaves; `held` is the durable state, unless the node has lost it since.
+    /// Checks an outgoing message. `held` is the sender's durable state, or `None` if the sender has since lost that
+    /// state.
     pub(super) fn on_send(&mut self, who: NodeIdentity, message: &Message, held: Option<&DurableState>) -> Verdict {
         if let Message::Dht(chord::Message::Copies { items, .. }) = message {
             items.iter().try_for_each(|Item { key, version }| {
@@ -281,8 +282,8 @@ mod tests {
 
     use super::*;
 
-    /// A value set while the release of an old one waits for its sync is a new copy, and must not be deleted with the
-    /// old one.
+    /// A client sets a key again while the deletion of the old value still waits for a disk sync. The new value must
+    /// survive that deletion.
     #[test]
     fn new_copy_survives_deletion_of_old_one() {
         let node = |number| NodeId::new(number).unwrap();

@@ -25,7 +25,7 @@ pub(super) struct Sweep {
     waiting: Option<(RequestId, Expected)>,
     /// The first error in this sweep.
     wrong: Option<String>,
-    /// The result of the last complete sweep; `None` before.
+    /// The result of the last complete sweep; `None` until one has completed.
     last: Option<Result<(), String>>,
     /// The value that each node set in this sweep.
     set: BTreeMap<usize, Value>,
@@ -147,7 +147,7 @@ fn ring(nodes: &BTreeMap<NodeId, &Overlay>, options: Options) -> Result<Ring, St
         ring.points().filter_map(|point| Some((ring.after(point.at)?.at, point.at))).collect();
     for (node, overlay) in nodes {
         for table in overlay.chord().virtuals() {
-            // If there is only one point, it has no neighbour but itself, and so none.
+            // A ring with a single point has no successor or predecessor.
             let next = ring.after(table.at).filter(|next| next.at != table.at);
             let first = table.successors.first().copied();
             if first != next {

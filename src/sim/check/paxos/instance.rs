@@ -25,7 +25,7 @@ pub(super) struct InstanceRecord {
 /// One node's promises and acceptances in one instance.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Held {
-    /// The highest promise that it has sent.
+    /// The highest promise that the node has sent.
     pub(super) reported: Option<Ballot>,
     /// The highest promise in its current boot.
     pub(super) promised: Option<Ballot>,
@@ -33,22 +33,22 @@ pub(super) struct Held {
     pub(super) saved_promise: Option<Ballot>,
     pub(super) saved_acceptance: Option<(Ballot, Value)>,
     pub(super) saved_decision: bool,
-    /// Whether it has archived the chosen value in its current boot. Its promises then no longer matter.
+    /// Whether the node has archived the chosen value since it last started. If so, its promises are no longer checked.
     pub(super) is_archived: bool,
-    /// Whether it has reported the chosen value to a client.
+    /// Whether the node has reported the chosen value to a client.
     pub(super) answered: bool,
 }
 
 /// The state of one ballot.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Run {
-    /// Whether its Prepare was sent.
+    /// Whether the ballot's Prepare was sent.
     pub(super) is_sent: bool,
-    /// The boot in which its owner last started it.
+    /// The proposer's boot number when it last started this ballot.
     pub(super) started_in: Option<u64>,
-    /// The promises that have reached its owner, each with what the acceptor had accepted.
+    /// The promises that the proposer has received, each with the acceptor's last accepted proposal.
     pub(super) promises: BTreeMap<NodeId, Option<(Ballot, Value)>>,
-    /// Its value, once an Accept was emitted.
+    /// The ballot's value, set when the proposer emits its Accept.
     pub(super) value: Option<Value>,
     pub(super) acceptances: Acceptances,
 }
@@ -57,7 +57,8 @@ pub(super) struct Run {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Acceptances {
     pub(super) held: BTreeSet<NodeId>,
-    /// Like `held`, including nodes that have lost their acceptance since: the proposer may have counted them before.
+    /// Like `held`, but includes nodes that have since lost their acceptance. The proposer may have counted them before
+    /// the loss.
     ever: BTreeSet<NodeId>,
 }
 
@@ -98,8 +99,8 @@ impl InstanceRecord {
             return Ok(());
         }
         ensure(ballot.node == node, rule::ONE_OWNER, || format!("{node} sends Accept({ballot}, {value})"))?;
-        // In a cluster of one, no other node learns of a record that a full disk refused, so the node may start the
-        // ballot again.
+        // A single-node cluster may reuse a ballot whose acceptance a full disk refused, because no other node has seen
+        // that ballot.
         let unheard = majority == 1 && run.acceptances.held.is_empty();
         ensure(run.value.is_none() || unheard, rule::ONE_VALUE, || {
             format!("ballot {ballot} carries {value}, but carried {} before", shown(run.value.as_ref()))
@@ -133,8 +134,8 @@ impl InstanceRecord {
         })
     }
 
-    /// Marks a reported value as chosen: the proposer may have counted acceptances of nodes that have lost their state
-    /// since.
+    /// Marks a value that a node reports as chosen, if a quorum ever accepted it. Some of those acceptors may have
+    /// since lost their state.
     pub(super) fn choose_from_report(&mut self, value: &Value, members: &Members) -> Verdict {
         let counted = |run: &Run| run.value.as_ref() == Some(value) && run.acceptances.ever.len() >= members.majority();
         let is_unanimous = self.offers.get(value).is_some_and(|offer| offer.ever.len() == members.len());

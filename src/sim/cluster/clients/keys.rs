@@ -14,7 +14,7 @@ use crate::workload::{LARGE_BYTES, Request, tag};
 
 /// A multicall skips its remaining reads after this many bytes of results.
 const MULTICALL_BYTES: usize = 12 << 20;
-/// The fault in place of a result that a multicall omits.
+/// The fault code that a multicall returns for each call that it skips.
 const OMITTED: i32 = -32603;
 
 impl World {
@@ -76,7 +76,8 @@ impl World {
         ensure(reported == expected, rule::PAST, || format!("{key} changed at {expected:?}, not at {reported:?}"))
     }
 
-    /// Checks a multicall's limit on result size. All its calls but the last read the large value.
+    /// Checks that a multicall skips its last call once the earlier calls, which all read a large value, have exceeded
+    /// the limit on result size.
     fn check_budget(&mut self, results: &[Json]) -> Verdict {
         let Some((small, large)) = results.split_last() else { return Ok(()) };
         let read = large.iter().filter(|it| it[0]["found"] == true || it["faultCode"] == OMITTED).count();

@@ -18,7 +18,7 @@ use crate::workload::{Request, Task, tag};
 
 /// The largest gap that a node leaves in a register's timestamps after it has lost state.
 const TIMESTAMP_GAP: u64 = 1 << 24;
-/// Below this many bytes of entries the key history has certainly dropped nothing.
+/// While the log is smaller than this many bytes, the key history cannot have dropped any revision.
 const HISTORY_BYTES: usize = 8 << 20;
 
 /// How a call ends in the history.
@@ -142,7 +142,8 @@ impl World {
         if let (Some((id, ttl_ms)), Some(ledger)) = (session, &mut self.oracle.ledger) {
             ledger.promise_session(id, pending.sent + ttl_ms * MS)?;
         }
-        // The caller may still be queued, or its lease may have ended before the response.
+        // A lock call that was not granted may still have taken effect: the caller may be queued, or its lease may have
+        // ended before the response.
         let may_be_granted = pending.request.wait_ms > 0 || pending.sent + number(&params[2]) * MS <= self.now;
         Ok(match op {
             _ if result["granted"] == false && may_be_granted => Outcome::Unknown,
@@ -177,7 +178,7 @@ impl World {
         })
     }
 
-    /// A definite fault that depends on the state or the parameters.
+    /// Handles a definite fault, which the node returned because of its state or the call's parameters.
     fn on_refusal(
         &mut self,
         client: usize,
@@ -226,7 +227,7 @@ impl World {
     }
 }
 
-/// Negative fault codes report malformed calls and internal errors, which none of these calls should meet.
+/// Decodes a response. A negative fault code is a violation: it reports a malformed call or an internal error.
 fn decode<T: serde::de::DeserializeOwned>(body: &[u8]) -> Result<Result<T, Fault>, BrokenInvariant> {
     let what = match from_response(body, &Limits::RESPONSE) {
         Ok(Err(fault)) if fault.code < 0 => fault.to_string(),
@@ -236,7 +237,7 @@ fn decode<T: serde::de::DeserializeOwned>(body: &[u8]) -> Result<Result<T, Fault
     Err(BrokenInvariant { rule: rule::RESPONDS.to_owned(), what })
 }
 
-/// Large numbers arrive as doubles.
+/// Reads a JSON number as `u64`, via `f64` because XML-RPC sends large numbers as doubles.
 pub(super) fn number(value: &Json) -> u64 {
     value.as_f64().unwrap_or_default() as u64
 }

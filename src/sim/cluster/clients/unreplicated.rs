@@ -26,7 +26,7 @@ pub(super) struct Unreplicated {
 }
 
 struct Write {
-    /// Prefixed with the overlay's name.
+    /// The key, prefixed with the overlay's name.
     key: String,
     has_effect: Option<bool>,
 }
@@ -53,7 +53,8 @@ impl World {
         Request::plain(set, json!([key, value, {}]))
     }
 
-    /// A transfer between two initial members, or else the opening of one of its accounts.
+    /// Builds a transfer between two initial members. If one of the two accounts is not open yet, builds the call that
+    /// opens it instead.
     pub(super) fn transfer_request(&mut self, client: usize) -> Request {
         let [payer, payee, coordinator] = [(); 3].map(|()| self.dice.index(self.oracle.initial.len()));
         let (Unreplicated { accounts, transfers, .. }, node) =
@@ -73,7 +74,7 @@ impl World {
         Request::plain("tpc.transfer", json!([amount, OUT, node_id(payer), IN, node_id(payee), {}]))
     }
 
-    /// A call has ended with a result, or without one by a definite fault.
+    /// Records and checks the outcome of a call. `result` is `None` if the call failed definitely.
     pub(super) fn on_unreplicated(&mut self, request: &Request, at: usize, result: Option<&Json>) -> Verdict {
         let (Unreplicated { writes, accounts, transfers }, params) = (&mut self.clients.unreplicated, &request.params);
         let value = match request.method {

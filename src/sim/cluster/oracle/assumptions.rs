@@ -1,5 +1,6 @@
-//! Ends a run at a fault that no node can detect. The guide's chapter `guarantees` lists these under "Assumptions and
-//! limits". The faults are injected freely; a run ends only once a node has really missed one.
+//! Ends a run early when a fault occurs that no node can detect. The guide's chapter `guarantees` lists these faults
+//! under "Assumptions and limits". The simulator does not avoid them, and ends a run only when a node has really failed
+//! to detect one.
 
 use synod_protocol::Message;
 use synod_protocol::host::{Host, Sender};
@@ -17,12 +18,13 @@ use crate::cluster::world::{Step, Stop, World, index, node_id};
 const SOLE_MEMBER_LISTENS: u64 = 240 * MS;
 
 impl World {
-    /// Ends the run if a rolled-back node reaches a peer that never saw its later state. If the peer has no state
-    /// itself, this is deferred until it recovers.
+    /// Ends the run if a rolled-back node contacts a peer that never saw its later state, and so cannot detect the
+    /// rollback. If that peer has no state itself, the decision is deferred until the peer has recovered.
     pub(super) fn assume_witness(&mut self, at: usize, sender: &Sender, message: &Message) -> Step {
         let (Some(host), Some(identity)) = (self.machines[at].host(), &sender.identity) else { return Ok(()) };
         if let Message::Recovery(Recovery::Remember { life, progress }) = message {
-            // A delayed rollback warning may refer to the current boot, which has made progress since.
+            // Ignore a delayed warning that names the current boot: the node has progressed since, so it was not rolled
+            // back.
             let own = host.identity().life;
             self.oracle.nodes[at].was_warned |= own != *life && is_behind(own, *life, *progress);
         }
@@ -42,7 +44,7 @@ impl World {
         if is_harmless { Ok(()) } else { Err(Stop::Undetectable(Sometimes::UnwitnessedRollback)) }
     }
 
-    /// Ends the run if a node has recovered state from a peer that it does not know to be rolled back.
+    /// Ends the run if a node has recovered its state from a rolled-back peer without detecting the rollback.
     pub(super) fn assume_true_responses(&mut self, at: usize) -> Step {
         let (Some(host), nodes) = (self.machines[at].host(), &mut self.oracle.nodes) else { return Ok(()) };
         let mut peers = std::mem::take(&mut nodes[at].misled_by);
@@ -55,13 +57,15 @@ impl World {
         Ok(())
     }
 
-    /// The power has failed during a turn, whose records may have reached the disk.
+    /// Runs [`Self::assume_contact`] for a turn that a power failure interrupted, because the turn's records may have
+    /// reached the disk.
     pub(crate) fn assume_interrupted_turn(&self, at: usize) -> Step {
         let Some(view) = self.machines[at].host().map(View::of) else { return Ok(()) };
         self.assume_contact(at, &view)
     }
 
-    /// Ends the run if a node votes without its former state because no peer with that state has reached it.
+    /// Ends the run if a node that lost its state votes again because no peer that remembers the state has contacted
+    /// it.
     pub(super) fn assume_contact(&self, at: usize, view: &View) -> Step {
         let (Some(host), node) = (self.machines[at].host(), &self.oracle.nodes[at]) else { return Ok(()) };
         let log = replicated(host).log();
@@ -88,7 +92,7 @@ impl World {
     }
 }
 
-/// Whether a node's boot lacks state that a peer has seen.
+/// Whether a node was rolled back: its boot `own` lacks state that a peer saw in boot `seen` at `progress`.
 const fn is_behind(own: BootId, seen: BootId, progress: u64) -> bool {
     !own.accounts_for(seen)
         || own.incarnation == seen.incarnation

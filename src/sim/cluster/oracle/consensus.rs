@@ -50,7 +50,7 @@ impl World {
         self.oracle.replicas.as_mut().map_or(Ok(()), |replicas| replicas.on_report(who, message))
     }
 
-    /// A response acknowledges a membership change at this index.
+    /// Checks that the entry at `slot` makes the membership change that a response acknowledged.
     pub(crate) fn check_change(&mut self, (node, kind): (NodeId, ChangeKind), slot: u64, is_aware: bool) -> Verdict {
         if let Some(replicas) = self.oracle.replicas.as_mut().filter(|_| is_aware) {
             replicas.check_aware(node, self.oracle.generation, slot)?;

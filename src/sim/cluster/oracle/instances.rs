@@ -33,7 +33,7 @@ impl Instances {
             || host.paxos().retired().covering(instance.as_str()).is_some()
     }
 
-    /// A linearizable read that was sent at this time has found no value.
+    /// Checks a linearizable read that found no value: no node may have learned a value before the read was sent.
     pub(crate) fn check_undecided(&self, instance: &str, sent: u64) -> Verdict {
         let is_possible = self.chosen.get(instance).is_none_or(|(_, learned)| *learned >= sent);
         ensure(is_possible, rule::STALE, || format!("{instance} is read as undecided after its value was learned"))
@@ -63,8 +63,8 @@ impl World {
                 self.reach_if(is_first, Sometimes::Decided);
                 self.reach_if(is_first && is_narrow, Sometimes::DecidedOnNarrowLink);
                 self.reach_if(is_first && is_fast(*ballot) && ballot.node != NodeId::GUEST, Sometimes::FastAfterChange);
-                // Only a node that has never reloaded its state has every value in its cache, except for retired
-                // instances.
+                // Detect cache evictions. A cache with fewer instances than the node's total proves an eviction only if
+                // the node has neither reloaded its state nor retired instances.
                 let paxos = self.machines[at].host().filter(|_| self.oracle.nodes[at].loads == 1).map(Host::paxos);
                 self.reach_if(
                     paxos.is_some_and(|paxos| {

@@ -1,4 +1,4 @@
-//! The names of the invariants: those of the log, and those that only whole nodes are checked for.
+//! The names of the invariants: the log's invariants, and those that only the whole-node simulator checks.
 
 pub(crate) use crate::check::bootstrap::LISTENS;
 pub(crate) use crate::check::log::rule::*;

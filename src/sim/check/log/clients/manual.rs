@@ -21,7 +21,7 @@ pub(crate) fn written(services: &Services) -> Option<Value> {
 }
 
 impl Clients {
-    /// An idle client makes the call, and does not retry it.
+    /// Builds the call for an interactive request and assigns it to an idle client. The call is never retried.
     pub(in crate::check::log) fn call_for(&mut self, node: NodeId, request: &Request) -> Option<Call> {
         let op = match request {
             Request::Elect => return Some(Call::Elect),
@@ -46,14 +46,14 @@ impl Clients {
             _ => None,
         };
         let ask = if let Some(action) = action {
-            // Saved runs depend on this encoding.
+            // Do not change how the command is built: saved runs replay only with the same bytes.
             let keyed = Pcg64Mcg::seed_from_u64(0).random_range(0..100) < self.keyed;
             let request = keyed.then_some(RequestKey { client: name, sequence: state.sequence });
             Ask::Command { command: Command { request, time_ms: 0, author: node.number(), action }.encode(), keyed }
         } else {
             Ask::Read
         };
-        // The history's model needs unique texts, which a person need not choose.
+        // Leave posts out of the history: its model needs unique texts, and an interactive user may repeat a text.
         let op = Some(op).filter(|op| !matches!(op, Op::Post { .. }));
         Some(self.begin(at, workload::Request { op, ..Default::default() }, ask, node, MANUAL_TICKS))
     }

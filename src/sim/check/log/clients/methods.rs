@@ -14,7 +14,8 @@ use synod_xmlrpc::Fault;
 
 use crate::workload::Request;
 
-/// The first step of a call. Later steps, such as waiting for a lock, need a driver.
+/// Converts a request into the first input that its RPC method submits to the log. Later steps, such as waiting for a
+/// lock, are omitted because they need a driver.
 pub(super) fn ask(request: &Request, id: NodeId) -> Ask {
     let node = NodeInfo { id, process: 0, address: (Ipv4Addr::LOCALHOST, 0).into(), lab: false };
     let services = [
@@ -48,7 +49,8 @@ impl Runner for FirstAsk {
     }
 }
 
-/// `None` for a refusal, or if the reply is not about keys.
+/// Converts a reply into a result for the history. Returns `None` for most refusals, and for replies that are not about
+/// keys.
 pub(super) fn answer(reply: &Reply) -> Option<Answer> {
     Some(match reply {
         Reply::Put { version, .. } => Answer::Written { version: *version },
