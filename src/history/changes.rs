@@ -1,14 +1,14 @@
 //! Checks watches and key lists against the writes.
 //!
-//! No search is needed: the response to a write carries its *revision*. So the order of the writes is known, except for
-//! those of unknown outcome. Watch events reveal the revisions of these.
+//! No search is needed, because the response to a write carries its *revision*, which orders the writes. Only writes of
+//! unknown outcome have no response; watch events reveal their revisions.
 //!
 //! - Two writes have different revisions, and one that ended before the other began has the lower one.
 //! - A watcher receives all changes to its keys between two revisions, in order, and nothing else; so it misses none
 //!   and receives none twice, whichever node it calls next.
 //! - A list shows the state that results from the changes up to its revision.
 //! - No response shows a write that has not begun.
-//! - No response reports a revision as compacted that, by the same response, is still kept.
+//! - A response that reports a revision as compacted must name a later revision as the oldest retained one.
 
 mod attribution;
 
@@ -24,7 +24,7 @@ use super::{Answer, Change, History, Kind, Object, Op, Operation, Row, Witness};
 #[derive(Debug, Clone, Copy)]
 struct ExpectedChange<'a> {
     key: &'a str,
-    /// `None` if it deletes the key.
+    /// The new value; `None` if the write deletes the key.
     value: Option<&'a str>,
     version: Option<u64>,
 }
@@ -39,7 +39,7 @@ struct Written<'a> {
 /// A response that contradicts the history.
 pub(super) struct Contradiction<'a> {
     pub(super) culprit: &'a Operation,
-    /// The operation that it contradicts.
+    /// The operation that `culprit` contradicts.
     pub(super) with: Option<&'a Operation>,
     /// The actual state; `None` if no client had written the value in the response.
     pub(super) instead: Option<String>,

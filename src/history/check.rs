@@ -15,8 +15,8 @@ use super::{History, Kind, Object, Operation, changes, lists};
 /// The options of a check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Options {
-    /// The most steps of the model for each object, and as many again to shrink a counterexample. A step takes under a
-    /// microsecond for most models; each may use some hundred bytes.
+    /// The maximum number of model steps for each object. Shrinking a counterexample gets the same number again. For
+    /// most models a step takes under a microsecond, and may use a few hundred bytes of memory.
     pub budget: u64,
     /// How many objects are checked at the same time; `None` uses all cores.
     pub threads: Option<NonZeroUsize>,
@@ -49,7 +49,7 @@ pub enum Verdict {
 pub struct ObjectReport {
     /// The object.
     pub object: Object,
-    /// How many operations it has.
+    /// The number of operations on the object.
     pub operations: usize,
     /// How many steps the search took, without those for shrinking.
     pub steps: u64,
@@ -60,7 +60,7 @@ pub struct ObjectReport {
 /// The results for all objects, ordered by object.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Report {
-    /// One for each object.
+    /// One report for each object.
     pub trials: Vec<ObjectReport>,
 }
 
@@ -90,7 +90,7 @@ impl Report {
 #[error("cannot start the checker threads: {0}")]
 pub struct CheckError(#[from] rayon::ThreadPoolBuildError);
 
-/// Checks every object of a history in a thread pool of its own.
+/// Checks all objects of a history in parallel, on a dedicated thread pool.
 ///
 /// # Errors
 /// The threads cannot be started.

@@ -34,7 +34,7 @@ pub enum Event {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         revision: Option<u64>,
     },
-    /// Definite: the operation had no effect, and never will.
+    /// The operation failed definitely: it had no effect, and never will.
     Fail {
         /// The client.
         process: u64,
@@ -44,7 +44,7 @@ pub enum Event {
         #[serde(default, skip_serializing_if = "String::is_empty")]
         reason: String,
     },
-    /// Indefinite: the operation may have taken effect, may do so later, or never.
+    /// The outcome is unknown: the operation may have taken effect, may take effect later, or may never do so.
     Unknown {
         /// The client.
         process: u64,
@@ -80,7 +80,8 @@ impl Event {
     }
 }
 
-/// A client's operation. Operations of the cluster have the names of its methods.
+/// A client's operation, serialised under the name of its RPC method. Each variant's doc lists its possible
+/// [`Answer`]s.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "op")]
 pub enum Op {
@@ -118,8 +119,8 @@ pub enum Op {
         /// The key.
         key: String,
     },
-    /// Writes a key if it has this version; 0 means that it must not exist: `written` or `done`, else `conflict` or
-    /// `absent`.
+    /// Writes a key if it has the expected version, where 0 means that the key must not exist. Returns `written` or
+    /// `done` on success, otherwise `conflict` or `absent`.
     #[serde(rename = "kv.cas")]
     Cas {
         /// The key.
@@ -161,8 +162,8 @@ pub enum Op {
         /// The session.
         session: String,
     },
-    /// Writes a key that ends with a session (`kv.put` with the option `session`): `written` or `done`, or `not_held` if that
-    /// has ended.
+    /// Writes a key that is deleted when a session ends (`kv.put` with the option `session`). Returns `written` or
+    /// `done`, or `not_held` if the session has ended.
     #[serde(rename = "session.put")]
     PutFor {
         /// The session.
@@ -231,7 +232,7 @@ pub enum Op {
         /// The file.
         name: String,
     },
-    /// Acquires a lock: `granted`; or `busy`, if the caller is not in the queue either.
+    /// Acquires a lock. Returns `granted`, or `busy` if the caller neither holds the lock nor waits in its queue.
     #[serde(rename = "lock.acquire")]
     Acquire {
         /// The lock.
@@ -277,7 +278,8 @@ pub enum Op {
         /// The value.
         value: String,
     },
-    /// Takes the first unclaimed item: `taken`; or `busy`, if there is none and the caller is not queued for one.
+    /// Takes the first unclaimed item. Returns `taken`, or `busy` if no item is free and the caller does not wait for
+    /// one.
     #[serde(rename = "queue.take")]
     Take {
         /// The queue.
@@ -337,7 +339,7 @@ pub enum Op {
 pub struct Held {
     /// The key.
     pub key: String,
-    /// The value that it must have; without it the key must not exist.
+    /// The value that the key must have; `None` if the key must not exist.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
 }
@@ -358,7 +360,7 @@ pub enum Kind {
     Decision,
     /// A key of the key-value store.
     Key,
-    /// Keys and sessions that transactions and sessions connect.
+    /// A group of keys and sessions that are checked together, because transactions or sessions link them.
     Keys,
     /// All lists.
     Lists,
@@ -417,7 +419,7 @@ impl Op {
         Object { kind, name: name.to_owned() }
     }
 
-    /// The keys that it uses, in order.
+    /// The keys that the operation uses, in order.
     #[must_use]
     pub fn keys(&self) -> Vec<&str> {
         match self {
@@ -521,9 +523,9 @@ impl Op {
         matches!(self, Self::DeleteFile { .. } | Self::DeletePost { .. } | Self::Modify { .. })
     }
 
-    /// Whether the search may skip orders in which this operation directly follows `earlier`, if both have an unknown
-    /// outcome. The pair then has the same effect as one of them alone: this operation overwrites `earlier`, or it is a
-    /// proposal, which has no effect once a value is chosen.
+    /// Whether running `earlier` and then this operation has the same effect as running only one of them. That holds if
+    /// this operation overwrites `earlier`, or is a proposal, which has no effect once a value is chosen. If both have
+    /// an unknown outcome, the search may skip that order.
     #[must_use]
     pub(super) fn collapses_with(&self, earlier: &Self) -> bool {
         match self {

@@ -14,7 +14,7 @@ pub(super) fn first_line() -> String {
     format!("{{\"type\":\"history\",\"version\":{VERSION}}}")
 }
 
-/// Longer than any event with its text, and short enough to keep in memory.
+/// The maximum length of a line. It exceeds the size of any valid event, and bounds memory use.
 const MAX_LINE_BYTES: u64 = 16 << 20;
 
 /// Why a file is not a valid history. Lines are counted from 1.
@@ -35,7 +35,7 @@ pub enum ReadError {
     /// The file has another version.
     #[error("line 1: unsupported history version {0}; expected version {VERSION}")]
     Version(u64),
-    /// A line is no event.
+    /// A line cannot be parsed as an event.
     #[error("line {line}: not an event: {error}")]
     Malformed {
         /// The line.

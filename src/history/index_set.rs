@@ -38,7 +38,8 @@ impl IndexSet {
         starts.zip(ends).flat_map(|(start, end)| start..end)
     }
 
-    /// Filters ascending `indices` to the ones not in the set. Each run is skipped at once.
+    /// Filters ascending `indices` to those not in the set. Skips each contiguous range of the set with one binary
+    /// search.
     pub(super) fn missing_of(&self, mut indices: &[usize]) -> impl Iterator<Item = usize> {
         iter::from_fn(move || {
             loop {

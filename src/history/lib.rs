@@ -116,7 +116,7 @@ pub struct Operation {
     pub revision: Option<u64>,
 }
 
-/// All operations that took effect or may have, by object, each object's in the order in which they began.
+/// All operations that took effect or may have, grouped by object and ordered by invocation time.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct History {
     objects: BTreeMap<Object, Vec<Operation>>,
@@ -196,7 +196,7 @@ impl History {
     }
 }
 
-/// Pairs each operation's first event with its last.
+/// Builds a history by pairing each invocation event with its completion event.
 #[derive(Debug, Default)]
 struct Builder {
     running: BTreeMap<u64, Operation>,

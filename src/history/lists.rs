@@ -199,7 +199,8 @@ impl<'a> Lists<'a> {
         let why = format!("dependency cycle, {}: {}", anomaly_name(cycle), reasons.collect::<Vec<_>>().join("; "));
         operations.sort_by_key(|operation| operation.invoked);
         let answered = operations.iter().filter(|operation| operation.returned.is_some());
-        // A cycle has a completed operation, because appends of unknown outcome are ordered only by reads.
+        // Every cycle contains a completed operation, because only completed reads can order the appends of unknown
+        // outcome.
         let culprit = answered.max_by_key(|operation| operation.ended()).unwrap_or(&operations[0]);
         Witness {
             object: object.clone(),

@@ -4,8 +4,9 @@
 //! `None` if the object could not have given this result. An operation of unknown outcome has no result; its step
 //! returns the state if it takes effect, and the search also tries the order without it.
 //!
-//! A state holds only what is *known*. What an operation of unknown outcome left open (the version it wrote, the token
-//! it was granted) stays unknown until a result reveals it. So every step has one next state, and no state is guessed.
+//! A state holds only what is *known*. An operation of unknown outcome leaves some details open, such as the version
+//! that it wrote or the token that it was granted. These stay unknown until a later result reveals them. So every step
+//! has exactly one next state, and the model never guesses.
 
 mod board;
 mod decision;
@@ -74,9 +75,9 @@ impl<'a> Call<'a> {
         self.operation.returned.as_ref().filter(|_| !self.open)
     }
 
-    /// Whether the call, if it leaves the state unchanged now, would also do so at any later time (apart from what its
-    /// result reveals). This holds for reads, refused calls, and proposals after a value is chosen. It does not hold
-    /// for `not_held`, which later may prove that a grant has ended.
+    /// Whether a call that leaves the state unchanged now would also leave it unchanged at any later point, apart from
+    /// what its result reveals. This holds for reads, refused calls, and proposals after a value is chosen. A
+    /// `not_held` result is the exception: ordered later, it may prove that a grant has ended.
     #[must_use]
     pub(super) fn is_always_noop(&self) -> bool {
         let is_refused = |answer: &Answer| answer.is_refusal() && *answer != Answer::NotHeld;
@@ -107,8 +108,8 @@ pub trait Model: Sync {
         true
     }
 
-    /// Whether the object can still reach a state that gives this read its answer, if nothing is removed until then. It
-    /// may return `true` if it cannot tell.
+    /// Whether `read` can still return its recorded result from a later state, assuming that no content is removed
+    /// first. An implementation may return `true` if it cannot tell.
     fn leads_to(&self, _state: &Self::State, _read: &Call<'_>) -> bool {
         true
     }
@@ -123,7 +124,7 @@ enum Monotonic {
 }
 
 impl Monotonic {
-    /// The exact number, if `number` is consistent with the known bound.
+    /// Narrows the state to exactly `number`; `None` if that contradicts what is known.
     const fn read(self, number: u64) -> Option<Self> {
         let fits = match self {
             Self::Is(is) => is == number,

@@ -1,8 +1,8 @@
 //! Groups operations into objects, which are checked independently.
 //!
-//! Each key is an object of its own, until a transaction uses several: no order of a single key shows that a
-//! transaction took effect atomically. So all keys that transactions connect, directly or through others, are one
-//! object. Keys that end with a session are one object with it, because they end at the same moment.
+//! By default each key is a separate object. But checking keys separately cannot show that a transaction took effect
+//! atomically. So all keys that transactions link, directly or indirectly, form one object. Likewise a session and its
+//! ephemeral keys form one object, because they end at the same moment.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};

@@ -21,7 +21,7 @@ pub(super) enum WriteClass<'a> {
     Put(&'a str),
     /// Deletes this key.
     Remove(&'a str),
-    /// Writes an unobserved value to the register, or proposes one in the instance.
+    /// Writes an unobserved value to a register, or proposes an unobserved value in a Paxos instance.
     Value,
 }
 
@@ -32,7 +32,8 @@ impl<'a> Observed<'a> {
         observed
     }
 
-    /// The values in the results of these calls, and those that transactions compare with, whatever their outcome.
+    /// Collects the values that these calls returned, and the values that their transactions compared with, even if a
+    /// transaction's outcome is unknown.
     pub(super) fn by_calls(calls: &[Call<'a>]) -> Self {
         let mut observed = Self::in_results(calls.iter().filter_map(Call::answer));
         for call in calls {

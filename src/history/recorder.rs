@@ -26,7 +26,7 @@ pub struct Recorder {
 struct Recording {
     events: Vec<Event>,
     file: Option<BufWriter<File>>,
-    /// The file's first error; after it nothing more is written.
+    /// The first error in writing the file. Once it is set, nothing more is written.
     failed: Option<io::Error>,
 }
 

@@ -19,8 +19,8 @@
 //! - *Furthest first.* The queue is ordered by the number of completed operations, most first, and then by the number
 //!   of others, fewest first. This finds the order of a valid history quickly, and minimal sets before larger ones.
 //!
-//! A queue replaces recursion, so that a deep search needs no stack. Work that grows with the history and is no step of
-//! the model is charged to the budget too.
+//! The search uses a queue instead of recursion, so long histories cannot overflow the stack. Besides model steps, the
+//! budget also covers any other work that grows with the history.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
@@ -66,7 +66,7 @@ impl Budget {
         result
     }
 
-    /// Uses up these steps; `None` if fewer are left, and then none remain.
+    /// Deducts `steps` from the budget. If fewer are left, empties the budget and returns `None`.
     pub(super) fn take(&mut self, steps: usize) -> Option<()> {
         let left = self.0.checked_sub(steps as u64);
         self.0 = left.unwrap_or(0);
@@ -135,8 +135,8 @@ impl<'m, 'a, M: Model> Calls<'m, 'a, M> {
         Self { model, answered, open, classes, distinct, reads, removals, open_removals }
     }
 
-    /// Visits configurations until `more` returns `false` for the final state of an order. Also returns the latest deadline
-    /// of any of them.
+    /// Visits configurations until `more` returns `false` for the final state of a complete order. Also returns the
+    /// furthest history position that the search reached.
     fn explore(&self, budget: &mut Budget, mut more: impl FnMut(&M::State) -> bool) -> (SearchResult, usize) {
         let mut queue = Queue::default();
         queue.push(Configuration::initial(self.model.initial()));
@@ -155,7 +155,7 @@ impl<'m, 'a, M: Model> Calls<'m, 'a, M> {
             let Some(after) = self.successors(&now, &next, deadline, budget) else {
                 return (SearchResult::GaveUp, progress);
             };
-            // The stack takes the last one first: the call with the earliest end.
+            // Push in reverse, so that the call with the earliest completion is popped first.
             after.into_iter().rev().for_each(|configuration| queue.push(configuration));
         }
         (SearchResult::None, progress)

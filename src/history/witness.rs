@@ -47,8 +47,8 @@ const OPERATIONS_PER_STEP: usize = 16;
 const LONG_HISTORY: usize = 500;
 const RECENT_OPERATIONS: usize = 32;
 
-/// Builds the counterexample for operations that no order explains; so at least one of them has completed. Some order
-/// explains the results before the position `progress`.
+/// Builds the counterexample for operations that have no valid order, which implies that at least one has completed.
+/// The history is known to be valid before the position `progress`.
 pub(super) fn of<M: Model>(
     model: &M,
     object: &Object,
@@ -106,14 +106,16 @@ fn calls_of<'a>(lines: &[Line<'a>]) -> Vec<Call<'a>> {
     lines.iter().filter_map(Line::call).collect()
 }
 
-/// The history when `last` ended: operations that began later are left out, and those that ended later had no answer.
+/// The history as it stood when `last` completed. Operations that began later are omitted, and those still running
+/// count as having an unknown outcome.
 fn prefix<'a>(operations: &'a [Operation], last: &Operation) -> Vec<Line<'a>> {
     let end = last.ended().position;
     let begun = operations.iter().filter(|operation| operation.invoked.position < end);
     begun.map(|operation| Line { operation, counts: operation.ended().position <= end }).collect()
 }
 
-/// The operation whose answer ends the shortest invalid prefix. If the budget runs out, it may be a later one.
+/// Finds the operation whose result ends the shortest invalid prefix. If the budget runs out, returns the end of a
+/// longer invalid prefix.
 fn find_culprit<'a, M: Model>(
     model: &M,
     operations: &'a [Operation],
@@ -138,8 +140,9 @@ fn find_culprit<'a, M: Model>(
     answered[invalid]
 }
 
-/// Ignores the outcome of as many operations as possible: first of half of them at a time, then of ever fewer. It
-/// ignores reads before writes, because writes explain more.
+/// Shrinks the counterexample by ignoring the outcomes of as many operations as possible. It tries half of them at
+/// once, and then ever smaller groups. Reads are dropped before writes, because writes make the report easier to
+/// understand.
 fn shrink<M: Model>(model: &M, lines: &mut [Line<'_>], culprit: &Operation, budget: &mut Budget) {
     let counting: Vec<usize> =
         (0..lines.len()).filter(|&at| lines[at].counts && lines[at].operation != culprit).collect();

@@ -16,7 +16,7 @@ impl Dice {
         self.0.next_u64()
     }
 
-    /// Both bounds are inclusive.
+    /// Draws a number from `low` to `high`, both inclusive.
     pub(crate) fn between(&mut self, low: u64, high: u64) -> u64 {
         self.0.random_range(low..=high.max(low))
     }
@@ -52,7 +52,8 @@ impl Dice {
         items
     }
 
-    /// About one in `share` of the choices, each repeated by a random weight.
+    /// Selects each choice with probability `1 / share`, and repeats each selected choice a random number of times as
+    /// its weight.
     pub(crate) fn mix<T: Copy>(&mut self, choices: &[T], share: u64) -> Vec<T> {
         let mut weight = || if self.one_in(share) { self.scaled(1, 5) as usize } else { 0 };
         choices.iter().flat_map(|choice| std::iter::repeat_n(*choice, weight())).collect()

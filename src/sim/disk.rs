@@ -50,15 +50,15 @@ pub struct Disk {
     copies: Vec<(u64, Durable)>,
     /// The file with the states of snapshots.
     states: States,
-    /// Where the state of the durable snapshot ends.
+    /// The offset in `states` at which the durable snapshot's state ends.
     named: FilePosition,
     /// The fault that the next start will find.
     disk_fault: Option<DiskFault>,
-    /// The incarnation in which the disk was rolled back, until a peer has notified the node.
+    /// The node's incarnation at the time of an undetected rollback. It is cleared when a peer has notified the node.
     unaware: Option<u64>,
 }
 
-/// A file of states.
+/// The append-only file that holds the states of snapshots.
 #[derive(Debug, Clone, Default)]
 struct States {
     bytes: Vec<u8>,
@@ -73,7 +73,7 @@ impl States {
     fn write(&mut self, state: &Services) -> FilePosition {
         let (last, position) = &self.last;
         if position.end == 0 || last != state {
-            // After a crash a part of another state may follow.
+            // Drop any partial state that a crash left after the last complete one.
             self.bytes.truncate(usize::try_from(position.end).unwrap_or(usize::MAX));
             self.synced = self.synced.min(self.bytes.len());
             let end = state.write(last, *position, &mut self.bytes);
@@ -104,22 +104,22 @@ impl States {
 struct Frame {
     record: Record,
     checksum: u64,
-    /// Where the state of its snapshot ends, if it has one.
+    /// For a snapshot record, the offset at which its state ends in the file of states.
     state: Option<FilePosition>,
 }
 
 /// A fault that takes effect at the next start.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum DiskFault {
-    /// A row of this part is corrupt or stale; its content comes from this older state.
+    /// A row of this part is corrupt or stale. It gets its content from the older disk copy with this index.
     Part(Part, usize),
     /// The log entries in this inclusive range are corrupt.
     Entries(u64, u64),
     /// The snapshot is corrupt.
     Snapshot,
-    /// The database is this older state, beside a newer seal.
+    /// The database is replaced by the older copy with this index, while the seal stays current.
     File(usize),
-    /// A rollback of the whole directory to this older state.
+    /// The whole directory is rolled back to the older copy with this index.
     SetBack(usize),
     /// All data are gone.
     Wiped,
@@ -141,11 +141,11 @@ pub struct Recovered {
 pub struct DiskFaultEffects {
     /// Whether promises and acceptances may be lost; otherwise only entries are missing.
     pub forgot: bool,
-    /// Whether the node notices.
+    /// Whether the node detects the fault when it starts.
     pub noticed: bool,
 }
 
-// Traces contain this output, so it keeps the name that releases printed.
+// Written by hand because traces contain this output, which must keep the type name that earlier releases printed.
 impl std::fmt::Debug for DiskFaultEffects {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self { forgot, noticed } = self;
@@ -176,7 +176,8 @@ impl Disk {
         self.frames.push(Frame { record: record.clone(), checksum: checksum(record), state });
     }
 
-    /// Begins to write the state of a snapshot, as another thread does. No record names it yet.
+    /// Writes a snapshot's state without syncing it, as the real node's background thread does. No record refers to it
+    /// yet.
     pub(super) fn write_state(&mut self, state: &Services) {
         self.states.write(state);
     }
@@ -290,8 +291,8 @@ impl Disk {
         whole && entries.base() < from && entries.hash_at(through) == Some(hash)
     }
 
-    /// Reads the disk at a node's start, and removes an incomplete record. From then on everything is durable, because
-    /// the node relies on it.
+    /// Reads the disk at a node's start, and removes an incomplete record. It then syncs the remaining records, because
+    /// the node will rely on them.
     pub fn recover(&mut self) -> Recovered {
         let sound = self.frames.iter().position(|frame| !frame.is_sound());
         if let Some(end) = sound {
@@ -326,7 +327,7 @@ impl Disk {
         }
     }
 
-    /// Applies the fault at a start; without `notices` the store detects nothing.
+    /// Applies a pending fault at start-up. If `notices` is false, the store does not detect the fault.
     fn apply_fault(&mut self, disk_fault: &DiskFault, notices: bool) -> DiskFaultEffects {
         let now = self.durable.clone();
         let copy = |at: usize| self.copies.get(at).map_or_else(Durable::empty, |(_, old)| old.clone());
@@ -415,7 +416,7 @@ fn revert(durable: &mut Durable, old: &Durable, part: Part) {
             (durable.instances, durable.decided) = (old.instances.clone(), old.decided.clone());
             durable.cursors.clear();
         }
-        // Only the row of the epochs; the hash chain protects the entries.
+        // Revert only the row that holds the epochs. Stale entries are a separate fault, which the hash chain detects.
         Part::Log => (durable.log.promised, durable.log.accepted) = (old.log.promised, old.log.accepted),
         part => durable.registered.put_back(&old.registered, part),
     }
@@ -515,7 +516,8 @@ mod tests {
         assert_eq!(promised(&disk), Some(9));
     }
 
-    /// A crash while a state is written leaves the last one, however much of the new one remains.
+    /// A crash while a snapshot's state is being written keeps the previous state, however much of the new state
+    /// reached the disk.
     #[test]
     fn partial_snapshot_write_keeps_previous_state() {
         let members = None;

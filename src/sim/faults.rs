@@ -32,7 +32,7 @@ const fn max_rate(fault: Fault) -> u32 {
 pub(super) struct FaultRates {
     rates: [u32; Fault::COUNT],
     streams: [Pcg64Mcg; Fault::COUNT],
-    /// How often each fault has struck, enabled or not.
+    /// How often each fault was drawn, including injections that the filter suppressed.
     struck: [u32; Fault::COUNT],
     filter: Filter,
 }

@@ -106,7 +106,7 @@ pub struct Violation {
     pub step: u64,
     /// The virtual time.
     pub tick: u64,
-    /// The invariant's name, the same every time.
+    /// The invariant's name. It contains no details of the run, so violations can be compared by name.
     pub rule: String,
     /// The node that violated it, and how.
     pub what: String,

@@ -46,9 +46,10 @@ use super::{MAX_NODES, Options, Protocol};
 
 /// The most steps of a session, in all branches together.
 pub const MAX_STEPS: usize = 20_000;
-/// A step keeps a copy of the world if an undo would otherwise repeat this many choices and protocol steps.
+/// A step stores a copy of the world once replaying from the previous copy would cost this many choices and protocol
+/// steps.
 const COPY_AFTER: u64 = 32;
-/// The most events that a step keeps, and that a picture is made from.
+/// The maximum number of events stored for one step, and used for one diagram.
 const MAX_EVENTS: usize = 400;
 
 /// The cluster with which a run begins.
@@ -115,7 +116,7 @@ pub struct Session {
 struct Step {
     /// `None` at the root.
     choice: Option<Choice>,
-    /// The steps that follow it; the one that was taken last is at the end.
+    /// The steps that follow this step, with the most recently taken one last.
     children: Vec<usize>,
     sentence: String,
     effects: Vec<String>,
@@ -136,7 +137,7 @@ impl Session {
         Self { steps: vec![root], branch: vec![0], position: 0, state }
     }
 
-    /// Takes a step from the present one. A choice that was made here before leads back into its branch.
+    /// Applies a choice at the current step. If the same choice was made here before, re-enters its existing branch.
     ///
     /// # Errors
     /// The choice is not possible now, or the session has [`MAX_STEPS`]; nothing has changed.
@@ -214,8 +215,8 @@ impl Session {
         self.past().filter_map(|step| step.choice.clone()).collect()
     }
 
-    /// The present branch with nodes that make another mistake, or none, at its end. Also returns how many choices were
-    /// left out because these nodes do not send their messages.
+    /// Replays the current branch to its end with a different mistake, or with none. Also returns how many choices were
+    /// skipped because the messages that they name are no longer sent.
     ///
     /// # Errors
     /// The mistake belongs to another protocol.

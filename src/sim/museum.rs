@@ -26,7 +26,7 @@ pub struct Exhibit {
     pub mistake: &'static str,
     /// Why the run goes wrong.
     pub explanation: &'static str,
-    /// The source of the rule that it breaks, and that rule in our words.
+    /// The paper that states the violated rule, and a paraphrase of the rule.
     pub paper: &'static str,
     #[serde(skip)]
     pub(super) mutants: &'static [Mutant],
@@ -35,7 +35,8 @@ pub struct Exhibit {
     run: &'static str,
 }
 
-// Checked at compile time: release builds have fewer mutants, and no test would notice that an exhibit's is missing.
+// Checks at compile time that every exhibit's mutants exist in release builds. Those builds have fewer mutants than
+// test builds, so no test would notice a missing one.
 const _: () = {
     let mut exhibits = EXHIBITS;
     while let [exhibit, rest @ ..] = exhibits {

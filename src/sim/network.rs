@@ -22,7 +22,7 @@ pub enum Shape {
     Ring,
     /// A line: each node reaches only its neighbours.
     Chain,
-    /// All nodes reach the first one and no other: only it has a majority.
+    /// All nodes reach only the first node, so only the first node reaches a majority.
     QuorumLoss,
 }
 
@@ -97,9 +97,9 @@ pub(super) struct Network {
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Link {
-    /// How many messages in a thousand it loses.
+    /// The link's message loss rate, per thousand.
     pub(super) loss: u32,
-    /// How many cuts affect it.
+    /// The number of active cuts that include this link.
     cuts: u32,
     /// The arrival time of the last message that was sent in order.
     pub(super) last_due: u64,

@@ -14,7 +14,7 @@ pub use synod_protocol::overlay::net;
 /// The most nodes in an overlay.
 pub const MAX_NODES: u32 = 10_000;
 
-/// The sizes to measure: powers of ten from ten on, and this one.
+/// The overlay sizes to measure: the powers of ten from 10 that are below `nodes`, and then `nodes` itself.
 #[must_use]
 pub fn sizes(nodes: u32) -> Vec<u32> {
     let mut sizes: Vec<u32> = [10, 100, 1000, 10_000].into_iter().filter(|&size| size < nodes).collect();

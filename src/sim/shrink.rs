@@ -77,11 +77,13 @@ impl Search<'_> {
         true
     }
 
-    /// A fault phase that ends at the violation still shows it; a shorter one may show it while the core heals.
+    /// Shortens the fault phase. Ending it at the violation always reproduces the violation; ending it earlier may
+    /// still do so during the healing that follows.
     fn end_sooner(&mut self) {
         let steps = self.best.options.steps.min(self.best.violation.step);
         self.try_candidate(Options { steps, ..self.best.options });
-        // Which shorter fault phase shows the violation is random, so it tries several, the shortest first.
+        // Whether a shorter fault phase reproduces the violation is unpredictable, so try several lengths, shortest
+        // first.
         while let Some(options) = self.shorter_runs().into_iter().find(|&options| self.try_candidate(options)) {
             debug_assert_eq!(options, self.best.options);
         }
@@ -99,7 +101,7 @@ impl Search<'_> {
     }
 
     fn drop_faults(&mut self) {
-        // Often no fault is needed.
+        // Try without any faults first, because many violations need none.
         self.try_candidate(Options { faults: Filter::NONE, ..self.best.options });
         for fault in Fault::ALL {
             let (from, to) = self.best.options.faults.window(fault);

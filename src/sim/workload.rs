@@ -12,8 +12,8 @@ use crate::dice::Dice;
 pub(crate) const QUEUE: &str = "l13";
 /// The start of the names of locks that the history's model does not cover.
 const UNMODELLED: &str = "x";
-/// The placeholder for a nested value until its call is encoded, because the encoder limits the nesting of the whole
-/// call.
+/// A placeholder that stands for a deeply nested value until the call is encoded. The encoder would reject the real
+/// value, because it limits the nesting of the whole call.
 pub(crate) const NESTED: &str = "innermost";
 /// The size of the value that multicalls read.
 pub(crate) const LARGE_BYTES: usize = 16 << 10;
@@ -28,7 +28,7 @@ pub(crate) enum Task {
     Txn,
     /// A transaction with two puts, perhaps of one key.
     DoublePut,
-    /// Allows so few keys that some puts are refused.
+    /// Sets the key limit so low that some puts are refused.
     LimitKeys,
     LimitHistory,
     LocalGet,
@@ -48,7 +48,7 @@ pub(crate) enum Task {
     EventualWrite,
     Propose,
     ReadInstance,
-    /// Proposes or reads in an instance that may be retired, or retires some.
+    /// Retires some Paxos instances, or proposes or reads in an instance that may already be retired.
     Retire,
     ReadRegister,
     WriteRegister,
@@ -59,7 +59,7 @@ pub(crate) enum Task {
     Ballast,
     ProbePut,
     ProbePropose,
-    /// Like `ProbePropose`, it writes the largest value of its run.
+    /// A liveness probe that, like `ProbePropose`, writes a value of the run's maximum size.
     ProbeLargePut,
     Add {
         at: usize,
@@ -72,7 +72,7 @@ pub(crate) enum Task {
 }
 
 impl Task {
-    /// The membership change that it requests.
+    /// The membership change that this task requests, if any.
     pub(crate) fn change(self) -> Option<(NodeId, ChangeKind)> {
         match self {
             Self::Add { at, is_learner: false } => Some((node_id(at), ChangeKind::Add)),
@@ -123,7 +123,7 @@ pub(crate) struct Request {
     /// The operation in the history, if a model covers it.
     pub(crate) op: Option<Op>,
     pub(crate) id: Option<CallId>,
-    /// The ID and TTL of the session that it renews.
+    /// The ID and TTL of the session that this call renews.
     pub(crate) session: Option<(u64, u64)>,
     pub(crate) wait_ms: u64,
     pub(crate) deadline_ms: u64,
@@ -140,7 +140,7 @@ pub(crate) struct Draft<'a> {
     /// Calls of one series use the same keys and locks.
     pub(crate) series: u64,
     pub(crate) max_ttl_ms: u64,
-    /// A unique tag, and the value that begins with it. Histories have only the tag.
+    /// A unique tag; `value` is the tag plus padding. Histories record only the tag.
     pub(crate) tag: String,
     pub(crate) value: String,
     /// The revisions of this cluster so far.
@@ -150,18 +150,18 @@ pub(crate) struct Draft<'a> {
 /// A client's state from earlier responses.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ClientState {
-    /// The sequence number of its last request ID.
+    /// The sequence number of the client's last request ID.
     pub(crate) sequence: u64,
-    /// The last key that it has read or written, with value and version.
+    /// The last key that the client has read or written, with its value and version.
     pub(crate) seen: Option<(String, String, u64)>,
-    /// Its session's ID and TTL.
+    /// The ID and TTL of the client's session.
     pub(crate) session: Option<(u64, u64)>,
-    /// Its lock's name and token.
+    /// The name and token of the client's lock.
     pub(crate) lock: Option<(String, u64)>,
-    /// The token of its queue item.
+    /// The token of the queue item that the client holds.
     pub(crate) item: Option<u64>,
-    /// Whether it may hold a queue item. A dequeue with a request ID would then return that item again, which the model
-    /// forbids.
+    /// Whether the client may hold a queue item. If so, a dequeue with a request ID would return that item again, which
+    /// the queue model forbids.
     pub(crate) may_hold_item: bool,
     pub(crate) watched: Option<u64>,
 }

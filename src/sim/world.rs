@@ -54,7 +54,7 @@ enum Event {
         /// Identifies the message in the trace.
         id: u64,
     },
-    /// A node's disk has completed a batch, so its effects leave.
+    /// A node's disk has synced a batch, so the batch's pending effects are released.
     Flush {
         at: usize,
         starts: u64,
@@ -117,7 +117,8 @@ struct Node {
     id: NodeId,
     /// `None` while the node is down.
     host: Option<Host>,
-    /// The node while its disk is full. It takes no inputs, and then continues without a restart.
+    /// The node's host while its disk is full. A blocked host takes no inputs, and resumes without a restart once space
+    /// is freed.
     blocked: Option<Host>,
     disk: Disk,
     /// Counts the starts, so that events of an earlier boot can be recognised.
@@ -129,9 +130,9 @@ struct Node {
     paused: bool,
     inbox: Vec<Input>,
     missed_ticks: u64,
-    /// For how many more ticks its clock is stalled.
+    /// The number of ticks for which the node's clock remains stalled.
     stalled: u64,
-    /// The nodes whose addresses it knows; used only if members change.
+    /// The peers whose addresses this node knows; used only in runs with membership changes.
     known_peers: BTreeSet<NodeId>,
 }
 
@@ -139,7 +140,7 @@ struct Node {
 #[derive(Debug, Clone, Copy)]
 struct Replicated {
     options: strong::Options,
-    /// One in this many inputs ends its batch; a tick always does.
+    /// An input ends the current batch with probability `1 / batch`. A tick always ends it.
     batch: u32,
 }
 
@@ -155,7 +156,8 @@ pub(super) struct World {
     fault_rates: FaultRates,
     /// The longest usual delay of a delayed message.
     delay: u64,
-    /// Whether a node processes messages to itself at once, as in the driver; otherwise when they are saved.
+    /// Whether a node handles messages to itself immediately, as the real driver does. Otherwise they wait for the disk
+    /// sync.
     eager: bool,
     replicated: Option<Replicated>,
     /// Whether the nodes start as a new cluster; otherwise they probe each other to find out.
@@ -165,10 +167,10 @@ pub(super) struct World {
     notices: Option<u32>,
     /// The initial members.
     members: Members,
-    /// Whether members change, so that there are nodes that are no members.
+    /// Whether this run has membership changes. If so, it also has nodes that are not members.
     changes: bool,
-    /// Whether a delayed message from a lost incarnation, higher than its sender's recovered one, has arrived. It can
-    /// force a second recovery.
+    /// Whether a delayed message has arrived whose incarnation its sender has lost, and which exceeds the sender's
+    /// recovered incarnation. Such a message can force the sender to recover again.
     is_loss_repeated: bool,
     ids: Vec<NodeId>,
     nodes: Vec<Node>,
@@ -337,7 +339,7 @@ impl World {
             }
             Event::Flush { at, starts } => {
                 let node = &self.nodes[at];
-                // A suspended node writes when it continues.
+                // A suspended node does not flush now; it flushes when it resumes.
                 if node.starts == starts && node.flushing && !node.paused { self.flush(at) } else { Ok(()) }
             }
             Event::Disconnect { at, peer } => self.input(at, Input::Disconnected(self.ids[peer])),
@@ -378,7 +380,8 @@ impl World {
             && let Some(mut fault_rng) = self.strikes(Fault::Restart, None)
         {
             self.tally.count(Fault::Restart);
-            // Like the shell: restarts the running nodes one after the other, and sometimes leaves some out.
+            // Imitates the shell's restart command: restarts the running nodes one after the other, and sometimes
+            // misses some.
             for at in 0..self.nodes.len() {
                 if !fault_rng.is_one_of(7) {
                     self.input(at, Input::Restart)?;
@@ -445,7 +448,7 @@ impl World {
         }
     }
 
-    /// Whether the fault strikes; never at healed nodes.
+    /// Draws whether to inject the fault now. Healed nodes never get faults.
     fn strikes(&mut self, fault: Fault, at: Option<usize>) -> Option<FaultRng> {
         if at.is_some_and(|at| self.is_healed[at]) { None } else { self.fault_rates.strikes(fault) }
     }

@@ -31,7 +31,7 @@ pub fn golden_tables(folder: &str, make: impl Fn(&str, &str) -> String) {
             rest = after;
         }
         text.push_str(rest);
-        // Other tests regenerate other tables at the same time.
+        // Write only if a table changed, because other tests may be regenerating other tables in the same file.
         if text != recorded {
             compare_or_record(&file, &text);
         }

@@ -112,7 +112,8 @@ fn path(name: &str) -> PathBuf {
     crate::root().join("tests/data/scripts").join(name)
 }
 
-/// Not generic, so that goldenscript's runner is compiled once.
+/// Adapts an interpreter to goldenscript. It uses `dyn` instead of a type parameter, so that goldenscript's runner is
+/// compiled only once.
 struct Runner<'a>(&'a mut dyn Interpreter);
 
 impl goldenscript::Runner for Runner<'_> {

@@ -51,11 +51,11 @@ struct Scenario {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stray {
-    /// An empty directory with `--join`.
+    /// The duplicate starts from an empty directory with `--join`.
     Empty,
-    /// The directory of the member's previous incarnation.
+    /// The duplicate starts from the directory of the member's previous incarnation.
     Replaced,
-    /// A copy of the member's directory.
+    /// The duplicate starts from a copy of the member's directory.
     Copy,
 }
 
@@ -133,7 +133,7 @@ impl Model for Scenario {
             has_member_exited: false,
             has_stray_exited: false,
         };
-        // The peer may have missed the replacement.
+        // The peer may not have seen the member's new incarnation yet, so also start with the old one recorded.
         if self.stray == Stray::Replaced { vec![state(FIRST), state(REPLACED)] } else { vec![state(FIRST)] }
     }
 
@@ -252,8 +252,8 @@ impl Scenario {
             || match self.defect {
                 Some(Defect::NoGuard) => true,
                 Some(Defect::GuardsOnlyWhileRunning) => !state.is_running,
-                // Only while the member runs: even the correct protocol lets a copied directory displace a stopped
-                // member.
+                // Apply the defect only while the member runs, because even the correct protocol lets a copied
+                // directory displace a stopped member.
                 Some(Defect::ContinuesWithoutProbe) => {
                     state.is_running && caller.continues(state.recorded) && !state.is_live(state.recorded)
                 }

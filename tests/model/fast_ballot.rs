@@ -35,8 +35,8 @@
 //! - Each offer has its own tally, which stands for the tag of its votes. Even offers carry one value, odd ones another.
 //! - An offer outlives its proposer, whose own acceptor receives it like any other. So only a crash that loses a
 //!   decision needs an action; any other just makes a node incomplete.
-//! - An offer starts with the true incarnations. Instead of ending, it does not count a vote that brings a newer one.
-//!   A real proposer knows no more at the start, and so counts no more.
+//! - An offer starts with the true incarnations. When a vote reports a newer incarnation, the model ignores that vote
+//!   instead of ending the offer. A real proposer knows at most as much at the start, so it counts no additional votes.
 //! - A node discards its promise and acceptance atomically with learning, so a crash that loses the decision restores
 //!   them. Nodes learn only from a Commit or an answer, never by counting the acceptances of their peers.
 //! - Progress is not checked, because a proposer falls back to classic ballots.
@@ -156,9 +156,9 @@ struct Acceptor {
     /// The state on disk while a learned value is not synced yet; a crash reverts to it.
     synced: Option<Votes>,
     is_recovering: bool,
-    /// Whether it has copied the state of enough acceptors in this configuration to use the fast ballot.
+    /// Whether this acceptor has copied the state of enough acceptors in this configuration to use the fast ballot.
     is_complete: bool,
-    /// The acceptors that have sent it their state in this configuration, for a recovery or a handoff.
+    /// The acceptors that have sent their state to this acceptor in this configuration, for a recovery or a handoff.
     responded: Set,
 }
 
@@ -269,8 +269,8 @@ impl Model for Scenario {
         );
         let is_joint_fast = self.relaxation == Some(Relaxation::OffersInJointView);
         expect(is_joint_fast, "a joint view chooses in its fast ballot", |_, state| state.has_chosen_fast_in(1));
-        // Left to themselves, fast proposal 1 and classic ballot 1 propose different values, so equality shows
-        // adoption.
+        // Fast proposal 1 and classic ballot 1 start with different values. So if their values are equal, the classic
+        // ballot has adopted the fast one's value.
         expect(self.offers > 0 && self.ballots > 0, "a classic ballot adopts a fast choice", |_, state| {
             state.offers[1].is_some_and(|offer| offer.has_succeeded)
                 && state.ballots[1].is_some_and(|ballot| ballot.value == Some(offered_value(1)))
@@ -522,7 +522,8 @@ impl Scenario {
             sources = sources | fast.nodes();
             is_enough_alone |= fast.is_covered_by(alone);
         }
-        // A node's own state is counted with any response, so it queries itself only if it needs no other acceptor.
+        // A node counts its own state together with any peer's response. So it queries itself only if it needs no peer
+        // at all.
         if is_enough_alone { sources } else { sources.without(node) }
     }
 
@@ -920,7 +921,8 @@ fn accepting_a_lower_ballot_after_learning_chooses_two_values() {
         &[accept(2, 5)],
         &prepare(3, [1, 2, 3]),
         &[1, 2, 3].map(|to| accept(3, to)),
-        // Ballot 1 succeeds late. Node 2 learns from it, and so replaces its acceptance with one below ballot 2.
+        // Ballot 1 succeeds late. Node 2 learns its value, and so replaces its acceptance of ballot 2 with the lower
+        // ballot 1.
         &[commit(3, 1), accept(1, 1), commit(1, 2)],
         &prepare(4, [2, 4, 5]),
         &[3, 4, 5].map(|to| accept(4, to)),

@@ -98,10 +98,10 @@ struct Node {
 enum Role {
     #[default]
     Follower,
-    /// Holds the log length that each follower has accepted.
+    /// The node leads; the value is the log length that each follower has accepted.
     Leader(PerNode<u8>),
     Recovering(PerNode<Option<Report>>),
-    /// Announces the new cluster ID; holds the nodes that have acknowledged it.
+    /// The node is announcing the new cluster ID; the set holds the nodes that have acknowledged it.
     Announcing(Set),
     /// The only member of a new cluster.
     Alone,
@@ -118,7 +118,8 @@ struct Report {
 struct State {
     nodes: PerNode<Node>,
     budget: Budget,
-    /// The longest committed log of each cluster ID. No node reads this or the following fields.
+    /// The longest committed log of each cluster ID. This field and the following ones serve only the properties; no
+    /// node reads them.
     committed: [Log; FRESH_ID.0 as usize + 1],
     /// The committed entries that are still on at least one disk.
     surviving: Log,

@@ -85,7 +85,7 @@ struct Acceptor {
     incarnations: Incarnations,
     votes: Votes,
     is_recovering: bool,
-    /// The acceptors that have sent it their state in this configuration, for a recovery or a handoff.
+    /// The acceptors that have sent their state to this acceptor in this configuration, for a recovery or a handoff.
     responded: Set,
 }
 
@@ -238,7 +238,8 @@ impl Scenario {
                 state.delayed = Some(state.fetch(node, source)?);
                 state.delays += 1;
             }
-            // A duplicate would change nothing, because merging is idempotent.
+            // The delayed response is delivered only once. A duplicate would change nothing, because merging is
+            // idempotent.
             Action::DeliverResponse => {
                 let response = state.delayed.take()?;
                 self.on_response(state, response);

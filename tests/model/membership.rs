@@ -65,7 +65,8 @@ enum Defect {
     CorruptNodeResponds,
     /// An empty node without contacts bootstraps although peers call it.
     BootstrapsWithoutListening,
-    /// A leader needs the old members until it knows that the change is committed, which a restart erases.
+    /// A leader needs the old members until it knows that the change is committed, and it forgets that knowledge when
+    /// it restarts.
     CommitIndexEndsChange,
     /// The only member of a cluster keeps voting after its disk was rolled back.
     SoleMemberTrustsItself,
@@ -75,7 +76,7 @@ enum Defect {
     StaleResponseCounts,
     /// A change takes one entry and majorities of the new members alone, as in Raft's single-server rule.
     NoJointPhase,
-    /// Votes of a node count although a newer incarnation of it is known.
+    /// A node's votes still count after a newer incarnation of that node is known.
     EarlierVotesCount,
     /// The only initial member trusts a non-member's report that the cluster has never been used.
     NonMemberReportsUnused,
@@ -107,7 +108,8 @@ struct Scenario {
     candidates: Set,
     /// The nodes that may be restarted, wiped, rolled back or corrupted.
     faulty: Set,
-    /// Whether a node may start with any contacts, with or without `--join`. If not, it lists the initial members.
+    /// Whether a node may start with arbitrary contacts, with or without `--join`. Otherwise its contacts are the
+    /// initial members.
     any_options: bool,
     defect: Option<Defect>,
     /// Conditions that some reachable state must satisfy, so that the scenario is not vacuous.
@@ -305,7 +307,7 @@ impl Scenario {
         let source = self.nodes.iter().find(|&source| node.can_repair_from(&state.nodes[source]));
         actions.extend(source.map(|source| Action::Repair { node: id, source }));
         if budget.campaigns > 0 && self.candidates.contains(id) && node.may_campaign() {
-            // A rejection may have revealed any higher round.
+            // Allow any higher round, because a rejection, which is not modelled, could have told the node about it.
             let rounds = node.promised.round + 1..=state.highest_round() + 1;
             actions.extend(rounds.map(|round| Action::Campaign { node: id, round }));
         }
@@ -347,8 +349,8 @@ impl Scenario {
             && (state.budget.writes, state.budget.changes) == (self.budget.writes, self.budget.changes)
     }
 
-    /// Whether the fault model lets this node lose its state now. If no initial member has data, the cluster looks new.
-    /// So several nodes may be without state at once only before the first write, or if one that has a write keeps its
+    /// Whether the fault model lets this node lose its state now. A cluster in which no initial member has data looks
+    /// new. So after the first write, several nodes may lack state at once only if a node that holds a write keeps its
     /// disk.
     fn may_lose_state(&self, state: &State, id: NodeId) -> bool {
         let losses = u32::from(self.budget.wipes + self.budget.rollbacks);
@@ -357,9 +359,9 @@ impl Scenario {
         one_keeps_data || self.is_unused(state) || state.history.lost.without(id) == Set::EMPTY
     }
 
-    /// The options that a node may start with. They exclude options that would legitimately bootstrap a second cluster:
-    /// a contact list whose nodes are all empty and have the same list, as when a node lists only itself and no peer
-    /// calls it.
+    /// The options that a node may start with. Options that would legitimately bootstrap a second cluster are excluded.
+    /// That happens if all contacts are empty and share the same contact list, for example if a node lists only itself
+    /// and no peer calls it.
     fn options(&self, state: &State, id: NodeId) -> impl Iterator<Item = Options> {
         let is_possible = move |options: &Options| {
             if self.any_options {

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::ops::{BitAnd, BitOr, Index, IndexMut};
 
-/// From 1 to [`MAX_NODES`].
+/// A node ID, from 1 to [`MAX_NODES`].
 pub(crate) type NodeId = u8;
 
 const MAX_NODES: usize = 5;
@@ -121,8 +121,8 @@ pub(crate) struct Configuration {
 }
 
 impl Configuration {
-    /// The configuration at index `view`. It is not joint if it is the first or equals its predecessor; otherwise it is
-    /// joint with the last non-joint one.
+    /// The configuration at index `view`. The first view, and any view that equals its predecessor, is non-joint. Any
+    /// other view is joint with the last non-joint view before it.
     pub(crate) fn of_view(views: &[&[NodeId]], view: u8) -> Self {
         let view = usize::from(view);
         let alone = (1..=view).rev().find(|&view| views[view] == views[view - 1]).unwrap_or(0);

@@ -1,8 +1,9 @@
 //! Concurrency tests of the code that passes work between threads, run under many schedules.
 //!
-//! This crate includes these files of the library as they are. Their `crate::sync` is [`sync`] here: shuttle's locks and
-//! threads, which run one at a time and in an order that a seed decides. So a wake-up that is lost in one order of many
-//! is a deadlock, which shuttle reports with the schedule that repeats it. The modules that they import are faked.
+//! This crate includes the library's source files unchanged. Here their `crate::sync` resolves to [`sync`], which
+//! provides shuttle's locks and threads. These threads run one at a time, in an order that a seed decides. So even a
+//! rarely lost wake-up shows as a deadlock, which shuttle reports with a schedule that reproduces it. The other modules
+//! that the files import are faked.
 //!
 //! - [`node`]: the batch queues, and the driver that is handed from thread to thread.
 //! - [`rpc`]: the HTTP server's connection table, its poller, its threads and its deferred replies.
@@ -10,8 +11,8 @@
 //! To add a file, let it take its locks, threads and clock from `crate::sync`, include it by its path, and write fakes
 //! for the modules that it imports.
 //!
-//! It is a binary of its own: shuttle takes over the process's panic hook, and all cores would be busy while the other
-//! tests wait for real nodes.
+//! These tests are a separate binary for two reasons: shuttle replaces the process's panic hook, and it would keep all
+//! cores busy while other tests wait for real nodes.
 
 mod node;
 mod rpc;
@@ -29,8 +30,8 @@ const SCHEDULES: usize = 100_000;
 /// The depth of the PCT scheduler: it finds races that need up to `DEPTH - 1` priority changes.
 const DEPTH: usize = 4;
 
-/// Runs a scenario under [`SCHEDULES`] schedules: one half at random, the other by priorities, which finds rare orders.
-/// Panics if one of them fails or leaves a thread that waits forever.
+/// Runs a scenario under [`SCHEDULES`] schedules. Half are random, and half come from the PCT scheduler, which finds
+/// rare interleavings. Panics if any schedule fails or deadlocks.
 fn explore(scenario: fn()) {
     run(RandomScheduler::new(SCHEDULES / 2), scenario);
     run(PctScheduler::new(DEPTH, SCHEDULES / 2), scenario);

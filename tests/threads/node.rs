@@ -78,7 +78,7 @@ mod driver {
 
         pub(crate) fn begin(&mut self) {}
 
-        /// Far in the future, so that no tick hides a lost wake-up.
+        /// Schedules the next tick far in the future, so that no tick hides a lost wake-up.
         pub(crate) fn next_tick(&self) -> Instant {
             Instant::now() + Duration::from_secs(60)
         }
@@ -143,7 +143,7 @@ impl Call {
     }
 
     fn answer(self) {
-        // The client waits.
+        // The send cannot fail, because the client is waiting for the response.
         self.answer.send(self.number).unwrap();
     }
 }

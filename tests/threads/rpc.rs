@@ -51,7 +51,8 @@ const GRACE: Duration = Duration::from_secs(60);
 /// A call on its way to the driver.
 type Deferred = (u32, DeferredReply);
 
-/// A client calls twice, another leaves during its call, and the server closes: at the end, in between, or by force.
+/// One client makes two calls, and another disconnects during its call. The server shuts down after the calls, during
+/// them, or by force.
 fn serve_and_close() {
     let connections = Arc::new(ConnectionTable::new(2).unwrap());
     let poller = Poller::start(Arc::clone(&connections)).unwrap();

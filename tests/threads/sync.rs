@@ -1,7 +1,7 @@
 //! A shuttle implementation of `src/base/sync.rs` for the files under test, with the same names and signatures.
 //!
-//! Time passes only while the poller waits. A wait of up to [`SHORT`] ends by its timeout if nothing else ends it. A
-//! longer one may time out at once or last forever, so a lost wake-up is a deadlock that no timeout hides.
+//! Time passes only while the poller waits. A wait of up to [`SHORT`] times out unless it is woken first. A longer wait
+//! either times out at once or never does. So a lost wake-up shows as a deadlock instead of being hidden by a timeout.
 
 use std::cell::Cell;
 use std::ops::{Add, Deref, DerefMut};
@@ -164,7 +164,8 @@ impl Condvar {
     pub(crate) fn wait_for<T>(&self, guard: &mut MutexGuard<'_, T>, timeout: Duration) -> WaitTimeoutResult {
         let is_late = shuttle::rand::thread_rng().gen_ratio(1, 4);
         if is_late || timeout <= SHORT {
-            // Unless this is a timeout, it is a spurious wake-up: the caller checks and waits again.
+            // The wait returns without a notification. The caller sees either a timeout or a spurious wake-up, after
+            // which it waits again.
             MutexGuard::unlocked(guard, thread::yield_now);
         } else {
             let held = guard.1.take().unwrap();

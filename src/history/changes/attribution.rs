@@ -1,7 +1,8 @@
 //! Attributes the revisions that only watch events reveal to writes of unknown outcome.
 //!
-//! Several writes may fit one revision: deletes look alike, and a watcher may see only part of a transaction. Each revision
-//! needs a write of its own that fits every watch, which is a bipartite matching.
+//! Several writes may fit one revision, because deletes look alike and a watcher may see only part of a transaction.
+//! Each revision must be assigned a different write that is consistent with every watch. This is a bipartite matching
+//! problem.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -9,7 +10,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use super::{Checked, Contradiction, Writes, Written, branches_of, matches_events};
 use crate::{Answer, Change, Op, Operation};
 
-/// One watch's events at a revision. It has no changes if the watch passed the revision without an event.
+/// The events that one watch reported at a revision. `changes` is empty if the watch covered the revision without an
+/// event.
 struct Report<'a> {
     watch: &'a Operation,
     prefixes: &'a [String],
@@ -33,8 +35,8 @@ impl<'a> Writes<'a> {
         let identified: Vec<usize> = fitting.iter().filter(|all| all.len() == 1).map(|all| all[0].0).collect();
         for ((revision, reports), mut candidates) in reports.into_iter().zip(fitting) {
             if candidates.len() > 1 {
-                // Any candidate may have made this revision. Key listings must show the changes that watches reported,
-                // and may show changes of unwatched keys.
+                // Any of the candidates may be the write at this revision. So key listings must show the changes that
+                // watches reported, but may or may not show a candidate's changes to unwatched keys.
                 let reported = || reports.iter().flat_map(|report| report.changes);
                 let prefixes = || reports.iter().flat_map(|report| report.prefixes);
                 for (index, Written { made, .. }) in &mut candidates {
@@ -120,7 +122,7 @@ struct Matching {
 impl Matching {
     /// Adds a row, and returns whether a breadth-first search finds an augmenting path for it.
     fn add(&mut self, columns: Vec<usize>) -> bool {
-        // The search queue: each row reached, with the matched column that it would give up.
+        // Each queue element is a row to visit, and the column that the row would give up on this augmenting path.
         let mut queue = VecDeque::from([(self.columns.len(), None)]);
         let mut reached_from = BTreeMap::new();
         self.columns.push(columns);

@@ -22,7 +22,7 @@ pub struct Posts {
     used: Arc<BTreeSet<String>>,
 }
 
-/// A post; its id is unknown if its call had no answer and no list has shown it.
+/// A post on the board. Its ID is unknown if the call that added it got no response and no listing has shown it yet.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct LivePost {
     id: Option<Arc<str>>,

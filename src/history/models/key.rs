@@ -92,13 +92,13 @@ impl Entry {
         version.map_or_else(|| Some(self.clone()), |version| self.with_version(version))
     }
 
-    /// The state with this version, if the key exists and can have it.
+    /// Returns the state with its version fixed to `version`; `None` if the key is absent or cannot have that version.
     fn with_version(&self, version: u64) -> Option<Self> {
         let value = Some(self.value.clone()?);
         Some(Self { value, version: self.version.read(version)? })
     }
 
-    /// The state, if the key does not exist.
+    /// Returns the unchanged state if the key does not exist, otherwise `None`.
     fn if_absent(&self) -> Option<Self> {
         self.value.is_none().then(|| self.clone())
     }

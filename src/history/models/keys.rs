@@ -31,7 +31,7 @@ pub struct Entries {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 struct SessionLifetime {
     ttl_ms: u64,
-    /// The earliest time at which it may end.
+    /// The earliest time at which the session may expire.
     until_ns: u64,
 }
 
@@ -64,7 +64,7 @@ impl Model for Keys {
         Some(state)
     }
 
-    /// A call cannot follow an expiry that is later than its response.
+    /// A call cannot be ordered after a session expiry if its response arrived before the session could have expired.
     fn is_in_time(&self, state: &Entries, call: &Call<'_>) -> bool {
         may_have_expired(state.time_ns, call)
     }
@@ -77,7 +77,8 @@ impl Entries {
         let entry = self.keys.get(key).cloned().unwrap_or_default();
         let next = entry.step(op, answer)?;
         let mut after = self.clone();
-        // Otherwise reading a missing key would create a distinct state.
+        // Store the entry only if it changed. Otherwise reading a missing key would insert an empty entry, and equal
+        // states would compare as different.
         if next != entry {
             after.keys.insert(key.to_owned(), next);
         }

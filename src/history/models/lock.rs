@@ -8,12 +8,11 @@ use crate::{Answer, Op};
 /// A lock has one holder at a time, unless it is shared or a semaphore, whose holders all name the same limit. Every
 /// grant has a higher token than all before it.
 ///
-/// A grant ends by a release, or by expiry at some time after its time to live, which no client observes. So the model
-/// considers a grant expired as soon as an answer implies it and the clock allows it. The grant took effect no earlier
-/// than its call began, so it lasts at least from then for the time to live; an answer that implies its end must come
-/// later. The model tolerates one tick of the log's clock. A grant that lasts longer than its time to live is never
-/// wrong. One that its owner never received may end at any time, because a node releases the grant of an abandoned call;
-/// a history does not show which calls are abandoned.
+/// A grant ends when it is released, or expires at some time after its TTL. No client observes the expiry, so the model
+/// treats a grant as expired as soon as a result implies that and the clock allows it. A grant lasts at least its TTL
+/// from the invocation of its call, with a tolerance of one tick of the log's clock. It may last longer. A grant that
+/// its owner never received may end at any time: a node releases the grant of an abandoned call, and a history does not
+/// show which calls were abandoned.
 ///
 /// A holder that acquires the lock again may get the same token or a new one. `busy` means that the caller is not in
 /// the queue either; if the service leaves the caller queued, the operation's outcome is unknown.
@@ -26,7 +25,7 @@ pub(super) const TICK_NS: u64 = 10_000_000;
 /// The state of a lock.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct LockState {
-    /// The current grants, unless they have certainly ended, the oldest first.
+    /// The grants that may still be held, oldest first.
     grants: Vec<Grant>,
     /// The token of the last grant.
     token: Monotonic,
@@ -38,7 +37,7 @@ struct Grant {
     token: Monotonic,
     /// The maximum number of concurrent holders.
     limit: u64,
-    /// The earliest time at which it may expire.
+    /// The earliest time at which the grant may expire.
     lasts_until_ns: u64,
     /// Whether the owner has learned that it holds the lock.
     is_received: bool,
@@ -97,8 +96,8 @@ impl LockState {
             grant.lasts_until_ns = grant.lasts_until_ns.min(lasts_until_ns(call, ttl_ms));
             return Some(held);
         }
-        // Exclusive grants and those with another limit must have ended. A holder that gets a new token has lost the
-        // old one.
+        // A new grant implies that all exclusive grants, and all grants with a different holder limit, have ended. If
+        // the owner already held a grant, the new token replaces it.
         let is_gone = |grant: &Grant| grant.limit != limit || limit == 1;
         let mut after = self.expire_grants(call, |_, grant| is_gone(grant) && grant.owner != owner)?;
         let is_received = reported.is_some() || after.grants.iter().any(|grant| is_gone(grant) && grant.is_received);
@@ -128,7 +127,8 @@ impl LockState {
         Some((at, held))
     }
 
-    /// The state without these grants, if they can have expired when this call takes effect.
+    /// Removes the grants that `is_gone` selects; `None` if any of them cannot have expired when this call takes
+    /// effect.
     fn expire_grants(&self, call: &Call<'_>, is_gone: impl Fn(usize, &Grant) -> bool) -> Option<Self> {
         let (gone, stay): (Vec<_>, Vec<_>) =
             self.grants.iter().enumerate().partition(|(at, grant)| is_gone(*at, grant));

@@ -63,7 +63,8 @@ impl Model for Queue {
                     Some((post, _)) => item.id.is_none() && item.value == post.text,
                     None => item.taken.is_none(),
                 };
-                // Every earlier item must be claimed, although that claim may have expired unobserved.
+                // A take may skip only items that are claimed. Their claims may have expired, but the model need not
+                // assume so.
                 let at = after.items.iter().position(|item| is_it(item) || item.taken.is_none())?;
                 let item = after.items.get_mut(at).filter(|item| is_it(item))?;
                 if item.taken.as_ref().is_some_and(|taken| !may_have_expired(taken.lasts_until_ns, call)) {

@@ -1,4 +1,5 @@
-//! Random operations on lists: a cycle is found exactly when an exhaustive checker finds no order.
+//! Tests random operations on lists: the checker must find a cycle exactly when an exhaustive search finds no valid
+//! order.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -54,7 +55,8 @@ impl Model for Serial {
     }
 }
 
-/// An operation, how long before and after its effect it began and ended, and whether it completed.
+/// A planned operation and its timing: how long before its effect it begins, how long after its effect it ends, and
+/// whether it gets a response.
 type Planned = ((Vec<String>, Vec<String>, bool), (usize, usize, bool));
 
 fn planned_op() -> impl Strategy<Value = Planned> {

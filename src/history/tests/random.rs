@@ -1,5 +1,5 @@
-//! Random histories: those of a real sequential execution are valid, and for tiny ones of any kind the checker agrees
-//! with an exhaustive one.
+//! Tests with random histories. Histories of a real sequential execution must be valid. On tiny arbitrary histories,
+//! the checker must agree with an exhaustive search.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -82,7 +82,8 @@ fn execute(plan: &[Planned]) -> Vec<Operation> {
             events.push((effect + planned.after, at, true));
         }
     }
-    // At equal times beginnings come first, which only adds overlap.
+    // At equal times, sort invocations before completions. That only makes operations overlap more, so the history
+    // stays valid.
     events.sort_by_key(|&(time, at, is_end)| (time, is_end, at));
     let position = |wanted: (usize, bool)| events.iter().position(|&(_, at, is_end)| (at, is_end) == wanted);
     let mut operations: Vec<Operation> = plan
@@ -325,7 +326,7 @@ proptest! {
 
     #[test]
     fn checkers_agree_on_sessions(operations in tiny_history(session_pair())) {
-        // Otherwise the key is an object of its own.
+        // Require a put with a session. Without one, the key and the session would be checked as separate objects.
         prop_assume!(operations.iter().any(|operation| matches!(operation.op, Op::PutFor { .. })));
         assert_checkers_agree(&Keys, &operations);
     }

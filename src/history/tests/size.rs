@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// This many clients write and read in turn, and each write overlaps those of all others.
+/// Builds a history in which all clients write concurrently in each round, and a read follows each round.
 fn concurrent_writes(rounds: usize, clients: usize) -> Vec<Operation> {
     let mut operations = Vec::new();
     let mut position = 0;
@@ -12,7 +12,7 @@ fn concurrent_writes(rounds: usize, clients: usize) -> Vec<Operation> {
             let answer = Some((position + clients + client, Answer::Done));
             operations.push(operation(client as u64, put(&value), position + client, answer));
         }
-        // They took effect in reverse order.
+        // The writes of a round take effect in reverse order, so the read sees the first client's value.
         let last = found(&format!("{round}-0"));
         position += 2 * clients;
         operations.push(operation(clients as u64, get(), position, Some((position + 1, last))));
@@ -21,7 +21,7 @@ fn concurrent_writes(rounds: usize, clients: usize) -> Vec<Operation> {
     operations
 }
 
-/// The client of every write gives up, and the write takes effect only after the next one has begun.
+/// Builds a history in which every write has an unknown outcome, and takes effect only after the next write has begun.
 fn abandoned_writes(count: usize) -> Vec<Operation> {
     let mut operations = Vec::new();
     for number in 0..count {
@@ -81,7 +81,8 @@ fn lost_append_is_found_in_long_history() {
     *text = text.replace("17-1\n", "");
     let report = check(&history(operations), Options::default()).unwrap();
     let Verdict::Invalid(witness) = &sole_report(&report).verdict else { panic!("{report:?}") };
-    // The appended line and the read contradict each other, wherever all others are ordered.
+    // The lost append and the final read suffice as a counterexample, regardless of how the other operations are
+    // ordered.
     assert_eq!(witness.operations.len(), 2, "{witness}");
     assert_eq!(witness.operations[0].op.texts(), ["17-1\n"], "{witness}");
 }

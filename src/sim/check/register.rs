@@ -46,7 +46,8 @@ struct Open {
     name: String,
     /// The value to write; `None` for a read.
     value: Option<Value>,
-    /// The generation in which it reached its node, and the highest timestamp of any call that had ended by then.
+    /// Set when the call reaches its node: the node's generation, and the highest timestamp of any call completed by
+    /// then.
     begun: Option<(u64, Option<Timestamp>)>,
 }
 
@@ -60,14 +61,14 @@ pub(crate) struct Registers {
     requests: u64,
     open: BTreeMap<RequestId, Open>,
     generations: BTreeSet<u64>,
-    /// By generation, name and timestamp: the value.
+    /// The value of each timestamp, by generation and register name.
     values: BTreeMap<(u64, String, Timestamp), Value>,
     /// By generation: the values that clients wrote.
     written: BTreeSet<(u64, Value)>,
     /// By generation and name: the highest timestamp of a call that has ended.
     ended: BTreeMap<(u64, String), Timestamp>,
     stored_states: BTreeMap<NodeId, (u64, DurableState)>,
-    /// Whether the present core has written, and then read.
+    /// Whether the healed nodes have completed the liveness probe's write, and its subsequent read.
     goal: (bool, bool),
     seen: Vec<Seen>,
     tally: Tally,
@@ -106,7 +107,7 @@ impl Registers {
         Call::Ask { request, ask: Ask { name, value }.into(), deadline_ticks }
     }
 
-    /// A node sends a value: it must be the only one with its timestamp, and come from a client.
+    /// Checks a value that a node sends: no different value has the same timestamp, and a client wrote it.
     fn check_sent(&mut self, who: NodeIdentity, name: &str, held: &Timestamped) -> Verdict {
         let key = (who.generation, name.to_owned(), held.timestamp);
         let first = self.values.entry(key).or_insert_with(|| held.value.clone());
@@ -132,7 +133,7 @@ impl Registers {
         let (process, time_ns) = (open.process, self.ticks);
         self.seen.push(match ending {
             Some(answer) => Seen::Return { process, time_ns, answer, revision: None },
-            // A read without an answer changed nothing.
+            // A read without a response has no effect, so record it as a definite failure.
             None if is_definite || open.value.is_none() => Seen::Fail { process, time_ns, reason: String::new() },
             None => Seen::Unknown { process, time_ns, reason: String::new() },
         });
@@ -324,7 +325,7 @@ impl Subject for Registers {
     }
 
     fn on_run_end(&mut self) -> Verdict {
-        // A lab restart empties the registers, so then there is nothing to check.
+        // Skip runs with a lab restart, because it empties the registers in the middle of the history.
         if self.generations.len() > 1 {
             return Ok(());
         }

@@ -1,4 +1,4 @@
-//! Both simulators evaluate every invariant of the log.
+//! Tests that both simulators evaluate every invariant of the log.
 
 use std::cell::RefCell;
 

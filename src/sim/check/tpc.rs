@@ -56,7 +56,7 @@ pub(crate) struct Transfers {
     known: BTreeMap<u64, BTreeMap<TransactionId, bool>>,
     /// By generation: the transactions that were reported to clients as aborted.
     refused: BTreeSet<(u64, TransactionId)>,
-    /// The request of the healed nodes' client, and when it was made.
+    /// The liveness probe's request, and the tick at which it was sent.
     goal: Option<(RequestId, u64)>,
     is_settled: bool,
     tally: Tally,
@@ -92,13 +92,14 @@ impl Transfers {
         self.known.get(&generation).and_then(|known| known.get(&id)) == Some(&true)
     }
 
-    /// Whether the coordinator has saved its decision to commit. It deletes that record once all participants have
-    /// acknowledged it.
+    /// Whether the coordinator has ever saved a commit decision. The disk alone cannot tell, because the coordinator
+    /// deletes the record once all participants have acknowledged it.
     fn has_decided(&self, who: NodeIdentity, id: TransactionId, disk: &Durable) -> bool {
         accounts_on(disk).committed.contains_key(&id) || self.decided.contains(&(who.generation, id))
     }
 
-    /// Checks the disks, unless a restart is under way: then some accounts are gone, and others not yet.
+    /// Checks the invariants across all disks. Skips the check during a lab restart, when only some nodes have deleted
+    /// their accounts.
     fn check_disks(&mut self, generation: u64) -> Verdict {
         if self.disks.values().any(|(other, _)| *other != generation) {
             return Ok(());
@@ -126,7 +127,7 @@ impl Subject for Transfers {
         &[]
     }
 
-    /// A transaction waits for all its participants.
+    /// All nodes must be healed, because a transaction blocks until all its participants respond.
     fn needs_all(&self) -> bool {
         true
     }

@@ -41,9 +41,9 @@ pub(crate) struct View {
     pub(crate) is_changing: bool,
     pub(crate) is_in_handoff: bool,
     pub(crate) has_responses: bool,
-    /// Whether it holds client data or a membership change.
+    /// Whether the node holds client data or a membership change.
     pub(crate) is_used: bool,
-    /// Whether it holds client data, a membership change, or evidence of corruption.
+    /// Whether the node holds client data, a membership change, or evidence of corruption.
     pub(crate) has_data: bool,
 }
 

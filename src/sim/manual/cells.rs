@@ -19,7 +19,7 @@ pub(super) type Cells = Vec<(&'static str, String)>;
 /// The most items of a list in a cell.
 const MAX_ITEMS: usize = 6;
 
-/// The cells of a node; for Paxos those of this instance, or of the default one.
+/// Summarises a node's state. For Paxos it shows `instance`, or the default instance if that is `None`.
 pub(super) fn cells(protocol: Protocol, host: &Host, instance: Option<&Instance>) -> Cells {
     let cells = match protocol {
         Protocol::Paxos => Some(acceptor(host, &instance.cloned().unwrap_or_default())),

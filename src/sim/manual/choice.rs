@@ -23,9 +23,11 @@ pub enum Choice {
     Crash(NodeId),
     /// `restart 8000`: the node starts from its disk; if it is up, it crashes first.
     Restart(NodeId),
-    /// `timeout 8000`: only this node's clock runs, until the node sends more than routine messages, which are lost.
+    /// `timeout 8000`: advances only this node's clock, until the node sends a non-routine message. Routine messages
+    /// such as heartbeats are dropped meanwhile.
     Timeout(NodeId),
-    /// `cut 8000 8001`: what is sent on this link from now on is lost; without a second node, on all links of the first.
+    /// `cut 8000 8001`: drops all further messages between these nodes. Without a second node, cuts all links of the
+    /// first.
     Cut(NodeId, Option<NodeId>),
     /// `heal`: all links work again.
     Heal,
@@ -50,7 +52,7 @@ pub enum Handling {
     Drop,
     /// The message is duplicated.
     Double,
-    /// `settle` and `run` leave it in flight.
+    /// The message is held back: `settle` and `run` do not deliver it.
     Delay,
     /// The message arrives, and its receiver crashes before its disk has synced.
     Interrupt,
@@ -65,11 +67,12 @@ pub struct MessageName {
     pub to: NodeId,
     /// Its kind, and its ballot or stamp if it has one: `Prepare 1.8000`.
     pub label: String,
-    /// Which of several such messages, counted from 1 for the oldest; written `#2`.
+    /// Distinguishes messages with the same sender, receiver and label. The oldest is 1; the syntax is `#2`.
     pub number: usize,
 }
 
-/// A client's call. Where it has no value, the simulation numbers the values, so that each identifies its call.
+/// A client's call. For writes without an explicit value, the simulation generates a unique one that identifies the
+/// call.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Request {
     /// Paxos: proposes a value.
@@ -94,12 +97,14 @@ pub enum Request {
     Leave,
     /// The hash table: joins the ring.
     Join,
-    /// Two-phase commit: moves this amount from the account of the next node to that of the one after it.
+    /// Two-phase commit: the called node coordinates a transfer of this amount, from the next node's account to the
+    /// account of the node after that.
     Transfer(u32),
 }
 
 impl Request {
-    /// One of each kind that a protocol has, for a run that has had this many calls.
+    /// Returns one example of each request that the protocol supports. `calls`, the number of calls so far, varies the
+    /// example values.
     #[must_use]
     pub fn examples(protocol: Protocol, calls: usize) -> Vec<Self> {
         const COLOURS: [&str; 6] = ["red", "blue", "green", "gold", "pink", "grey"];
@@ -115,7 +120,7 @@ impl Request {
         }
     }
 
-    /// Its verb, and its argument.
+    /// The request's verb and its argument, as written in a saved run.
     pub(super) fn words(&self) -> (&'static str, Option<String>) {
         match self {
             Self::Propose(value) => ("propose", Some(value.clone())),

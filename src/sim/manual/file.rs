@@ -21,7 +21,8 @@ use super::{Choice, Handling, MAX_STEPS, MessageName, Session, Setup};
 use crate::{MAX_NODES, Options, Protocol, museum};
 
 const FIRST_LINE: &str = "synod-run 1";
-/// How many of a seed's last steps can be undone one by one, and into how many parts the steps before are divided.
+/// When a seed's trace is opened, its last `LAST_STEPS` steps can be undone one by one. Earlier steps are grouped into
+/// `EARLIER_PARTS` undo steps.
 const LAST_STEPS: usize = 20;
 const EARLIER_PARTS: usize = 10;
 /// The longest fault phase of a seed that is opened, in protocol steps.
@@ -121,7 +122,8 @@ fn from_sim_trace(trace: &Trace, seed: u64, options: Options) -> Result<(Session
     Ok((session, note.into_iter().collect()))
 }
 
-/// Replays a trace of real nodes on simulated ones: the last proposal's Paxos instance, since the preceding restart.
+/// Replays a trace of real nodes on simulated nodes. Only the Paxos instance of the last proposal is replayed, from the
+/// last restart before that proposal.
 fn from_real_trace(trace: &Trace) -> Result<(Session, Vec<String>), String> {
     let last = trace.events.iter().rposition(|event| event.is(Kind::Call, "propose")).ok_or(
         "this trace of real nodes has no proposal. Only single-decree Paxos can be replayed from such a trace: it \
@@ -175,7 +177,8 @@ impl Names {
                 let has_begun = session.past().rev().flat_map(|step| &step.events).any(is_same);
                 (!has_begun).then_some(Choice::Timeout(node))
             }
-            // Real nodes record a message to themselves only if it was held.
+            // A real node traces a message to itself only if that message was held back. So infer the delivery from the
+            // saved acceptance.
             (Kind::Save, "Accept") => Some(Choice::Message(Handling::Deliver, in_flight(node, node)?)),
             (Kind::Receive, _) if peer == Some(node) => {
                 Some(Choice::Message(Handling::Deliver, in_flight(node, node)?))

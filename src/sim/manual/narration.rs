@@ -77,7 +77,7 @@ fn describe_request(request: &Request) -> String {
     }
 }
 
-/// `Accept(1.8000, 'red')`
+/// Formats a message briefly, as in `Accept(1.8000, 'red')`.
 pub(super) fn message(message: &Message) -> String {
     let about = message.about();
     short(about.name.as_deref(), &Facts::from(&about))
@@ -89,7 +89,8 @@ fn short(name: Option<&str>, facts: &Facts) -> String {
     words.strip_suffix(" in default").unwrap_or(&words).to_owned()
 }
 
-/// Names the calls and responses of all protocols as real nodes name those of Paxos, so that pictures show them.
+/// Labels the client calls and responses of any protocol like those in a real Paxos trace, because diagrams show only
+/// events with those labels.
 pub(super) fn name_clients(choice: &Choice, events: &mut [Event]) {
     for event in events {
         match (event.kind, choice) {
@@ -150,7 +151,7 @@ fn describe_notice(event: &Event) -> Option<String> {
     }
 }
 
-/// Each text once, in the order of its first occurrence, with the list of its nodes.
+/// Groups the nodes by text. Returns each distinct text with its list of nodes, in order of first occurrence.
 fn grouped(texts: impl Iterator<Item = (String, u32)>) -> impl Iterator<Item = (String, String)> {
     let mut groups: Vec<(String, Vec<String>)> = Vec::new();
     for (text, node) in texts {

@@ -19,7 +19,7 @@ use crate::world::manual::leads;
 /// The budget of the breadth-first search, in protocol steps; `WALK_EFFORT` is that of the random walks.
 const BREADTH_EFFORT: u64 = 30_000;
 const WALK_EFFORT: u64 = 1_000_000;
-/// Up to this effort the search looks for a shorter path once it has found one.
+/// After finding a path, the search keeps looking for a shorter one until it has spent this much effort.
 const BETTER_EFFORT: u64 = 100_000;
 /// The effort of a choice besides its protocol steps.
 const CHOICE_EFFORT: u64 = 10;
@@ -49,7 +49,8 @@ pub enum Goal {
 /// A path to a goal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Found {
-    /// The position at which it leaves the branch: the present one, or an earlier one if a value is decided by now.
+    /// The step at which the path branches off. This is the current step, or an earlier one if a value is already
+    /// decided.
     pub from: usize,
     /// Its choices; none if the goal is reached already.
     pub choices: Vec<Choice>,
@@ -135,7 +136,7 @@ impl Session {
         }
         let (mut from, mut start) = (self.position, self.state.clone());
         if goal.is_race() && !start.decided.is_empty() && !goal.is_reached(&start) {
-            // The race is over, so it is run again from the last proposal before the decision.
+            // A value is already decided, so restart the search from the last proposal before that decision.
             let mut state = State::new(self.setup());
             for (choice, position) in self.choices().iter().zip(1..) {
                 state.apply(choice).ok()?;
@@ -229,7 +230,7 @@ impl Search {
         None
     }
 
-    /// Whether the choice was possible.
+    /// Applies a choice and counts its effort. Returns whether the choice was possible.
     fn apply(&mut self, state: &mut State, choice: &Choice) -> bool {
         let before = state.world.steps();
         let was_possible = state.apply(choice).is_ok();
@@ -246,9 +247,11 @@ impl Search {
             flights.map(|(name, _)| Choice::Message(handling, name)).collect()
         };
         let most_calls = if self.goal == Goal::SecondWins { 2 } else { self.start.calls.len() + MAX_CALLS };
-        // In other protocols, partitions and ticks add nothing to delayed messages and timeouts.
+        // Only these protocols need partitions and ticks. In the others, delayed messages and timeouts reach the same
+        // states.
         let needs_time = matches!(protocol, Protocol::Bully | Protocol::Log | Protocol::Eventual | Protocol::Overlay);
-        // Two leaders are a matter of elections and links; writes and single messages only make the search longer.
+        // Reaching two leaders needs only elections and cut links. Writes and choices on single messages would just
+        // slow the search.
         let elects = self.goal == Goal::TwoLeaders;
         match kind {
             Kind::Call if elects => nodes.map(|node| Choice::Call(node, Request::Elect)).collect(),

@@ -38,12 +38,13 @@ pub(super) struct State {
     pub(super) was_preempted: bool,
     /// Whether all choices so far were left to the seed.
     follows_seed: bool,
-    /// Worlds of the seed by step: see [`State::prepare_replays`].
+    /// Cached copies of the seeded run's world, by step: see [`State::prepare_replays`].
     replays: Arc<BTreeMap<u64, World>>,
 }
 
 impl State {
-    /// The initial state. Unless start-up is what the protocol is about, the cluster is already prepared for clients.
+    /// Creates the initial state. The cluster is already warmed up for clients, unless start-up is the point of the
+    /// protocol, as in an election.
     pub(super) fn new(setup: Setup) -> Self {
         mutants::show(setup.mutants(), || {
             let world = match setup.seed {
@@ -93,7 +94,8 @@ impl State {
         })
     }
 
-    /// Plays the seed once for all these steps. Otherwise each [`Choice::Replay`] would play it from its beginning.
+    /// Runs the seed once and caches the world at each of these steps. Otherwise every [`Choice::Replay`] would rerun
+    /// the seed from its start.
     pub(super) fn prepare_replays(&mut self, mut steps: BTreeSet<u64>) {
         let (Some((seed, options)), Some(last)) = (self.setup.seed, steps.pop_last()) else { return };
         let (mut worlds, end) = mutants::show(self.setup.mutants(), || World::replay(seed, options, steps, last));

@@ -67,14 +67,14 @@ pub struct NodeView {
     pub cells: Vec<(&'static str, String)>,
     /// Its state, for the drawing of the cluster.
     pub acceptor: Cells,
-    /// Paxos: the last value that a client has asked it to propose.
+    /// Paxos: the last value that a client has asked this node to propose.
     pub wants: Option<String>,
 }
 
 /// A message in flight.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct FlightView {
-    /// Its name in a choice, after the verb.
+    /// The text that identifies this message in a choice, such as the part after `deliver`.
     pub name: String,
     /// The sender.
     pub from: u32,
@@ -193,7 +193,7 @@ impl Session {
         self.state.world.hosts().find(|host| host.id().number() == node)
     }
 
-    /// The newest first.
+    /// The most recent events, newest first.
     fn last_events(&self) -> impl Iterator<Item = &Event> {
         self.past().rev().flat_map(|step| step.events.iter().rev()).take(MAX_EVENTS)
     }

@@ -26,11 +26,12 @@ pub const MEND_ROUNDS: u64 = 10;
 /// The results of lookups while nodes join and leave one after the other.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Churn {
-    /// Nodes that crashed or left; as many joined.
+    /// The number of nodes that crashed or left. The same number of nodes joined.
     pub gone: u32,
     /// Lookups.
     pub lookups: usize,
-    /// How many lookups were repeated at another node, because one did not answer or found no reachable owner.
+    /// How many lookups were retried at another node, because the first node did not respond or found no reachable
+    /// owner.
     pub again: usize,
     /// Lookups that did not find an existing key.
     pub lost: usize,

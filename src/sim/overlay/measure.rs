@@ -26,7 +26,7 @@ const WAVE_TICKS: u64 = 300;
 const SETTLE_TICKS: u64 = 2000;
 /// The number of joining nodes for measuring how many copies each join moves.
 const NEWCOMERS: u32 = 20;
-/// The time after they join or leave until all copies are in place.
+/// The time allowed for all copies to move after nodes have joined or left.
 const NEWCOMERS_TICKS: u64 = 600;
 /// The number of initial contacts of a flooding node.
 const FLOOD_CONTACTS: usize = 20;
@@ -158,7 +158,7 @@ fn ring(figures: &mut Figures, seed: u64, progress: &(dyn Fn(u64) + Sync)) {
     let up = run.up_nodes();
     let sets = (0..KEYS).map(|number| Call::Set { key: name(number), value: value() });
     run.all(sets, &up);
-    // A get queries all owners for their versions, which is not part of the lookup.
+    // Subtract the messages with which a get asks all owners for their versions, because they are not part of routing.
     let outcomes = run.look_up(0..KEYS);
     let replicas = Options::default().chord.replicas.min(figures.nodes as usize);
     let messages: usize = outcomes.iter().flatten().map(|answer| answer.messages - 2 * replicas).sum();
@@ -195,7 +195,7 @@ impl Run<'_, Chord> {
         let tables = || self.net.running().flat_map(|(id, node)| node.virtuals().iter().map(move |table| (id, table)));
         let mut misplaced = 0;
         for (id, table) in tables() {
-            // If there is only one point, it has no neighbour but itself, and so none.
+            // A ring with a single point has no successor or predecessor.
             let next = ring.after(table.at).filter(|next| next.at != table.at);
             misplaced += usize::from(table.successors.first().copied() != next);
             let is_before = |(point, _): (Point, u64)| ring.after(point.at) == Some(Point { at: table.at, node: id });
@@ -208,8 +208,8 @@ impl Run<'_, Chord> {
         misplaced
     }
 
-    /// The share of all copies that a new node gets. So few join at a time that the ring hardly grows, and then they
-    /// leave.
+    /// Measures the share of all copies that moves to a joining node. Nodes join in small batches and leave again, so
+    /// the ring's size stays nearly constant.
     fn newcomers(&mut self, nodes: u32) -> f64 {
         let mut held = 0;
         for _ in 0..batches(nodes) {
@@ -264,7 +264,8 @@ fn index(figures: &mut Figures, seed: u64, progress: &(dyn Fn(u64) + Sync)) {
 mod tests {
     use super::*;
 
-    /// The goals for ten thousand nodes also hold for sixty, and the same seed gives the same figures.
+    /// The performance targets set for ten thousand nodes also hold for sixty, and the same seed gives the same
+    /// figures.
     #[test]
     #[ignore = "slow"]
     fn overlay_targets_hold_for_sixty_nodes() {

@@ -100,7 +100,7 @@ impl Run<'_, Chord> {
 }
 
 pub(super) fn name(number: u32) -> Key {
-    // Far shorter than the longest key.
+    // The key is far below the length limit, so this cannot fail.
     Key::new(&format!("key {number}")).unwrap_or_else(|| unreachable!("a short string is a valid key"))
 }
 

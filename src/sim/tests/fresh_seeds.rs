@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::{Protocol, cluster};
 
-/// Any string in this variable replaces the commit.
+/// The environment variable that overrides the commit hash from which the seeds are derived.
 const VARIABLE: &str = "SYNOD_TEST_COMMIT";
 
 #[test]
@@ -57,7 +57,8 @@ fn seeds(commit: &str, count: u64) -> Range<u64> {
     first..first + count
 }
 
-/// How to repeat a failure. The feature `testing` changes block sizes, so only the same build is certain to repeat it.
+/// Formats the instructions for reproducing a failure. They include the feature `testing` if it is on, because it
+/// changes block sizes and so changes the run.
 fn instructions(commit: &str, test: &str, arguments: &str) -> String {
     let features = if cfg!(feature = "testing") { " --features testing" } else { "" };
     format!(

@@ -14,7 +14,8 @@ fn no_log_seed_violates_an_invariant_and_every_event_kind_occurs() {
         assert_eq!(all.of(fault) == 0, fault == Fault::Unsaid, "{}: {}", fault.name(), all.of(fault));
     }
     for (name, count) in all.named(Protocol::Log) {
-        // Most corruption affects the log, which is repaired, and the budget suffices for nearly all histories.
+        // Three counts may be zero. In particular, corruption mostly hits the log, which is repaired without
+        // quarantine, and nearly all histories fit the checker's budget.
         assert!(
             count > 0 || matches!(name, "nodes quarantined" | "histories undecided" | "phases without a quorum"),
             "{name}: none"
@@ -51,7 +52,7 @@ fn log_completes_most_calls_without_faults() {
         assert_eq!(report.tally.faults, [0; Fault::COUNT]);
         let answered = report.tally.answered_chosen + report.tally.answered_reads;
         let unanswered = report.tally.answered_refused + report.tally.answered_unknown;
-        // Nodes that are no members correctly refuse half of the calls.
+        // Exempt runs with membership changes: non-members correctly refuse about half of the calls there.
         let changing = report.tally.changes_asked > 0;
         assert!(changing || answered > 3 * unanswered, "seed {seed}: {:?}", report.tally);
     }

@@ -1,4 +1,5 @@
-//! Every mutant that seeds must find is killed, and the unmutated code survives those seeds.
+//! Tests that recorded seeds kill every mutant that the simulator is expected to find, and that the same seeds pass
+//! without the mutant.
 //!
 //! `tests/data/record/kills.txt` has a line `MUTANT RANGE: PROTOCOL SEED` for each independent range of seeds. A kill must lie
 //! near the start of its range, so a simulator that finds a defect only by luck fails.
@@ -65,7 +66,8 @@ impl Kill {
     fn accepts(&self, rule: &str) -> bool {
         match self.mutant.finder() {
             Finder::SeedsByDisk => rule == NOT_BEFORE_SAVED,
-            // Another invariant of the log may fail first, so one range is enough.
+            // Require the exact invariant only in the first seed range, because in other ranges a different invariant
+            // may fail first.
             Finder::LogSeedsByDisk if self.range == 0 => rule == LOG_NOT_BEFORE_SAVED,
             _ => true,
         }

@@ -5,7 +5,7 @@ use super::*;
 /// Enough for CI; `synod sim --protocol overlay --seeds 20000` runs more.
 const SEEDS: u64 = 150;
 
-/// No disk is lost in these runs, because a lost copy is never found again.
+/// Whether a fault is disabled in overlay runs. Disk loss is, because an overlay cannot recover a lost copy.
 const fn is_off(fault: Fault) -> bool {
     matches!(fault, Fault::Wipe | Fault::Unsaid)
 }

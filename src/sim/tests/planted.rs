@@ -76,7 +76,7 @@ fn the_shrinker_finds_a_shorter_and_simpler_run() {
         assert_eq!(violation.rule, "planted");
         assert!(violation.step <= before, "seed {seed}: {} of {before} steps", violation.step);
         much_shorter += u32::from(violation.step <= before / 2);
-        // The defect needs crashes, or full disks, which count as crashes too, and no other fault.
+        // The defect needs only crashes. A full disk counts as a crash too, so the shrinker may keep either fault.
         let ends = [Fault::Crash, Fault::Full].map(|fault| options.faults.window(fault));
         assert!(ends.iter().any(|&(from, to)| to > from && to < 100), "seed {seed}: {}", options.faults);
         // The options suffice to reproduce the violation.

@@ -1,5 +1,5 @@
-//! The log under the textbook election: all its invariants hold while the mode is switched during faults, and after
-//! healing the highest ID leads it.
+//! Tests the log with the textbook Bully election. All invariants must hold while nodes switch election modes during
+//! faults. After healing, the node with the highest ID must lead.
 
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
@@ -21,7 +21,8 @@ impl Subject for Switcher {
         &[]
     }
 
-    /// The textbook election is not live while a higher ID keeps failing.
+    /// All nodes must be healed, because the textbook election makes no progress while a node with a higher ID keeps
+    /// failing.
     fn needs_all(&self) -> bool {
         true
     }

@@ -76,7 +76,7 @@ fn malformed_traces_are_rejected() {
         let error = Trace::read(text).unwrap_err();
         assert!(error.contains(says), "{text}: {error}");
     }
-    // A picture needs no faults; a run that is to be repeated does.
+    // A trace with an unknown fault name can still be read for a diagram, but gives no options for rerunning it.
     let odd = Trace::read(r#"{"synod_trace":2,"seed":1,"nodes":[],"steps":1,"faults":"fire"}"#).unwrap();
     assert_eq!(Options::of(&odd.header), None);
 }

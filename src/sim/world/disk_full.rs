@@ -9,7 +9,7 @@ use crate::faults::FaultRng;
 use crate::trace::{About, Kind};
 
 impl World {
-    /// Leaves only the reserve on a node's disk, or frees space again.
+    /// Tells a node whether its disk is low, meaning that only the reserved space is left.
     pub(super) fn set_disk_low(&mut self, at: usize, disk_low: bool) {
         self.nodes[at].host.iter_mut().for_each(|host| host.set_disk_low(disk_low));
     }
@@ -35,7 +35,8 @@ impl World {
                 Pending::Effect(Effect::Save(_)) => saves = true,
                 Pending::Effect(Effect::Notify(News::Done { request, done })) => ends.push((who, request, done)),
                 Pending::Effect(Effect::Send { .. } | Effect::Note(_) | Effect::Notify(_)) => {}
-                // The node returns to the state on disk, so there is nothing to check.
+                // Skip checking this response: it reflects state that the node is about to discard by reloading from
+                // disk.
                 Pending::Answer(..) => {}
             }
         }
@@ -54,7 +55,7 @@ impl World {
         let who = origin.who;
         for effect in out.drain().collect::<Vec<_>>() {
             if matches!(effect, Effect::Notify(_)) {
-                // The node may have other addresses now.
+                // Update the node's known peer addresses, which reloading may have changed.
                 self.is_addressed(at, &effect, &mut None);
             }
             match effect {
@@ -76,8 +77,8 @@ impl World {
         Ok(())
     }
 
-    /// The disk of a blocked node has free space again. To its peers it is the same boot; to the checkers it is a new
-    /// one, because the node has lost its volatile state.
+    /// Resumes a blocked node once its disk has free space. Peers see the same boot as before. The checkers treat it as
+    /// a restart, because the node has lost its volatile state.
     pub(super) fn unblock(&mut self, at: usize, mut host: Host) -> Verdict {
         host.set_disk_low(false);
         let node = &mut self.nodes[at];

@@ -41,7 +41,7 @@ impl World {
         }
         let node = &mut self.nodes[at];
         node.starts += 1;
-        // A separate random stream, so that it does not depend on other events.
+        // Derive the node's randomness from the seed and its boot number, so that other events do not affect it.
         let mut hasher = DefaultHasher::new();
         (self.seed, at, node.starts).hash(&mut hasher);
         let is_new = self.is_new && node.starts == 1;
@@ -63,7 +63,8 @@ impl World {
         let paxos = PaxosOptions { max_instances: 100, ..PaxosOptions::default() };
         // The options that `synod serve` uses.
         let paxos = if lab { paxos } else { paxos.for_service() };
-        // A third of the seeds keep the classic ballots of earlier releases, which `explain` can follow.
+        // A third of the seeds disable fast ballots and archiving, as in earlier releases, so that `explain` can follow
+        // their traces.
         let is_current = !lab && !self.seed.is_multiple_of(3);
         let paxos = PaxosOptions { fast: is_current, archive: is_current, ..paxos };
         let strong = self.replicated.map(|replicated| replicated.options);
@@ -82,8 +83,8 @@ impl World {
         if again { self.subjects.check(|subject| subject.on_restart(who, host)) } else { Ok(()) }
     }
 
-    /// Starts to write the state of a due snapshot while the node goes on: it completes at once, or after a delay in which
-    /// the node may change or crash.
+    /// Starts writing a due snapshot in the background. The write completes at once or after a delay, during which the
+    /// node may change state or crash.
     pub(super) fn begin_snapshot(&mut self, at: usize) {
         let node = &mut self.nodes[at];
         let Some(due) = node.host.as_mut().and_then(Host::strong_mut).and_then(Strong::take_due) else { return };
@@ -147,12 +148,12 @@ impl World {
         // This node must not have the last intact copy of entries that are corrupt elsewhere.
         let whole = others().filter(|disk| !disk.is_impaired() && !disk.lacks_entries()).count();
         let can_recover = self.subjects.iter().all(|subject| subject.may_lose_state(id));
-        // If members change, the subject decides which nodes must be intact. It learns of a loss only when the node
-        // restarts.
+        // With membership changes, the checker decides which nodes must be intact. It learns of a disk fault only at
+        // the node's restart, so inject no fault while another is still pending.
         let can_recover = can_recover && !(self.changes && others().any(Disk::is_corrupt));
         let is_unsaid = self.fault_rates.rate(Fault::Unsaid) > 0;
-        // With an even number of nodes the log needs one answer more. This is computed without the protocol's own
-        // function, because a mutant of that must not change the faults.
+        // With an even number of members, log recovery needs one more response. Compute that here instead of calling
+        // the protocol, so that a mutant in the protocol cannot change which faults are injected.
         let count = self.members.len();
         let asks_more = parts.contains(&Part::Log) && count > 2 && count.is_multiple_of(2);
         let enough = self.changes || whole > count - self.members.majority() + usize::from(asks_more);
@@ -176,15 +177,16 @@ impl World {
             fault = Fault::Stale;
             let copy = disk.draw_copy(&mut fault_rng);
             disk_fault = copy.map(|copy| {
-                // Only peers that have recorded a later state detect a rollback. So all must have, or the node could
-                // vote before one notifies it.
+                // Roll back only if every peer has recorded a later state of this node, and so can detect the rollback.
+                // Otherwise the node could vote before any peer warns it.
                 let is_shown = is_unsaid
                     || others().all(|other| {
                         other
                             .peer_record(id)
                             .is_some_and(|(boot, progress)| disk.reveals_rollback(copy, boot, progress))
                     });
-                // A node that finds itself the only member listens for a moment, but the others may be down just then.
+                // Do not roll back to a single-member state. The node would listen for peers only briefly, and they
+                // might all be down then.
                 let is_shown = is_shown && (is_unsaid || !self.changes || !disk.was_alone(copy, &self.members));
                 match fault_rng.within(0..=2) {
                     0 if is_shown => DiskFault::SetBack(copy),

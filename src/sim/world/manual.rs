@@ -37,7 +37,7 @@ pub(crate) struct Flight {
     id: u64,
 }
 
-/// The steps at which a seeded run can become interactive, and copies of the world at those already passed.
+/// The steps at which a seeded run can become interactive, and a copy of the world for each such step reached so far.
 #[derive(Debug, Clone)]
 pub(super) struct Stops {
     earlier: BTreeSet<u64>,
@@ -48,9 +48,10 @@ pub(super) struct Stops {
 /// The additional state of an interactive world.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Manual {
-    /// The oldest first.
+    /// The messages in flight, oldest first.
     flights: Vec<Flight>,
-    /// The log's last Accept or Accepted on each link, and the ids of those in flight that only repeat it.
+    /// The last Accept or Accepted message of the log on each link. `repeats` holds the IDs of in-flight messages that
+    /// merely repeat their predecessor.
     last_of_log: BTreeMap<(usize, usize), Details>,
     repeats: BTreeSet<u64>,
     /// Whether the node that takes the present step crashes when it is about to sync.
@@ -96,8 +97,9 @@ impl World {
         world
     }
 
-    /// Plays a seed up to the step `last`, or to its end or violation. Also returns the world at each of the `earlier`
-    /// steps, by step. Each world has the events since the one before, and is ready for a person.
+    /// Runs a seed up to the step `last`, or until it ends or violates an invariant. Also returns a copy of the world
+    /// for each of the `earlier` steps. Each copy holds the events since the previous copy, and is ready for
+    /// interactive use.
     pub(crate) fn replay(
         seed: u64,
         options: Options,
@@ -145,7 +147,8 @@ impl World {
     /// Puts an event into the queue; in an interactive run, a message stays in flight instead.
     pub(super) fn schedule(&mut self, time: u64, event: Event) {
         match (&mut self.manual, event) {
-            // Every node polls its peers for decided values, which would only distract from another protocol.
+            // Hide Paxos messages when exploring another protocol. Every node polls its peers for decided values, which
+            // would only distract.
             (Some(_), Event::Deliver { message: Message::Paxos(_), .. })
                 if self.options.protocol != Protocol::Paxos => {}
             (Some(manual), Event::Deliver { from, to, generation, identity, message, id }) => {
@@ -168,8 +171,8 @@ impl World {
         }
     }
 
-    /// Whether a node handles this message to itself at once. In an interactive run, a proposer's Accept to its own
-    /// acceptor is in flight like the others: the textbook races delay it.
+    /// Whether a node handles this message to itself immediately. In an interactive run, a proposer's Accept to its own
+    /// acceptor stays in flight instead, because the textbook race scenarios need to delay it.
     pub(super) const fn is_immediate(&self, message: &Message) -> bool {
         self.eager && !(self.manual.is_some() && matches!(message, Message::Paxos(paxos::Message::Accept { .. })))
     }
@@ -180,7 +183,7 @@ impl World {
         &self.ids
     }
 
-    /// `None` while the node is down.
+    /// The node's host; `None` while the node is down.
     pub(crate) fn host(&self, node: NodeId) -> Option<&Host> {
         self.nodes.get(index(node))?.host.as_ref()
     }

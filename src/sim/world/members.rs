@@ -14,8 +14,8 @@ use synod_protocol::{Effect, Event as News};
 use super::World;
 use crate::Protocol;
 
-/// Decides whether members change in a seed: the number of nodes besides the initial members, and the random stream for
-/// the rest. A separate stream keeps the seed's other runs unchanged.
+/// Draws whether a seed has membership changes. If so, returns the number of spare nodes and a random stream for the
+/// changes. The stream is separate so that it does not affect the seed's other draws.
 pub(super) fn draw(seed: u64, protocol: Protocol) -> Option<(u32, Pcg64Mcg)> {
     let of = match protocol {
         Protocol::Log => 3,
@@ -38,8 +38,8 @@ impl World {
         }
     }
 
-    /// Whether a message reaches its receiver, as far as addresses are concerned. The first message to the caller
-    /// always does.
+    /// Whether the sender can address the receiver of a message. The first message to `caller` needs no address,
+    /// because it travels in the response to the call.
     pub(super) fn is_addressed(&mut self, at: usize, effect: &Effect, caller: &mut Option<NodeId>) -> bool {
         if !self.changes {
             return true;

@@ -71,7 +71,7 @@ impl World {
             }
             let Err(missing) = self.check_converged() else { return Ok(()) };
             if self.changes && !self.must_progress(&self.core) {
-                // The members have changed meanwhile, so the time starts again.
+                // The membership has changed meanwhile, so restart the liveness deadline.
                 deadline = self.now + LIVENESS_TICKS;
                 if self.now - since >= LIVENESS_TICKS {
                     self.tally.hopeless += 1;
@@ -88,8 +88,9 @@ impl World {
         }
     }
 
-    /// Whether a late message has made a node lose its state again, and too few are intact now. The world injects only
-    /// recoverable disk faults, but it cannot foresee this: see the caveats of [`synod_protocol::recovery`].
+    /// Whether too few nodes are intact because a delayed message forced a node into a second recovery. The simulator
+    /// injects only recoverable disk faults, but cannot foresee this case: see the caveats of
+    /// [`synod_protocol::recovery`].
     fn are_too_few_intact(&self) -> bool {
         let whole = self.nodes.iter().filter(|node| self.members.contains(node.id) && !node.disk.is_impaired()).count();
         self.is_loss_repeated && whole <= self.members.len() - self.members.majority()

@@ -64,7 +64,8 @@ impl World {
         let answer = self.dispatch(at, input, &mut out)?;
         let mut effects = self.run_effects(at, caller, &mut out)?;
         if self.ends_batch(is_tick) {
-            // Twice, as in the driver: the answer of the node's own acceptor to the first flush may release more.
+            // Flush twice, as the driver does: the node's own acceptor responds to the first flush, which may produce
+            // more messages.
             for _ in 0..2 {
                 self.nodes[at].host.iter_mut().for_each(|host| host.flush(&mut out));
                 effects += self.run_effects(at, None, &mut out)?;
@@ -175,7 +176,7 @@ impl World {
             Input::Call(Call::Board(call)) => ask_board(host, call, out),
             Input::Call(Call::Open { account, balance }) => {
                 if let Some(tpc) = host.protocol_mut::<Tpc>() {
-                    // There may be an account of this name.
+                    // Ignore the error if the account already exists.
                     _ = tpc.open(&account, balance, out);
                 }
             }

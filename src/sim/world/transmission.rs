@@ -17,7 +17,8 @@ impl World {
                 self.tally.unreachable += 1;
                 let peer = self.ids[*from].number();
                 self.note_message(Some(at), Kind::Lose, *id, peer, message);
-                // The process of a blocked node keeps running, and its connections stay open.
+                // A node that is blocked by a full disk keeps its connections open, so the sender gets no exit
+                // notification.
                 if *from != at && self.nodes[at].blocked.is_none() {
                     self.may_notice(*from, at);
                 }
@@ -100,7 +101,7 @@ impl World {
         if let Some(mut fault_rng) = self.fault_rates.strikes(Fault::Delay) {
             self.tally.count(Fault::Delay);
             if fault_rng.is_one_of(40) {
-                // A message so late that no node waits for it any more.
+                // Sometimes delay a message until after all timeouts.
                 return time + fault_rng.within(1..=600);
             }
             late = fault_rng.within(1..=self.delay);

@@ -5,7 +5,7 @@ use std::hash::{Hash, Hasher};
 
 use crate::quorum::{Configuration, NodeId, Set};
 
-/// The default is lower than the epoch of any campaign.
+/// A leader's epoch. The default value is lower than the epoch of any campaign.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Epoch {
     pub(super) round: u8,

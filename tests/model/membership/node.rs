@@ -9,13 +9,14 @@ pub(super) struct Node {
     pub(super) id: NodeId,
     pub(super) defect: Option<Defect>,
     pub(super) options: Options,
-    /// The only volatile state; a restart keeps whether the node is empty, recovering or neither.
+    /// The node's role. A restart resets it, and keeps only whether the node is empty or recovering. All other fields
+    /// are durable.
     pub(super) role: Role,
     pub(super) identity: Identity,
     pub(super) incarnations: Incarnations,
     pub(super) promised: Epoch,
     pub(super) log: Log,
-    /// The position of a corrupt entry, from 1. A node that has one is repairing.
+    /// The 1-based position of the node's corrupt entry, if any. While it is set, the node is repairing its log.
     pub(super) corrupt: Option<u8>,
 }
 
@@ -36,7 +37,7 @@ pub(super) struct Identity {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub(super) enum Role {
     Empty {
-        /// The contacts that are empty too and have the same list.
+        /// The contacts that have reported that they are also empty and have the same contact list.
         agreed: Set,
     },
     Recovering {
@@ -44,7 +45,7 @@ pub(super) enum Role {
     },
     #[default]
     Follower,
-    /// Campaigns for the epoch that it has promised.
+    /// The node campaigns for the epoch that it has promised.
     Candidate {
         promises: PerNode<Option<Log>>,
     },
@@ -53,7 +54,7 @@ pub(super) enum Role {
         start: u8,
         /// The length that each follower has accepted in this epoch.
         accepted: PerNode<Option<u8>>,
-        /// Whether it has committed in this epoch, and its last change is committed.
+        /// Whether the leader has committed an entry in this epoch, and its last membership change is committed.
         is_settled: bool,
     },
 }
@@ -61,8 +62,8 @@ pub(super) enum Role {
 /// A response to a recovering node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Report {
-    /// The state of a voting node. `visible` is how many entries determine its configuration: all, unless a bug is
-    /// enabled.
+    /// The state of a voting node. Its configuration is derived from the first `visible` entries, which is the whole
+    /// log unless a defect is enabled.
     Answer { promised: Epoch, log: Log, visible: u8 },
     /// The response of a non-voting node, with the initial members that it knows or would bootstrap with.
     Abstention { is_unused: bool, initial: Option<Set> },
@@ -205,7 +206,7 @@ impl Node {
         true
     }
 
-    /// Counts a response if it names the present incarnation or epoch.
+    /// Counts a response only if it refers to this node's current incarnation or epoch.
     fn count_response(&mut self, from: NodeId, response: Body) {
         let (incarnation, promised) = (self.incarnations[self.id], self.promised);
         let (any_echo, any_epoch) =

@@ -9,7 +9,7 @@ use crate::quorum::{NodeId, PerNode, Set};
 
 /// No two commits contradict each other.
 pub(super) const AGREEMENT: &str = "agreement";
-/// Every quorum that could elect a leader now would give it all acknowledged writes and changes.
+/// Any leader that could be elected now would adopt a log with all acknowledged writes and membership changes.
 pub(super) const DURABILITY: &str = "durability";
 /// No epoch has two leaders, or the same leader twice.
 pub(super) const UNIQUE_EPOCHS: &str = "unique epochs";
@@ -115,7 +115,7 @@ fn makes_progress(scenario: &Scenario, mut state: State, up: Set) -> bool {
             return false;
         }
         scenario.apply(state, Action::Campaign { node: id, round: state.highest_round() + 1 });
-        // A promise may name further nodes to ask.
+        // Send repeatedly, because a promise may reveal more members that the candidate must ask.
         up.iter().for_each(|_| send(state, id));
         if scenario.apply(state, Action::Lead(id)).is_none() {
             return false;
@@ -131,7 +131,7 @@ fn makes_progress(scenario: &Scenario, mut state: State, up: Set) -> bool {
     })
 }
 
-/// Differs from the value of every other write.
+/// The value that the liveness check writes. It differs from the value of every other write.
 const HEALING_WRITE: u8 = 100;
 
 // Conditions that must be reachable.

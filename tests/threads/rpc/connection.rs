@@ -130,7 +130,7 @@ impl Connection {
                     self.is_drained = is_last;
                     let mut rng = shuttle::rand::thread_rng();
                     let deferral = Deferral::new(rng.gen_ratio(1, 4), rng.gen_ratio(3, 4));
-                    // The driver ends after the last connection.
+                    // The send cannot fail, because the driver outlives all connections.
                     self.service.send((number, self.reply_sender.defer(deferral))).unwrap();
                     self.is_deferred = true;
                 }

@@ -54,7 +54,7 @@ fn change(calls: &Mutex<Calls>, change: impl FnOnce(&mut Calls)) {
     let (event, has_ended) = (calls.watched.clone(), calls.has_ended);
     drop(calls);
     if let Some((id, watcher)) = event {
-        // The poller may have ended.
+        // Ignore a send error: the poller may have exited.
         _ = watcher.send(Some(Event { id, readiness: Readiness::new(has_ended) }));
     }
 }
@@ -161,7 +161,7 @@ pub(super) mod watcher {
         }
 
         pub(in crate::rpc) fn wake(&self) {
-            // The poller may have ended.
+            // Ignore a send error: the poller may have exited.
             _ = self.0.send(None);
         }
     }
