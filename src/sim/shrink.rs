@@ -46,7 +46,7 @@ pub(super) fn shrink_with(
     let mut search = Search { best: Shrunk { options, violation, runs: 0 }, fails };
     loop {
         let before = search.best.options;
-        search.end_sooner();
+        search.shorten_fault_phase();
         search.drop_faults();
         for fault in Fault::ALL {
             search.drop_injections(fault);
@@ -79,7 +79,7 @@ impl Search<'_> {
 
     /// Shortens the fault phase. Ending it at the violation always reproduces the violation; ending it earlier may
     /// still do so during the healing that follows.
-    fn end_sooner(&mut self) {
+    fn shorten_fault_phase(&mut self) {
         let steps = self.best.options.steps.min(self.best.violation.step);
         self.try_candidate(Options { steps, ..self.best.options });
         // Whether a shorter fault phase reproduces the violation is unpredictable, so try several lengths, shortest

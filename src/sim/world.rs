@@ -326,7 +326,7 @@ impl World {
     }
 
     fn process_next_event(&mut self) -> Verdict {
-        self.stop_if_wanted()?;
+        self.capture_replay_stops()?;
         // The next tick is always in the queue.
         let Some((time, event)) = self.queue.pop() else { return Ok(()) };
         self.set_time(time);

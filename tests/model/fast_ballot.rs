@@ -921,8 +921,8 @@ fn accepting_a_lower_ballot_after_learning_chooses_two_values() {
         &[accept(2, 5)],
         &prepare(3, [1, 2, 3]),
         &[1, 2, 3].map(|to| accept(3, to)),
-        // Ballot 1 succeeds late. Node 2 learns its value, and so replaces its acceptance of ballot 2 with the lower
-        // ballot 1.
+        // Ballot 1 succeeds late. Node 2 learns its value, and so replaces its acceptance of ballot 3 with ballot 1,
+        // which ranks below the conflicting ballot 2.
         &[commit(3, 1), accept(1, 1), commit(1, 2)],
         &prepare(4, [2, 4, 5]),
         &[3, 4, 5].map(|to| accept(4, to)),

@@ -65,7 +65,7 @@ enum Defect {
     CorruptNodeResponds,
     /// An empty node without contacts bootstraps although peers call it.
     BootstrapsWithoutListening,
-    /// A leader needs the old members until it knows that the change is committed, and it forgets that knowledge when
+    /// A leader needs the old members until it knows that the change is committed, and it loses that knowledge when
     /// it restarts.
     CommitIndexEndsChange,
     /// The only member of a cluster keeps voting after its disk was rolled back.
@@ -307,7 +307,7 @@ impl Scenario {
         let source = self.nodes.iter().find(|&source| node.can_repair_from(&state.nodes[source]));
         actions.extend(source.map(|source| Action::Repair { node: id, source }));
         if budget.campaigns > 0 && self.candidates.contains(id) && node.may_campaign() {
-            // Allow any higher round, because a rejection, which is not modelled, could have told the node about it.
+            // Allow any higher round, because a rejection, which is not modelled, could have revealed that round.
             let rounds = node.promised.round + 1..=state.highest_round() + 1;
             actions.extend(rounds.map(|round| Action::Campaign { node: id, round }));
         }

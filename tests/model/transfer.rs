@@ -179,16 +179,16 @@ fn transfer_and_election_complete() {
 }
 
 #[test]
-fn epoch_that_cancels_the_transfer_is_a_livelock() {
+fn cancelling_the_state_transfer_at_each_new_epoch_causes_a_livelock() {
     refute(Scenario(Some(Defect::EpochCancelsTransfer)));
 }
 
 #[test]
-fn repair_from_one_source_is_a_livelock() {
+fn retrying_only_one_transfer_source_causes_a_livelock() {
     refute(Scenario(Some(Defect::OneSource)));
 }
 
 #[test]
-fn fixed_timeout_is_a_livelock() {
+fn fixed_campaign_timeout_livelocks_on_a_slow_link() {
     refute(Scenario(Some(Defect::FixedTimeout)));
 }

@@ -31,7 +31,7 @@ impl<'a> Writes<'a> {
             }
             fitting.push(candidates);
         }
-        let mut closed = matching.indispensable();
+        let mut closed = matching.always_matched_columns();
         let identified: Vec<usize> = fitting.iter().filter(|all| all.len() == 1).map(|all| all[0].0).collect();
         for ((revision, reports), mut candidates) in reports.into_iter().zip(fitting) {
             if candidates.len() > 1 {
@@ -147,7 +147,7 @@ impl Matching {
     }
 
     /// The columns that every complete matching of the rows uses: no alternating path leads from them to a free column.
-    fn indispensable(&self) -> BTreeSet<usize> {
+    fn always_matched_columns(&self) -> BTreeSet<usize> {
         let mut columns: BTreeSet<usize> = self.row_of.keys().copied().collect();
         loop {
             let before = columns.len();

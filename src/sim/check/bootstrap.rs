@@ -63,7 +63,7 @@ impl Witnesses {
         self.node(id).reached_by.insert(from);
     }
 
-    /// After a failed write the node reloads its state, and forgets the messages of that batch. So a peer counts as
+    /// After a failed write the node reloads its state, and loses the messages of that batch. So a peer counts as
     /// having reached the node only if the node's durable state records the contact.
     pub(crate) fn save_failed(&mut self, host: &Host) {
         let peer_states = &host.recovery().durable().heard;

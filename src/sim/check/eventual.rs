@@ -122,7 +122,7 @@ impl Boards {
     }
 
     /// Checks that the operations that a node announces are durable, because its peers may rely on them.
-    fn is_saved(&self, who: NodeIdentity, have: &Have, disk: &Durable) -> Verdict {
+    fn check_durable(&self, who: NodeIdentity, have: &Have, disk: &Durable) -> Verdict {
         let (versions, forgotten) = (&disk.registered.eventual.versions, &disk.registered.eventual.forgotten);
         let covered = self.covered.get(&who.node).is_some_and(|before| before.covers_all(&have.versions));
         let is_so = covered || versions.covers_all(&have.versions);
@@ -266,15 +266,15 @@ impl Subject for Boards {
         let HostMessage::Registered(registry::Message::Eventual(message)) = message else { return Ok(()) };
         match message {
             Message::Spread(spread) => {
-                self.is_saved(who, &spread.have, disk)?;
+                self.check_durable(who, &spread.have, disk)?;
                 self.check_sent(who, &spread.operation)
             }
             Message::Tell(tell) => {
-                self.is_saved(who, &tell.have, disk)?;
+                self.check_durable(who, &tell.have, disk)?;
                 tell.operations.iter().try_for_each(|operation| self.check_sent(who, operation))
             }
-            Message::Have(have) => self.is_saved(who, have, disk),
-            Message::Ask(ask) => self.is_saved(who, &ask.have, disk),
+            Message::Have(have) => self.check_durable(who, have, disk),
+            Message::Ask(ask) => self.check_durable(who, &ask.have, disk),
         }
     }
 

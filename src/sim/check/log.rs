@@ -153,14 +153,14 @@ impl LogChecker {
     }
 
     /// Reports a client's latest session renewal, if any, to the replay.
-    fn promise_session(&mut self, who: NodeIdentity) -> Verdict {
+    fn check_session_lasts(&mut self, who: NodeIdentity) -> Verdict {
         let Some((id, until_ms)) = self.clients.renewal.take() else { return Ok(()) };
-        self.replay(who.generation).promise_session(id, until_ms * MS)
+        self.replay(who.generation).check_session_lasts(id, until_ms * MS)
     }
 
     /// Ends the run if wiped nodes bootstrap a second cluster and cannot detect it. This can happen after other nodes
     /// have joined: the initial members list only each other as contacts, and may all be wiped.
-    fn assume_contact(&mut self, host: &Host) -> Verdict {
+    fn stop_at_undetectable_state_loss(&mut self, host: &Host) -> Verdict {
         if self.changes.is_none() {
             return Ok(());
         }
@@ -358,11 +358,11 @@ impl Subject for LogChecker {
         match (effect, host.strong()) {
             (Effect::Notify(Event::Done { request, done: Done::Readable(Ok(())) }), Some(strong)) => {
                 // A sole member can bootstrap and serve a read in the same step, so check for a second bootstrap first.
-                self.assume_contact(host)?;
+                self.stop_at_undetectable_state_loss(host)?;
                 let mut readers = self.readers.iter_mut();
                 readers.try_for_each(|readers| readers.on_readable(who, *request, strong.applied()))?;
                 self.clients.on_readable(who, *request, strong.services())?;
-                self.promise_session(who)
+                self.check_session_lasts(who)
             }
             _ => Ok(()),
         }
@@ -370,7 +370,7 @@ impl Subject for LogChecker {
 
     fn on_step(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let (Some(strong), now_ms) = (host.strong(), self.clients.now_ms) else { return Ok(()) };
-        self.assume_contact(host)?;
+        self.stop_at_undetectable_state_loss(host)?;
         self.replay(who.generation).expiry.on_step(who, strong, now_ms)?;
         self.votes.entry(who.node).or_default().check_held(host)?;
         self.replicas.on_step(who, strong)?;
@@ -425,11 +425,11 @@ impl Subject for LogChecker {
                     let slot = reply.position().map_or(0, |at| at.counter);
                     self.replay(who.generation).check_change(node, kind, slot)?;
                     if kind != calls::ChangeKind::Remove && matches!(reply, Reply::Members { .. }) {
-                        self.replicas.check_aware(node, who.generation, slot)?;
+                        self.replicas.check_joiner_has_entry(node, who.generation, slot)?;
                     }
                 }
                 self.clients.on_reply(who, *request, result)?;
-                self.promise_session(who)
+                self.check_session_lasts(who)
             }
             Done::Readable(result) => {
                 self.clients.read(*request, result);
@@ -447,7 +447,7 @@ impl Subject for LogChecker {
     fn on_restart(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let Some(strong) = host.strong() else { return Ok(()) };
         self.witnesses.started(who.node, &View::of(host), self.clients.now_ms);
-        self.assume_contact(host)?;
+        self.stop_at_undetectable_state_loss(host)?;
         self.replicas.on_restart(who, strong.log().durable())
     }
 

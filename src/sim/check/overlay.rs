@@ -103,7 +103,7 @@ fn name(at: usize) -> Key {
     Key::new(&format!("key {at}")).expect("a short string is a valid key")
 }
 
-fn is_removed(at: usize) -> bool {
+fn is_removable_key(at: usize) -> bool {
     at >= KEYS / 2
 }
 
@@ -242,7 +242,7 @@ impl Subject for OverlayChecker {
         }
         let call = match kind {
             0..5 => self.set(name(key)),
-            5 | 6 if is_removed(key) => KeyCall::Remove { key: name(key) },
+            5 | 6 if is_removable_key(key) => KeyCall::Remove { key: name(key) },
             _ => KeyCall::Get { key: name(key) },
         };
         Some((at, Call::Ask { request, ask: Ask::Key(which, call).into(), deadline_ticks }))

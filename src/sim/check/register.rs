@@ -118,7 +118,7 @@ impl Registers {
     }
 
     /// Checks that a value is durable before it is sent: the register on disk must have this timestamp or a higher one.
-    fn is_saved(who: NodeIdentity, name: Option<&str>, timestamp: Timestamp, disk: &Durable) -> Verdict {
+    fn check_durable(who: NodeIdentity, name: Option<&str>, timestamp: Timestamp, disk: &Durable) -> Verdict {
         let registers = &disk.registered.register.registers;
         let saved = match name {
             Some(name) => registers.get(name).is_some_and(|held| held.timestamp >= timestamp),
@@ -263,14 +263,14 @@ impl Subject for Registers {
         let HostMessage::Registered(registry::Message::Register(message)) = message else { return Ok(()) };
         match message {
             Message::Store(store) => {
-                Self::is_saved(who, Some(&store.name), store.held.timestamp, disk)?;
+                Self::check_durable(who, Some(&store.name), store.held.timestamp, disk)?;
                 self.check_sent(who, &store.name, &store.held)
             }
             Message::Held(answer) => match &answer.held {
-                Some(held) => Self::is_saved(who, None, held.timestamp, disk),
+                Some(held) => Self::check_durable(who, None, held.timestamp, disk),
                 None => Ok(()),
             },
-            Message::Stored(stored) => Self::is_saved(who, None, stored.timestamp, disk),
+            Message::Stored(stored) => Self::check_durable(who, None, stored.timestamp, disk),
             Message::Query(_) => Ok(()),
         }
     }

@@ -1,4 +1,4 @@
-//! A coverage-guided search. It remembers runs that reach new abstract states, and starts new runs that branch off at
+//! A coverage-guided search. It records runs that reach new abstract states, and starts new runs that branch off at
 //! those states.
 
 use std::collections::{BTreeMap, VecDeque};

@@ -75,7 +75,7 @@ impl World {
         let forced = if is_new_cluster { &survivors[..1] } else { lost };
         for &at in forced {
             self.crash(at, Crash::Process)?;
-            self.force(at, is_new_cluster).map_err(io::Error::other)?;
+            self.run_forced_recovery(at, is_new_cluster).map_err(io::Error::other)?;
         }
         // The empty nodes may get a head start, and any node may crash.
         let order = if is_new_cluster { forced.to_vec() } else { self.dice.shuffled(members.clone()) };
@@ -109,7 +109,7 @@ impl World {
     }
 
     /// Runs `synod recover --yes`.
-    fn force(&mut self, at: usize, is_new_cluster: bool) -> Result<(), recover::RecoverError> {
+    fn run_forced_recovery(&mut self, at: usize, is_new_cluster: bool) -> Result<(), recover::RecoverError> {
         let (machine, random) = (&self.machines[at], self.dice.any());
         if is_new_cluster {
             return recover::new_cluster(&machine.dir, machine.seal_dir.as_deref(), None, random).map(drop);

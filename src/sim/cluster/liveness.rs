@@ -32,7 +32,7 @@ enum Promise {
 impl World {
     pub(super) fn check_liveness(&mut self) -> Step {
         self.faults = FaultMix { reconfiguration: self.faults.reconfiguration, ..FaultMix::default() };
-        self.final_faults()?;
+        self.inject_final_faults()?;
         self.network.heal();
         if self.dice.one_in(10) {
             // A healed network may be much slower than the one that the nodes have measured.
@@ -92,7 +92,7 @@ impl World {
         if before != circumstances(self) {
             let now = self.intactness(core);
             intactness.iter_mut().flatten().zip(now.iter().flatten()).for_each(|(was, is)| *was |= is);
-            promise = promise.min(self.promise_to(core, &intactness));
+            promise = promise.min(self.liveness_guarantee(core, &intactness));
         }
         let missing = self.missing_progress(core, promise, &probes);
         probes.iter().for_each(|(.., client)| self.clients.dismiss(*client));
@@ -152,7 +152,7 @@ impl World {
     }
 
     fn promise(&self, up: &[usize]) -> Promise {
-        self.promise_to(up, &self.intactness(up))
+        self.liveness_guarantee(up, &self.intactness(up))
     }
 
     /// For each machine, whether its log and its acceptor are intact.
@@ -167,7 +167,7 @@ impl World {
 
     /// The liveness guarantee that applies when only the nodes in `up` run. Progress needs a majority to be up, and
     /// enough intact nodes among them to intersect every majority.
-    fn promise_to(&self, up: &[usize], intactness: &[[bool; 2]]) -> Promise {
+    fn liveness_guarantee(&self, up: &[usize], intactness: &[[bool; 2]]) -> Promise {
         let suffice = |sets: &[Members], part: usize| {
             sets.iter().all(|members| {
                 let present = || members.iter().map(index).filter(|at| up.contains(at));
@@ -203,7 +203,7 @@ impl World {
     }
 
     /// Whether the other nodes could readmit this one if it lost its disk now.
-    pub(super) fn can_spare(&self, lost: usize) -> bool {
+    pub(super) fn survives_loss(&self, lost: usize) -> bool {
         let is_intact = |at: &usize| *at != lost && self.oracle.nodes[*at].is_intact();
         let mut sets = self.memberships(&self.in_use()).into_iter().chain(self.oracle.acceptors());
         self.is_bootstrapping()

@@ -92,11 +92,11 @@ impl World {
         let nodes = &self.oracle.nodes;
         let has_recovered = nodes.iter().any(|node| node.view.leads.is_some())
             && self.oracle.members().iter().all(|member| nodes[index(member)].is_intact());
-        if !has_recovered && self.dice.per_thousand(self.faults.patience) { Ok(()) } else { self.fault_anywhere() }
+        if !has_recovered && self.dice.per_thousand(self.faults.patience) { Ok(()) } else { self.inject_random_fault() }
     }
 
     /// Injects one kind of fault on one machine, or on any number at once.
-    pub(super) fn fault_anywhere(&mut self) -> Step {
+    pub(super) fn inject_random_fault(&mut self) -> Step {
         self.aims_left = self.faults.aims;
         let Some(action) = self.dice.choose(&self.faults.actions) else { return Ok(()) };
         let mut machines = self.dice.shuffled(self.in_use());
@@ -111,7 +111,7 @@ impl World {
     /// message, or at a random node.
     pub(super) fn enter_state(&mut self, at: usize, state: Sometimes) {
         self.reach(state);
-        self.stress(at, state);
+        self.inject_follow_up_faults(at, state);
         let weight = self.faults.targets.iter().filter(|target| **target == state).count();
         let mut window = 30 * self.setup.round();
         // Sometimes keep the node in this state by blocking the messages that it awaits. Otherwise most states end
@@ -138,7 +138,7 @@ impl World {
 
     /// Injects follow-up faults that all seeds use: failing the write that completes a repair, or making a
     /// just-repaired node the leader. Many bugs in a rewritten log show only in these cases.
-    fn stress(&mut self, at: usize, state: Sometimes) {
+    fn inject_follow_up_faults(&mut self, at: usize, state: Sometimes) {
         let is_restoring = matches!(state, Sometimes::RecoveryAnswered | Sometimes::Repairing | Sometimes::Fetching);
         if is_restoring && self.dice.per_thousand(self.faults.failed_writes) {
             self.machines[at].disk.lock().space = Space::FullOnce;
@@ -152,7 +152,7 @@ impl World {
         }
     }
 
-    pub(super) fn aimed_fault(&mut self, at: usize) -> Step {
+    pub(super) fn inject_targeted_fault(&mut self, at: usize) -> Step {
         let interruption = self.faults.interruption.filter(|_| self.dice.one_in(2));
         let Some(action) = interruption.or_else(|| self.dice.choose(&self.faults.actions)) else { return Ok(()) };
         self.reach(Sometimes::AimedFault);
@@ -237,7 +237,7 @@ impl World {
 
     /// A follower has accepted its first entry of an epoch. During churn the leader is cut off now, so that entries of
     /// several epochs compete for the same indexes, as in figure 8 of the Raft paper.
-    pub(super) fn shorten_epoch(&mut self, epoch: Ballot) {
+    pub(super) fn depose_before_first_commit(&mut self, epoch: Ballot) {
         let (left, last) = self.short_epochs;
         if left > 0 && last < Some(epoch) && self.is_fault_phase() {
             self.short_epochs = (left - 1, Some(epoch));
@@ -309,7 +309,7 @@ impl World {
     /// Stops a node and injects a disk fault. Faults that the cluster cannot recover from are rare in most seeds,
     /// because the cluster then just waits for an operator and tests nothing.
     fn inject_disk_fault(&mut self, mut action: Action, at: usize) -> Step {
-        let is_survivable = self.can_spare(at) || action == Action::CorruptEntry && self.oracle.members().len() > 2;
+        let is_survivable = self.survives_loss(at) || action == Action::CorruptEntry && self.oracle.members().len() > 2;
         let is_allowed = is_survivable || self.dice.per_thousand(self.faults.recklessness);
         // Inject at most one fault per disk between starts, because one fault could hide another. For example, a lost
         // seal hides a stale database.
@@ -347,7 +347,7 @@ impl World {
             self.log(|_| format!("the disk of node {}: {what}", node_id(at)));
             self.coverage.count(action.name());
             self.machines[at].is_new = false;
-            self.oracle.harm(at, action);
+            self.oracle.record_disk_fault(at, action);
         }
         Ok(())
     }
@@ -365,7 +365,7 @@ impl World {
     }
 
     /// Ends the fault phase with fresh disk faults, so that the liveness phase has something to repair.
-    pub(super) fn final_faults(&mut self) -> Step {
+    pub(super) fn inject_final_faults(&mut self) -> Step {
         for at in self.dice.shuffled(self.in_use()) {
             self.copy_directory(at)?;
             let action = self.dice.pick(&[Action::Wipe, Action::CorruptEntry, Action::CorruptRow, Action::CorruptFile]);
@@ -377,7 +377,7 @@ impl World {
     }
 
     pub(super) fn wipe(&mut self, at: usize) -> Step {
-        self.oracle.harm(at, Action::Wipe);
+        self.oracle.record_disk_fault(at, Action::Wipe);
         self.machines[at].copies.clear();
         Ok(self.machines[at].erase()?)
     }

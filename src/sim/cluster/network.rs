@@ -165,7 +165,7 @@ impl World {
             let (_, late) = self.network.late.swap_remove(position);
             self.after(0, Event::Network(NetworkEvent::Arrive(Packet { route, ..late })));
         }
-        if self.strikes(route, self.faults.replay) {
+        if self.draws_fault(route, self.faults.replay) {
             let kind = self.dice.pick(&[Kind::Request, Kind::Response]);
             if let Some(mut old) = self.recorded(route, kind) {
                 // A proxy may return an old response in place of the real one.
@@ -249,7 +249,7 @@ impl World {
         }
     }
 
-    fn strikes(&mut self, route: Route, rate: u64) -> bool {
+    fn draws_fault(&mut self, route: Route, rate: u64) -> bool {
         let is_flaky = [route.caller, route.callee].iter().any(|at| self.network.flaky_until[*at] > self.now);
         self.dice.per_thousand(if is_flaky { FLAKY_RATE } else { rate })
     }
@@ -263,12 +263,12 @@ impl World {
         let route = packet.route;
         let mut delay =
             self.latency(route.caller, route.callee) + packet.body.len() as u64 * MS / self.setup.bytes_per_ms;
-        if self.strikes(route, self.faults.delay) {
+        if self.draws_fault(route, self.faults.delay) {
             delay += self.dice.scaled(MS, self.faults.outage / 4);
         }
         self.network.filters.retain(|filter| filter.until > self.now);
         if self.network.filters.iter().any(|filter| filter.matches(&packet) && self.dice.per_thousand(filter.rate))
-            || self.strikes(route, self.faults.loss)
+            || self.draws_fault(route, self.faults.loss)
         {
             let error = self.dice.pick(&[LinkError::Closed, LinkError::Broken]);
             self.fail(route, error);

@@ -124,7 +124,7 @@ impl Oracle {
         self.writers.get(register).into_iter().flatten().map(|(&at, earlier)| self.nodes[at].renewals - earlier).sum()
     }
 
-    pub(super) fn harm(&mut self, at: usize, fault: Action) {
+    pub(super) fn record_disk_fault(&mut self, at: usize, fault: Action) {
         let node = &mut self.nodes[at];
         (node.is_faulty, node.last_fault) = (true, Some(fault));
         node.is_rolled_back = fault == Action::Rollback || node.is_rolled_back && fault != Action::Wipe;
@@ -268,8 +268,8 @@ impl World {
         if is_unaware {
             self.enter_state(at, Sometimes::Unaware);
         }
-        self.assume_true_responses(at)?;
-        self.assume_contact(at, &view)?;
+        self.stop_if_recovered_from_stale_peer(at)?;
+        self.stop_at_undetectable_state_loss(at, &view)?;
         self.check_start(at, is_faulty)?;
         self.observe(at, view, true)
     }
@@ -293,7 +293,7 @@ impl World {
                 matches!(message, Message::Paxos(paxos::Message::Learned(page)) if page.more),
                 Sometimes::PagedCatchUp,
             );
-            self.assume_witness(at, sender, message)?;
+            self.stop_at_undetectable_rollback(at, sender, message)?;
             self.oracle.check_message(at, index(from), message)?;
             self.check_report(index(from), message)?;
             let node = &mut self.oracle.nodes[at];
@@ -342,8 +342,8 @@ impl World {
             self.reach(Sometimes::RollbackDetected);
         }
         self.reach_if(has_reloaded, Sometimes::SaveFailed);
-        self.assume_true_responses(at)?;
-        self.assume_contact(at, &view)?;
+        self.stop_if_recovered_from_stale_peer(at)?;
+        self.stop_at_undetectable_state_loss(at, &view)?;
         self.check_turn(at, &records)?;
         self.observe(at, view, false)?;
         records.iter().try_for_each(|record| self.observe_record(at, record))?;

@@ -158,14 +158,14 @@ impl Setup {
 
 impl FaultMix {
     pub(super) fn draw(dice: &mut Dice, setup: &Setup) -> Self {
-        let mix = Self::independent(dice, setup);
-        let mut mix = if setup.is_themed { mix.themed(dice, setup) } else { mix };
+        let mix = Self::draw_unthemed(dice, setup);
+        let mut mix = if setup.is_themed { mix.with_themes(dice, setup) } else { mix };
         // Add leader changes, so that any activity can coincide with diverging logs.
         mix.actions.extend(std::iter::repeat_n(dice.pick(&[Action::Depose, Action::Churn]), dice.index(3)));
         mix
     }
 
-    fn independent(dice: &mut Dice, setup: &Setup) -> Self {
+    fn draw_unthemed(dice: &mut Dice, setup: &Setup) -> Self {
         let mut rate = |most| if dice.one_in(3) { dice.scaled(1, most) } else { 0 };
         let (loss, delay, replay) = (rate(200), rate(100), rate(300));
         let share = dice.between(3, 9);
@@ -201,7 +201,7 @@ impl FaultMix {
     }
 
     /// Concentrates the faults on two themes, which may be the same.
-    fn themed(self, dice: &mut Dice, setup: &Setup) -> Self {
+    fn with_themes(self, dice: &mut Dice, setup: &Setup) -> Self {
         let (mut actions, mut targets, mut unreliable) = (dice.mix(Action::ALL, 25), Vec::new(), Vec::new());
         let themes: [&Theme; 2] = [dice.pick(&THEMES), dice.pick(&THEMES)];
         for theme in themes {

@@ -198,7 +198,7 @@ mod known_bugs {
     #[test]
     #[ignore = "slow"]
     #[should_panic = "fails without any mutant"]
-    fn a_violation_without_the_mutant_is_a_failure() {
+    fn replay_fails_if_the_control_run_also_violates_an_invariant() {
         const BUG: Mutant = Mutant::OptionsUnlimited;
         let record = recorded::read(FILE);
         mutants::show(&[BUG], || BUG.replay(recorded::case_of(&record, &BUG.name()).unwrap()));

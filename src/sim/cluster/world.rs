@@ -188,7 +188,7 @@ impl World {
             Event::DiskHealed { at } => self.machines[at].disk.lock().heal(),
             Event::Echo { at, arrival } => self.deliver_echo(at, *arrival),
             Event::RandomFault => self.random_fault()?,
-            Event::AimedFault { at } => self.aimed_fault(at)?,
+            Event::AimedFault { at } => self.inject_targeted_fault(at)?,
             Event::Branch { seed } => {
                 self.dice = Dice::new(seed);
                 self.fault_phase_end = self.fault_phase_end.max(self.now + AFTER_BRANCH);
@@ -197,7 +197,7 @@ impl World {
                     self.impair_methods();
                 }
                 self.log(|world| format!("branch: {:?}", world.faults));
-                self.fault_anywhere()?;
+                self.inject_random_fault()?;
             }
         }
         Ok(())

@@ -88,13 +88,13 @@ fn read_setting(setup: Option<Setup>, line: &str) -> Result<Setup, String> {
         (Some(setup), ["seed", seed, steps, faults]) => {
             let whole = |word: &str| word.parse::<u64>().map_err(|_| format!("expected a number, got '{word:.60}'"));
             let (protocol, nodes) = (setup.protocol, Some(setup.nodes));
-            seeded(setup, whole(seed)?, Options { protocol, nodes, steps: whole(steps)?, faults: faults.parse()? })
+            with_seed(setup, whole(seed)?, Options { protocol, nodes, steps: whole(steps)?, faults: faults.parse()? })
         }
         _ => Err("expected 'cluster PROTOCOL NODES', then 'mistake NAME' or 'seed SEED STEPS FAULTS'".to_owned()),
     }
 }
 
-fn seeded(setup: Setup, seed: u64, options: Options) -> Result<Setup, String> {
+fn with_seed(setup: Setup, seed: u64, options: Options) -> Result<Setup, String> {
     if options.steps > MAX_SEED_STEPS {
         return Err(format!("a seed can be opened with at most {MAX_SEED_STEPS} steps; run it with a lower --steps"));
     }
@@ -103,7 +103,7 @@ fn seeded(setup: Setup, seed: u64, options: Options) -> Result<Setup, String> {
 
 fn from_sim_trace(trace: &Trace, seed: u64, options: Options) -> Result<(Session, Vec<String>), String> {
     let setup = Setup::new(options.protocol, options.nodes.unwrap_or_default())?;
-    let mut session = Session::new(seeded(setup, seed, options)?);
+    let mut session = Session::new(with_seed(setup, seed, options)?);
     let steps: BTreeSet<u64> = trace.events.iter().filter_map(|event| event.step).collect();
     // A violation may come after the last step, when a disk syncs.
     let beyond = steps.last().map(|last| last.saturating_add(1));

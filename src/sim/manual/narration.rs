@@ -120,13 +120,13 @@ pub(super) fn effects(before: &State, after: &State, choice: &Choice, events: &[
         let each: Vec<String> = new.iter().map(|(name, value)| format!("{name} {value}")).collect();
         (!each.is_empty()).then(|| (each.join("; "), host.id().number()))
     });
-    effects.extend(grouped(changes).map(|(change, nodes)| format!("Now at {nodes}: {change}.")));
+    effects.extend(group_by_text(changes).map(|(change, nodes)| format!("Now at {nodes}: {change}.")));
     if !matches!(choice, Choice::Settle | Choice::Run(_)) {
         let sent = events.iter().filter(|event| event.kind == Kind::Send && event.node != event.peer);
         let sent = sent.filter_map(|event| {
             Some((format!("{} sends {}", event.node?, short(event.name.as_deref(), &event.about)), event.peer?))
         });
-        effects.extend(grouped(sent).map(|(sends, nodes)| format!("{sends} to {nodes}.")));
+        effects.extend(group_by_text(sent).map(|(sends, nodes)| format!("{sends} to {nodes}.")));
     }
     effects.extend(events.iter().filter_map(describe_notice));
     if effects.len() > MAX_EFFECTS {
@@ -152,7 +152,7 @@ fn describe_notice(event: &Event) -> Option<String> {
 }
 
 /// Groups the nodes by text. Returns each distinct text with its list of nodes, in order of first occurrence.
-fn grouped(texts: impl Iterator<Item = (String, u32)>) -> impl Iterator<Item = (String, String)> {
+fn group_by_text(texts: impl Iterator<Item = (String, u32)>) -> impl Iterator<Item = (String, String)> {
     let mut groups: Vec<(String, Vec<String>)> = Vec::new();
     for (text, node) in texts {
         match groups.iter_mut().find(|(known, _)| *known == text) {

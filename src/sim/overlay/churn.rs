@@ -102,7 +102,7 @@ impl Run<'_, Chord> {
             self.ticks(1);
             self.handle_responses(&mut clients, &mut churn);
         }
-        churn.without_copy = self.without_copy();
+        churn.without_copy = self.count_lost_keys();
         churn
     }
 
@@ -154,7 +154,7 @@ impl Run<'_, Chord> {
         up.shuffle(&mut self.rng);
         let gone = (nodes * PERCENT).div_ceil(100);
         up.iter().take(gone as usize).for_each(|&node| self.net.crash(node));
-        let without_copy = self.without_copy();
+        let without_copy = self.count_lost_keys();
         let found = |outcomes: Vec<Outcome>| outcomes.iter().filter(|outcome| has_value(outcome)).count();
         let since = self.net.now();
         let found_at_once = found(self.look_up_in_ring());
@@ -163,7 +163,7 @@ impl Run<'_, Chord> {
         MassFailure { gone, keys: KEYS as usize, without_copy, found_at_once, found_later }
     }
 
-    fn without_copy(&self) -> usize {
+    fn count_lost_keys(&self) -> usize {
         let mut there = vec![false; KEYS as usize];
         for (_, node) in self.net.running() {
             for (key, _) in node.items().iter() {

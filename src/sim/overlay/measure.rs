@@ -158,12 +158,12 @@ fn ring(figures: &mut Figures, seed: u64, progress: &(dyn Fn(u64) + Sync)) {
     let up = run.up_nodes();
     let sets = (0..KEYS).map(|number| Call::Set { key: name(number), value: value() });
     run.all(sets, &up);
-    // Subtract the messages with which a get asks all owners for their versions, because they are not part of routing.
+    // Subtract the messages that a get exchanges with all owners for their versions; they are not part of routing.
     let outcomes = run.look_up(0..KEYS);
     let replicas = Options::default().chord.replicas.min(figures.nodes as usize);
     let messages: usize = outcomes.iter().flatten().map(|answer| answer.messages - 2 * replicas).sum();
     figures.chord = lookups(&outcomes, messages as f64 / outcomes.len() as f64);
-    figures.moved = run.newcomers(figures.nodes);
+    figures.moved = run.measure_moved_share(figures.nodes);
     // Uses the same ring twice: one copy has its nodes replaced, the other one loses them at once.
     let (mut other, before) = (run.clone(), run.net.delivered);
     (figures.churn, figures.blow) = rayon::join(|| run.churn(figures.nodes), || other.lose_at_once(figures.nodes));
@@ -210,7 +210,7 @@ impl Run<'_, Chord> {
 
     /// Measures the share of all copies that moves to a joining node. Nodes join in small batches and leave again, so
     /// the ring's size stays nearly constant.
-    fn newcomers(&mut self, nodes: u32) -> f64 {
+    fn measure_moved_share(&mut self, nodes: u32) -> f64 {
         let mut held = 0;
         for _ in 0..batches(nodes) {
             let newcomers: Vec<NodeId> = (0..NEWCOMERS / batches(nodes)).map(|_| self.join()).collect();

@@ -19,7 +19,7 @@ fn no_seed_violates_an_invariant_of_elections() {
 
 #[test]
 #[ignore = "slow"]
-fn elections_end_in_clusters_of_every_size() {
+fn elections_terminate_in_clusters_of_every_size() {
     for nodes in [1, 2, 3, 4, 7, 9] {
         let report = assert_passes(u64::from(nodes), Options { nodes: Some(nodes), ..Protocol::Bully.options() });
         assert!(report.tally.epochs > 0, "{nodes} nodes");

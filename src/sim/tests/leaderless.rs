@@ -31,7 +31,7 @@ fn no_seed_violates_an_invariant_of_the_registers() {
 
 #[test]
 #[ignore = "slow"]
-fn no_seed_violates_an_invariant_of_transfers() {
+fn no_seed_violates_an_invariant_of_two_phase_commit() {
     let (_, all) = super::run_seeds(SEEDS, Protocol::Tpc.options());
     assert!(all.answered_chosen > SEEDS && all.answered_refused > SEEDS && all.recoveries > SEEDS, "{all:?}");
 }

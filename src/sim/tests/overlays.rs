@@ -6,7 +6,7 @@ use super::*;
 const SEEDS: u64 = 150;
 
 /// Whether a fault is disabled in overlay runs. Disk loss is, because an overlay cannot recover a lost copy.
-const fn is_off(fault: Fault) -> bool {
+const fn is_disabled(fault: Fault) -> bool {
     matches!(fault, Fault::Wipe | Fault::Unsaid)
 }
 
@@ -15,7 +15,7 @@ const fn is_off(fault: Fault) -> bool {
 fn no_overlay_seed_violates_an_invariant_and_every_event_kind_occurs() {
     let (reports, all) = run_seeds(SEEDS, Protocol::Overlay.options());
     for fault in Fault::ALL {
-        assert_eq!(all.of(fault) == 0, is_off(fault), "{}: {}", fault.name(), all.of(fault));
+        assert_eq!(all.of(fault) == 0, is_disabled(fault), "{}: {}", fault.name(), all.of(fault));
     }
     for (name, count) in all.named(Protocol::Overlay) {
         assert!(count > 0 || name == "nodes quarantined", "{name}: none");

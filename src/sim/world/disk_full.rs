@@ -9,7 +9,7 @@ use crate::faults::FaultRng;
 use crate::trace::{About, Kind};
 
 impl World {
-    /// Tells a node whether its disk is low, meaning that only the reserved space is left.
+    /// Sets whether a node's disk is low, meaning that only the reserved space is left.
     pub(super) fn set_disk_low(&mut self, at: usize, disk_low: bool) {
         self.nodes[at].host.iter_mut().for_each(|host| host.set_disk_low(disk_low));
     }

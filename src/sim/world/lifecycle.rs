@@ -124,7 +124,7 @@ impl World {
         self.subjects.iter_mut().for_each(|subject| subject.on_crash(id));
         if alone {
             // The kernel closes the connections of a killed process.
-            (0..self.nodes.len()).filter(|&other| other != at).for_each(|other| self.may_notice(other, at));
+            (0..self.nodes.len()).filter(|&other| other != at).for_each(|other| self.maybe_notify_exit(other, at));
         }
         self.queue.push(self.now + fault_rng.within(1..=150), Event::Recover { at });
         Ok(())

@@ -117,7 +117,7 @@ impl World {
     }
 
     /// Between two events of a seed: copies the world or ends the run at the steps given to [`World::replay`].
-    pub(super) fn stop_if_wanted(&mut self) -> Verdict {
+    pub(super) fn capture_replay_stops(&mut self) -> Verdict {
         let Some(mut stops) = self.stops.take() else { return Ok(()) };
         while let Some(step) = stops.earlier.first().copied().filter(|&step| step <= self.steps) {
             let mut copy = self.clone();

@@ -20,7 +20,7 @@ impl World {
                 // A node that is blocked by a full disk keeps its connections open, so the sender gets no exit
                 // notification.
                 if *from != at && self.nodes[at].blocked.is_none() {
-                    self.may_notice(*from, at);
+                    self.maybe_notify_exit(*from, at);
                 }
             }
             Input::Call(call) => self.subjects.iter_mut().for_each(|subject| subject.call_undeliverable(call)),
@@ -36,7 +36,7 @@ impl World {
 
     /// A node has the opportunity to notice that another's process has ended, because a connection was closed or
     /// refused.
-    pub(super) fn may_notice(&mut self, at: usize, peer: usize) {
+    pub(super) fn maybe_notify_exit(&mut self, at: usize, peer: usize) {
         let Some(notices) = self.notices else { return };
         if self.network_rng.random_range(0..1000) < notices && !self.network.is_cut(peer, at) {
             self.queue.push(self.now, Event::Disconnect { at, peer });

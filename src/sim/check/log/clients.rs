@@ -153,7 +153,7 @@ impl Clients {
         self.ticks += 1;
         let mut chance = Pcg64Mcg::seed_from_u64(rng.random());
         let node = members[chance.random_range(0..members.len())];
-        self.give_up(&mut chance);
+        self.time_out_calls(&mut chance);
         if let Some(at) = self.clients.iter().position(|client| client.open.as_ref().is_some_and(|open| open.retries)) {
             return self.repeat(at, node, &mut chance);
         }
@@ -185,7 +185,7 @@ impl Clients {
         self.ticks += 1;
         let mut chance = Pcg64Mcg::seed_from_u64(rng.random());
         let node = core[chance.random_range(0..core.len())];
-        self.give_up(&mut chance);
+        self.time_out_calls(&mut chance);
         if let Some(at) = self.clients.iter().position(|client| client.open.as_ref().is_some_and(|open| open.retries)) {
             return self.repeat(at, node, &mut chance);
         }
@@ -292,7 +292,7 @@ impl Clients {
     }
 
     /// Times out the calls that have waited too long; their outcome is unknown.
-    fn give_up(&mut self, chance: &mut Pcg64Mcg) {
+    fn time_out_calls(&mut self, chance: &mut Pcg64Mcg) {
         for at in 0..self.clients.len() {
             let late = |open: &Open| !open.retries && open.until <= self.ticks;
             if self.clients[at].open.as_ref().is_some_and(late) {

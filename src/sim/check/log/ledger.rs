@@ -360,7 +360,7 @@ impl Ledger {
                 return self.append(node, stored_log, *after, entries);
             }
             Record::Sync { epoch, after, entries } => {
-                self.follow(node, stored_log, *epoch)?;
+                self.accept_epoch(node, stored_log, *epoch)?;
                 stored_log.gaps.clear();
                 self.append(node, stored_log, *after, entries)?;
                 self.on_initial_log(node, stored_log, *epoch)?;
@@ -368,7 +368,7 @@ impl Ledger {
             Record::Install { epoch, snapshot, entries } => {
                 self.installs += 1;
                 self.snapshot(node, snapshot)?;
-                self.follow(node, stored_log, *epoch)?;
+                self.accept_epoch(node, stored_log, *epoch)?;
                 (stored_log.base, stored_log.base_hash) = (snapshot.slot, snapshot.hash);
                 stored_log.gaps.clear();
                 stored_log.hashes.clear();
@@ -399,7 +399,7 @@ impl Ledger {
     }
 
     /// Records that a node accepts an epoch, and checks that it has not promised a higher one.
-    fn follow(&mut self, node: NodeId, stored_log: &mut StoredLog, epoch: Ballot) -> Verdict {
+    fn accept_epoch(&mut self, node: NodeId, stored_log: &mut StoredLog, epoch: Ballot) -> Verdict {
         ensure(Some(epoch) >= stored_log.promised, rule::PROMISE_FALLS, || {
             format!("{node} accepts {epoch} after it promised {:?}", stored_log.promised)
         })?;
@@ -488,7 +488,7 @@ impl Ledger {
 
     /// Records an acceptance that the leader may or may not count. It makes an entry chosen only if the leader commits
     /// that entry.
-    pub(super) fn may_count(&mut self, node: NodeId, epoch: Ballot, length: u64) {
+    pub(super) fn record_tentative_acceptance(&mut self, node: NodeId, epoch: Ballot, length: u64) {
         let known = self.epochs.entry(epoch).or_default().lost_acceptances.entry(node).or_default();
         *known = length.max(*known);
     }
@@ -497,7 +497,7 @@ impl Ledger {
     pub(super) fn on_accept(&mut self, node: NodeId, stored_log: &StoredLog) -> Verdict {
         let Some(epoch) = stored_log.accepted else { return Ok(()) };
         if stored_log.is_tentative {
-            self.may_count(node, epoch, stored_log.length());
+            self.record_tentative_acceptance(node, epoch, stored_log.length());
             return Ok(());
         }
         let run = self.epochs.entry(epoch).or_default();
@@ -532,7 +532,7 @@ impl Ledger {
                     format!("{node} has already discarded newly chosen entry {slot}")
                 });
             };
-            self.later_leaders_have(epoch, slot, entry.hash)?;
+            self.check_leader_completeness(epoch, slot, entry.hash)?;
             self.chosen.push((entry.hash, epoch));
             if let Command::Members(members) = &entry.command {
                 self.members.insert(slot, members.members().clone());
@@ -541,7 +541,7 @@ impl Ledger {
         Ok(())
     }
 
-    fn later_leaders_have(&self, epoch: Ballot, slot: u64, hash: u64) -> Verdict {
+    fn check_leader_completeness(&self, epoch: Ballot, slot: u64, hash: u64) -> Verdict {
         for (later, run) in self.epochs.range(epoch..).skip(1) {
             let Some(began) = &run.began else { continue };
             let same = if slot <= began.length() {

@@ -41,7 +41,7 @@ impl Replicas {
     }
 
     /// Checks that a node has recovered its lost state before it votes.
-    pub(super) fn check_regained(&mut self, node: NodeId, generation: u64) -> Verdict {
+    pub(super) fn check_state_recovered(&mut self, node: NodeId, generation: u64) -> Verdict {
         if !self.is_voter(node) {
             return Ok(());
         }

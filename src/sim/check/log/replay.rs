@@ -178,7 +178,7 @@ impl Replay {
             Action::SessionExpire { id } => {
                 self.expired_sessions += 1;
                 self.sessions.entry(id).or_default().1.get_or_insert(now);
-                self.promise_session(id, 0)
+                self.check_session_lasts(id, 0)
             }
             _ => Ok(()),
         }
@@ -220,7 +220,7 @@ impl Replay {
     }
 
     /// Checks that a session did not expire before `until`, the time promised to its client.
-    pub(crate) fn promise_session(&mut self, id: u64, until: u64) -> Verdict {
+    pub(crate) fn check_session_lasts(&mut self, id: u64, until: u64) -> Verdict {
         let (promised, expired) = self.sessions.entry(id).or_default();
         *promised = until.max(*promised);
         ensure(expired.is_none_or(|expired| expired / MS >= *promised / MS), rule::TIMELY, || {

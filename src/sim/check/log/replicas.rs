@@ -154,7 +154,7 @@ impl Replicas {
                 holds.committed
             }
             HostMessage::Log(Message::Accepted { epoch, length: Some(length) }) => {
-                self.ledger(who.generation).may_count(who.node, *epoch, *length);
+                self.ledger(who.generation).record_tentative_acceptance(who.node, *epoch, *length);
                 return Ok(());
             }
             HostMessage::Log(Message::Accept { epoch, began, committed, .. }) => {
@@ -168,7 +168,7 @@ impl Replicas {
     }
 
     /// Checks a response's claim that a new member has received the entry that added it.
-    pub(crate) fn check_aware(&mut self, node: NodeId, generation: u64, slot: u64) -> Verdict {
+    pub(crate) fn check_joiner_has_entry(&mut self, node: NodeId, generation: u64, slot: u64) -> Verdict {
         let reached = self.ledger(generation).highest_slot(node);
         ensure(reached >= slot, rule::AWARE, || {
             format!("{node} is added at index {slot}, but has only reached {reached}")
@@ -227,7 +227,7 @@ impl Replicas {
         self.stored_logs.insert(node, (generation, stored_log));
         taken?;
         if !matches!(record, LogRecord::Append { .. } | LogRecord::Commit { .. }) {
-            self.check_regained(node, generation)?;
+            self.check_state_recovered(node, generation)?;
             self.check_majorities(generation)?;
         }
         Ok(())
@@ -282,14 +282,14 @@ impl Replicas {
                 self.check_promise(who, *epoch)?;
                 let Some(length) = *length else { return Ok(()) };
                 self.check_accepted(who, Some(*epoch), length, true)?;
-                self.votes_for(who, *epoch, length)
+                self.record_reported_acceptance(who, *epoch, length)
             }
             _ => Ok(()),
         }
     }
 
     /// Entries that a node copied from others become its own acceptance once it reports them to the leader.
-    fn votes_for(&mut self, who: NodeIdentity, epoch: Ballot, length: u64) -> Verdict {
+    fn record_reported_acceptance(&mut self, who: NodeIdentity, epoch: Ballot, length: u64) -> Verdict {
         if self.ledger(who.generation).reached_in(epoch, who.node) >= length {
             return Ok(());
         }

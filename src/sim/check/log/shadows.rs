@@ -40,7 +40,7 @@ impl Shadows {
     pub(super) fn restore(&self, last: &Services) -> Verdict {
         let Some(mut restored) = self.backup.clone() else { return Ok(()) };
         restored.start_new_cluster(0);
-        let (old, new) = (next_numbers(last.clone()), next_numbers(restored));
+        let (old, new) = (next_issued_ids(last.clone()), next_issued_ids(restored));
         ensure(old.iter().zip(&new).all(|(old, new)| new.is_none() || old <= new), rule::RESTORED, || {
             format!("the old cluster reached {old:?}, but the restored one issues {new:?}")
         })
@@ -48,7 +48,7 @@ impl Shadows {
 }
 
 /// The next session ID, token and version of a key.
-fn next_numbers(mut services: Services) -> [Option<u64>; 3] {
+fn next_issued_ids(mut services: Services) -> [Option<u64>; 3] {
     let actions = [
         Action::SessionOpen { name: None, caller: None, ttl_ms: 1 },
         Action::LockTake { name: "unused", owner: "probe", ttl_ms: 1, wait_ms: 0, token: None },

@@ -40,7 +40,7 @@ pub(super) struct Ledger {
     deletes: BTreeMap<(NodeId, u64), (Key, Stamp)>,
 }
 
-const fn which(shelf: Namespace) -> OverlayKind {
+const fn overlay_kind(shelf: Namespace) -> OverlayKind {
     match shelf {
         Namespace::Dht => OverlayKind::Dht,
         Namespace::Flood => OverlayKind::Flood,
@@ -143,7 +143,7 @@ impl Ledger {
     pub(super) fn on_effect(&mut self, who: NodeIdentity, record: &Record) -> Verdict {
         match record {
             Record::Hold { shelf: Namespace::Directory, .. } => Ok(()),
-            Record::Hold { shelf, item } => self.holds(who, *shelf, item),
+            Record::Hold { shelf, item } => self.record_held_item(who, *shelf, item),
             Record::Release { shelf: Namespace::Dht, key } => {
                 self.copies.remove(&(who.generation, who.node, key.clone()));
                 Ok(())
@@ -152,7 +152,7 @@ impl Ledger {
         }
     }
 
-    fn holds(&mut self, who: NodeIdentity, shelf: Namespace, Item { key, version }: &Item) -> Verdict {
+    fn record_held_item(&mut self, who: NodeIdentity, shelf: Namespace, Item { key, version }: &Item) -> Verdict {
         if shelf == Namespace::Flood {
             self.deletes.retain(|(node, _), (of, _)| *node != who.node || of != key);
         }
@@ -161,7 +161,7 @@ impl Ledger {
             self.held.insert(value.clone());
             let origin = self.origins.get(value);
             let fits = origin.is_some_and(|origin| {
-                (origin.generation, origin.which) == (who.generation, which(shelf)) && origin.key == *key
+                (origin.generation, origin.which) == (who.generation, overlay_kind(shelf)) && origin.key == *key
             });
             ensure(fits, rule::WRITTEN, about)?;
             ensure(!origin.is_some_and(|origin| origin.refused), rule::DEFINITE, about)?;

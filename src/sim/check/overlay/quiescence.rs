@@ -131,7 +131,7 @@ pub(super) fn check_placement(core: &[&Host], options: Options, ledger: &Ledger)
     let ring = ring(&nodes, options)?;
     check_copies(&nodes, &ring, options, generation, ledger)?;
     check_flooding(&nodes, generation, ledger)?;
-    entries(&nodes, generation, ledger)
+    check_index_entries(&nodes, generation, ledger)
 }
 
 /// The ring computed with a sorted map, if all nodes have the same ring.
@@ -199,7 +199,7 @@ fn check_flooding(nodes: &BTreeMap<NodeId, &Overlay>, generation: u64, ledger: &
 }
 
 /// The node that the index names must hold the key, and no other node may.
-fn entries(nodes: &BTreeMap<NodeId, &Overlay>, generation: u64, ledger: &Ledger) -> Result<(), String> {
+fn check_index_entries(nodes: &BTreeMap<NodeId, &Overlay>, generation: u64, ledger: &Ledger) -> Result<(), String> {
     for key in ledger.keys(generation, OverlayKind::Index) {
         let Some(entry) = ledger.entry(generation, &key) else { continue };
         for (node, overlay) in nodes {

@@ -27,14 +27,14 @@ impl World {
                 self.check_put(&put["put"], &put["value"], put, revision)
             }
             "kv.watch" if params[3]["prev"] == true => {
-                items(&result["events"]).iter().try_for_each(|event| self.check_previous(event))
+                items(&result["events"]).iter().try_for_each(|event| self.check_previous_revision(event))
             }
             "kv.history" => self.check_changes(&tag(&params[0]), result),
             "kv.list" => {
                 let is_inside = params[1]["after"].as_str().is_none_or(|key| key.starts_with(&tag(&params[0])));
                 ensure(is_inside, rule::CONFINED, || format!("kv.list {params} finds its cursor"))
             }
-            "system.multicall" => self.check_budget(items(result)),
+            "system.multicall" => self.check_multicall_size_limit(items(result)),
             _ => Ok(()),
         }
     }
@@ -56,9 +56,9 @@ impl World {
         ensure(is_counted, rule::ACCOUNTED, || format!("{usage:?} after a put of {bytes} bytes at {revision}"))
     }
 
-    fn check_previous(&mut self, event: &Json) -> Verdict {
+    fn check_previous_revision(&mut self, event: &Json) -> Verdict {
         let (key, revision) = (tag(&event["key"]), number(&event["counter"]));
-        let Some(expected) = self.state_at(revision - 1).map(|state| written(state, &key)) else { return Ok(()) };
+        let Some(expected) = self.state_at(revision - 1).map(|state| revision_of(state, &key)) else { return Ok(()) };
         let reported = event.get("previous").map(|previous| number(&previous["counter"]));
         self.reach_if(reported.is_some(), Sometimes::PreviousValue);
         ensure(reported == expected, rule::PAST, || {
@@ -70,7 +70,7 @@ impl World {
         let reported: Vec<u64> = items(&result["changes"]).iter().map(|change| number(&change["counter"])).collect();
         let (Some(&newest), Some(&last)) = (reported.first(), reported.last()) else { return Ok(()) };
         let oldest = if result["more"] == true { last - 1 } else { number(&result["oldest"]) };
-        let at = |revision| self.state_at(revision).map(|state| written(state, key));
+        let at = |revision| self.state_at(revision).map(|state| revision_of(state, key));
         let observed = (oldest + 1..=newest).rev().take_while(|revision| at(revision - 1).is_some());
         let expected: Vec<u64> = observed.filter(|revision| at(*revision) != at(revision - 1)).collect();
         ensure(reported == expected, rule::PAST, || format!("{key} changed at {expected:?}, not at {reported:?}"))
@@ -78,7 +78,7 @@ impl World {
 
     /// Checks that a multicall skips its last call once the earlier calls, which all read a large value, have exceeded
     /// the limit on result size.
-    fn check_budget(&mut self, results: &[Json]) -> Verdict {
+    fn check_multicall_size_limit(&mut self, results: &[Json]) -> Verdict {
         let Some((small, large)) = results.split_last() else { return Ok(()) };
         let read = large.iter().filter(|it| it[0]["found"] == true || it["faultCode"] == OMITTED).count();
         let is_spent = read * LARGE_BYTES > MULTICALL_BYTES;
@@ -92,6 +92,6 @@ fn items(array: &Json) -> &[Json] {
 }
 
 /// The revision of a key's last write.
-fn written(state: &Services, key: &str) -> Option<u64> {
+fn revision_of(state: &Services, key: &str) -> Option<u64> {
     state.kv_get(key).map(|entry| entry.at.counter)
 }

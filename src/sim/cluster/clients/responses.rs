@@ -140,7 +140,7 @@ impl World {
             _ => {}
         }
         if let (Some((id, ttl_ms)), Some(ledger)) = (session, &mut self.oracle.ledger) {
-            ledger.promise_session(id, pending.sent + ttl_ms * MS)?;
+            ledger.check_session_lasts(id, pending.sent + ttl_ms * MS)?;
         }
         // A lock call that was not granted may still have taken effect: the caller may be queued, or its lease may have
         // ended before the response.

@@ -20,7 +20,7 @@ const SOLE_MEMBER_LISTENS: u64 = 240 * MS;
 impl World {
     /// Ends the run if a rolled-back node contacts a peer that never saw its later state, and so cannot detect the
     /// rollback. If that peer has no state itself, the decision is deferred until the peer has recovered.
-    pub(super) fn assume_witness(&mut self, at: usize, sender: &Sender, message: &Message) -> Step {
+    pub(super) fn stop_at_undetectable_rollback(&mut self, at: usize, sender: &Sender, message: &Message) -> Step {
         let (Some(host), Some(identity)) = (self.machines[at].host(), &sender.identity) else { return Ok(()) };
         if let Message::Recovery(Recovery::Remember { life, progress }) = message {
             // Ignore a delayed warning that names the current boot: the node has progressed since, so it was not rolled
@@ -45,7 +45,7 @@ impl World {
     }
 
     /// Ends the run if a node has recovered its state from a rolled-back peer without detecting the rollback.
-    pub(super) fn assume_true_responses(&mut self, at: usize) -> Step {
+    pub(super) fn stop_if_recovered_from_stale_peer(&mut self, at: usize) -> Step {
         let (Some(host), nodes) = (self.machines[at].host(), &mut self.oracle.nodes) else { return Ok(()) };
         let mut peers = std::mem::take(&mut nodes[at].misled_by);
         if !peers.is_empty() && !has_lost_all(host) {
@@ -57,16 +57,16 @@ impl World {
         Ok(())
     }
 
-    /// Runs [`Self::assume_contact`] for a turn that a power failure interrupted, because the turn's records may have
-    /// reached the disk.
+    /// Runs [`Self::stop_at_undetectable_state_loss`] for a turn that a power failure interrupted, because the turn's
+    /// records may have reached the disk.
     pub(crate) fn assume_interrupted_turn(&self, at: usize) -> Step {
         let Some(view) = self.machines[at].host().map(View::of) else { return Ok(()) };
-        self.assume_contact(at, &view)
+        self.stop_at_undetectable_state_loss(at, &view)
     }
 
-    /// Ends the run if a node that lost its state votes again because no peer that remembers the state has contacted
+    /// Ends the run if a node that lost its state votes again because no peer that recorded the state has contacted
     /// it.
-    pub(super) fn assume_contact(&self, at: usize, view: &View) -> Step {
+    pub(super) fn stop_at_undetectable_state_loss(&self, at: usize, view: &View) -> Step {
         let (Some(host), node) = (self.machines[at].host(), &self.oracle.nodes[at]) else { return Ok(()) };
         let log = replicated(host).log();
         let is_alone = log.members().iter().eq([host.id()]);

@@ -53,7 +53,7 @@ impl World {
     /// Checks that the entry at `slot` makes the membership change that a response acknowledged.
     pub(crate) fn check_change(&mut self, (node, kind): (NodeId, ChangeKind), slot: u64, is_aware: bool) -> Verdict {
         if let Some(replicas) = self.oracle.replicas.as_mut().filter(|_| is_aware) {
-            replicas.check_aware(node, self.oracle.generation, slot)?;
+            replicas.check_joiner_has_entry(node, self.oracle.generation, slot)?;
         }
         // The oracle may not have seen the commit, if the power failed in the same driver iteration.
         let ledger = self.oracle.ledger.as_ref().filter(|ledger| slot <= ledger.committed());

@@ -15,7 +15,7 @@ impl World {
             self.enter_state(at, Sometimes::Snapshot);
         }
         if let Some(epoch) = view.rank.0.filter(|epoch| before.rank.0 < Some(*epoch) && index(epoch.node) != at) {
-            self.shorten_epoch(epoch);
+            self.depose_before_first_commit(epoch);
         }
         if view.class() == before.class() {
             return;

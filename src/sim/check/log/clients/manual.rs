@@ -53,7 +53,7 @@ impl Clients {
         } else {
             Ask::Read
         };
-        // Leave posts out of the history: its model needs unique texts, and an interactive user may repeat a text.
+        // Leave posts out of the history: its model needs unique texts, and an interactive user may repeat one.
         let op = Some(op).filter(|op| !matches!(op, Op::Post { .. }));
         Some(self.begin(at, workload::Request { op, ..Default::default() }, ask, node, MANUAL_TICKS))
     }
