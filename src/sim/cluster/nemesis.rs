@@ -64,8 +64,8 @@ actions! {
 }
 
 impl Action {
-    /// Faults that lose state. Each seed favours one fault from this list, `DELAY` and `CHANGE`, because most bugs need
-    /// one of each.
+    /// Faults that lose state. Each seed favours one fault from each of `STATE_LOSS`, `DELAY` and `CHANGE`, because
+    /// most bugs need all three kinds.
     pub(super) const STATE_LOSS: [Self; 4] = [Self::Wipe, Self::Wipe, Self::CorruptEntry, Self::Rollback];
     pub(super) const DELAY: [Self; 4] = [Self::Block, Self::Block, Self::Isolate, Self::Flaky];
     pub(super) const CHANGE: [Self; 4] = [Self::Transfer, Self::Transfer, Self::Add, Self::Replace];
@@ -87,15 +87,16 @@ impl World {
             .choose(&self.in_use())
             .filter(|_| self.dice.one_in(3))
             .map_or(Ok(()), |at| self.copy_directory(at))?;
-        // Some bugs need a working cluster, which frequent faults never leave.
+        // Sometimes skip the fault until the cluster has recovered. Some bugs need a working cluster, and constant
+        // faults would prevent that.
         let nodes = &self.oracle.nodes;
         let has_recovered = nodes.iter().any(|node| node.view.leads.is_some())
             && self.oracle.members().iter().all(|member| nodes[index(member)].is_intact());
-        if !has_recovered && self.dice.per_thousand(self.faults.patience) { Ok(()) } else { self.fault_anywhere() }
+        if !has_recovered && self.dice.per_thousand(self.faults.patience) { Ok(()) } else { self.inject_random_fault() }
     }
 
     /// Injects one kind of fault on one machine, or on any number at once.
-    pub(super) fn fault_anywhere(&mut self) -> Step {
+    pub(super) fn inject_random_fault(&mut self) -> Step {
         self.aims_left = self.faults.aims;
         let Some(action) = self.dice.choose(&self.faults.actions) else { return Ok(()) };
         let mut machines = self.dice.shuffled(self.in_use());
@@ -110,10 +111,11 @@ impl World {
     /// message, or at a random node.
     pub(super) fn enter_state(&mut self, at: usize, state: Sometimes) {
         self.reach(state);
-        self.stress(at, state);
+        self.inject_follow_up_faults(at, state);
         let weight = self.faults.targets.iter().filter(|target| **target == state).count();
         let mut window = 30 * self.setup.round();
-        // Most states last for one round trip, in which little else can happen.
+        // Sometimes keep the node in this state by blocking the messages that it awaits. Otherwise most states end
+        // after one round trip, too soon to overlap with other events.
         if weight > 0
             && self.aims_left > 0
             && self.dice.per_thousand(self.faults.holds)
@@ -134,9 +136,9 @@ impl World {
         }
     }
 
-    /// Injects the follow-up faults that every seed has: it may fail the write that ends a repair, or make the node
-    /// leader, because many bugs in a rewritten log show only then.
-    fn stress(&mut self, at: usize, state: Sometimes) {
+    /// Injects follow-up faults that all seeds use: failing the write that completes a repair, or making a
+    /// just-repaired node the leader. Many bugs in a rewritten log show only in these cases.
+    fn inject_follow_up_faults(&mut self, at: usize, state: Sometimes) {
         let is_restoring = matches!(state, Sometimes::RecoveryAnswered | Sometimes::Repairing | Sometimes::Fetching);
         if is_restoring && self.dice.per_thousand(self.faults.failed_writes) {
             self.machines[at].disk.lock().space = Space::FullOnce;
@@ -150,7 +152,7 @@ impl World {
         }
     }
 
-    pub(super) fn aimed_fault(&mut self, at: usize) -> Step {
+    pub(super) fn inject_targeted_fault(&mut self, at: usize) -> Step {
         let interruption = self.faults.interruption.filter(|_| self.dice.one_in(2));
         let Some(action) = interruption.or_else(|| self.dice.choose(&self.faults.actions)) else { return Ok(()) };
         self.reach(Sometimes::AimedFault);
@@ -223,7 +225,8 @@ impl World {
     fn announce_power_failure(&mut self, at: usize) {
         let machine = &self.machines[at];
         if machine.process.is_some() {
-            // A seal on another disk is not part of the image, so it would count a torn write.
+            // If the seal is on another disk, let the write complete. The disk image does not include that seal, so the
+            // seal would count a batch that the torn write lost.
             let torn = CrashPoint::Torn(if self.setup.has_seal_disk { 100 } else { self.dice.index(101) });
             machine.disk.lock().crash_point =
                 Some(self.dice.pick(&[CrashPoint::BeforeWrite, torn, CrashPoint::Torn(100)]));
@@ -234,7 +237,7 @@ impl World {
 
     /// A follower has accepted its first entry of an epoch. During churn the leader is cut off now, so that entries of
     /// several epochs compete for the same indexes, as in figure 8 of the Raft paper.
-    pub(super) fn shorten_epoch(&mut self, epoch: Ballot) {
+    pub(super) fn depose_before_first_commit(&mut self, epoch: Ballot) {
         let (left, last) = self.short_epochs;
         if left > 0 && last < Some(epoch) && self.is_fault_phase() {
             self.short_epochs = (left - 1, Some(epoch));
@@ -255,8 +258,8 @@ impl World {
         (0..self.dice.between(1, 40)).for_each(|_| self.visit(at, vec![Task::ProbePut]));
     }
 
-    /// Several machines fail together, each with its own disk fault, and start again before their uplink does. Mostly
-    /// the leader survives, since only a running node has votes to miscount.
+    /// Crashes several machines together, each with its own disk fault. They restart before their network links return.
+    /// The leader is usually spared, because only a running node can miscount votes.
     fn zone_outage(&mut self, lasts: u64) -> Step {
         let mut machines = self.dice.shuffled(self.in_use());
         if !self.dice.one_in(4) {
@@ -275,8 +278,8 @@ impl World {
         Ok(())
     }
 
-    /// Ends a run with an outage that may destroy any number of disks, and checks safety alone. The fault phase seldom does that
-    /// to a healthy cluster, because the rest of the run would be wasted.
+    /// Ends a run with an outage that may destroy any number of disks, and checks only safety. The fault phase seldom
+    /// injects such an outage, because the cluster could do nothing for the rest of the run.
     pub(super) fn play_disaster(&mut self) -> Step {
         let lasts = self.dice.scaled(60 * MS, 479 * MS) + 4 * self.setup.round();
         self.faults = FaultMix { interval: lasts, outage: lasts, recklessness: 1000, ..FaultMix::default() };
@@ -303,12 +306,13 @@ impl World {
         self.after(lasts, Event::Network(NetworkEvent::Heal(cut)));
     }
 
-    /// Stops a node and injects a disk fault. Most seeds seldom destroy more than the cluster can recover, because
-    /// nothing happens in a cluster that waits for an operator.
+    /// Stops a node and injects a disk fault. Faults that the cluster cannot recover from are rare in most seeds,
+    /// because the cluster then just waits for an operator and tests nothing.
     fn inject_disk_fault(&mut self, mut action: Action, at: usize) -> Step {
-        let is_survivable = self.can_spare(at) || action == Action::CorruptEntry && self.oracle.members().len() > 2;
+        let is_survivable = self.survives_loss(at) || action == Action::CorruptEntry && self.oracle.members().len() > 2;
         let is_allowed = is_survivable || self.dice.per_thousand(self.faults.recklessness);
-        // One fault could hide another on the same disk, as a lost seal hides a stale database.
+        // Inject at most one fault per disk between starts, because one fault could hide another. For example, a lost
+        // seal hides a stale database.
         if self.oracle.nodes[at].is_faulty || !self.machines[at].dir.exists() || !is_allowed {
             return self.copy_directory(at);
         }
@@ -330,7 +334,8 @@ impl World {
             (Action::Wipe, _) => self.wipe(at).map(|()| Some("wiped".to_owned()))?,
             _ => None,
         };
-        // A seal that is older than a stale database cannot reveal it, so the fault amounts to a rollback.
+        // If the seal is even older than the stale database, the node cannot detect the staleness. Treat this fault as
+        // a rollback.
         if let Some(earlier) = earlier.filter(|_| what.as_deref() == Some(EARLIER_DATABASE))
             && earlier.is_ahead_of(&Image::of(&self.machines[at].dir)?)
         {
@@ -342,12 +347,12 @@ impl World {
             self.log(|_| format!("the disk of node {}: {what}", node_id(at)));
             self.coverage.count(action.name());
             self.machines[at].is_new = false;
-            self.oracle.harm(at, action);
+            self.oracle.record_disk_fault(at, action);
         }
         Ok(())
     }
 
-    /// Takes a snapshot of a file system, to which a later fault may go back.
+    /// Copies a node's data directory, so that a later fault can roll the directory back to this copy.
     fn copy_directory(&mut self, at: usize) -> Step {
         let machine = &mut self.machines[at];
         if machine.dir.exists() && !self.oracle.nodes[at].is_faulty {
@@ -360,7 +365,7 @@ impl World {
     }
 
     /// Ends the fault phase with fresh disk faults, so that the liveness phase has something to repair.
-    pub(super) fn final_faults(&mut self) -> Step {
+    pub(super) fn inject_final_faults(&mut self) -> Step {
         for at in self.dice.shuffled(self.in_use()) {
             self.copy_directory(at)?;
             let action = self.dice.pick(&[Action::Wipe, Action::CorruptEntry, Action::CorruptRow, Action::CorruptFile]);
@@ -372,7 +377,7 @@ impl World {
     }
 
     pub(super) fn wipe(&mut self, at: usize) -> Step {
-        self.oracle.harm(at, Action::Wipe);
+        self.oracle.record_disk_fault(at, Action::Wipe);
         self.machines[at].copies.clear();
         Ok(self.machines[at].erase()?)
     }

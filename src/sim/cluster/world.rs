@@ -75,13 +75,14 @@ pub(super) struct World {
     pub(super) operator: Operator,
     pub(super) oracle: Oracle,
     pub(super) strays: Strays,
-    /// Replaces the oracle once a majority is lost.
+    /// The checker that replaces the oracle once a majority is lost.
     pub(super) histories: Option<Histories>,
     pub(super) coverage: Coverage,
     queue: Queue<Event>,
     hash: u64,
     events: Option<String>,
-    /// Last, so that the stores are closed before their files are deleted.
+    /// The run's temporary directory. It is the last field, so that the stores are dropped before their files are
+    /// deleted.
     pub(super) root: TempDir,
 }
 
@@ -187,7 +188,7 @@ impl World {
             Event::DiskHealed { at } => self.machines[at].disk.lock().heal(),
             Event::Echo { at, arrival } => self.deliver_echo(at, *arrival),
             Event::RandomFault => self.random_fault()?,
-            Event::AimedFault { at } => self.aimed_fault(at)?,
+            Event::AimedFault { at } => self.inject_targeted_fault(at)?,
             Event::Branch { seed } => {
                 self.dice = Dice::new(seed);
                 self.fault_phase_end = self.fault_phase_end.max(self.now + AFTER_BRANCH);
@@ -196,7 +197,7 @@ impl World {
                     self.impair_methods();
                 }
                 self.log(|world| format!("branch: {:?}", world.faults));
-                self.fault_anywhere()?;
+                self.inject_random_fault()?;
             }
         }
         Ok(())

@@ -21,7 +21,8 @@ use super::{Choice, Handling, MAX_STEPS, MessageName, Session, Setup};
 use crate::{MAX_NODES, Options, Protocol, museum};
 
 const FIRST_LINE: &str = "synod-run 1";
-/// How many of a seed's last steps can be undone one by one, and into how many parts the steps before are divided.
+/// When a seed's trace is opened, its last `LAST_STEPS` steps can be undone one by one. Earlier steps are grouped into
+/// `EARLIER_PARTS` undo steps.
 const LAST_STEPS: usize = 20;
 const EARLIER_PARTS: usize = 10;
 /// The longest fault phase of a seed that is opened, in protocol steps.
@@ -87,13 +88,13 @@ fn read_setting(setup: Option<Setup>, line: &str) -> Result<Setup, String> {
         (Some(setup), ["seed", seed, steps, faults]) => {
             let whole = |word: &str| word.parse::<u64>().map_err(|_| format!("expected a number, got '{word:.60}'"));
             let (protocol, nodes) = (setup.protocol, Some(setup.nodes));
-            seeded(setup, whole(seed)?, Options { protocol, nodes, steps: whole(steps)?, faults: faults.parse()? })
+            with_seed(setup, whole(seed)?, Options { protocol, nodes, steps: whole(steps)?, faults: faults.parse()? })
         }
         _ => Err("expected 'cluster PROTOCOL NODES', then 'mistake NAME' or 'seed SEED STEPS FAULTS'".to_owned()),
     }
 }
 
-fn seeded(setup: Setup, seed: u64, options: Options) -> Result<Setup, String> {
+fn with_seed(setup: Setup, seed: u64, options: Options) -> Result<Setup, String> {
     if options.steps > MAX_SEED_STEPS {
         return Err(format!("a seed can be opened with at most {MAX_SEED_STEPS} steps; run it with a lower --steps"));
     }
@@ -102,7 +103,7 @@ fn seeded(setup: Setup, seed: u64, options: Options) -> Result<Setup, String> {
 
 fn from_sim_trace(trace: &Trace, seed: u64, options: Options) -> Result<(Session, Vec<String>), String> {
     let setup = Setup::new(options.protocol, options.nodes.unwrap_or_default())?;
-    let mut session = Session::new(seeded(setup, seed, options)?);
+    let mut session = Session::new(with_seed(setup, seed, options)?);
     let steps: BTreeSet<u64> = trace.events.iter().filter_map(|event| event.step).collect();
     // A violation may come after the last step, when a disk syncs.
     let beyond = steps.last().map(|last| last.saturating_add(1));
@@ -121,7 +122,8 @@ fn from_sim_trace(trace: &Trace, seed: u64, options: Options) -> Result<(Session
     Ok((session, note.into_iter().collect()))
 }
 
-/// Replays a trace of real nodes on simulated ones: the last proposal's Paxos instance, since the preceding restart.
+/// Replays a trace of real nodes on simulated nodes. Only the Paxos instance of the last proposal is replayed, from the
+/// last restart before that proposal.
 fn from_real_trace(trace: &Trace) -> Result<(Session, Vec<String>), String> {
     let last = trace.events.iter().rposition(|event| event.is(Kind::Call, "propose")).ok_or(
         "this trace of real nodes has no proposal. Only single-decree Paxos can be replayed from such a trace: it \
@@ -175,7 +177,8 @@ impl Names {
                 let has_begun = session.past().rev().flat_map(|step| &step.events).any(is_same);
                 (!has_begun).then_some(Choice::Timeout(node))
             }
-            // Real nodes record a message to themselves only if it was held.
+            // A real node traces a message to itself only if that message was held back. So infer the delivery from the
+            // saved acceptance.
             (Kind::Save, "Accept") => Some(Choice::Message(Handling::Deliver, in_flight(node, node)?)),
             (Kind::Receive, _) if peer == Some(node) => {
                 Some(Choice::Message(Handling::Deliver, in_flight(node, node)?))

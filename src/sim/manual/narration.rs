@@ -77,7 +77,7 @@ fn describe_request(request: &Request) -> String {
     }
 }
 
-/// `Accept(1.8000, 'red')`
+/// Formats a message briefly, as in `Accept(1.8000, 'red')`.
 pub(super) fn message(message: &Message) -> String {
     let about = message.about();
     short(about.name.as_deref(), &Facts::from(&about))
@@ -89,7 +89,8 @@ fn short(name: Option<&str>, facts: &Facts) -> String {
     words.strip_suffix(" in default").unwrap_or(&words).to_owned()
 }
 
-/// Names the calls and responses of all protocols as real nodes name those of Paxos, so that pictures show them.
+/// Labels the client calls and responses of any protocol like those in a real Paxos trace, because diagrams show only
+/// events with those labels.
 pub(super) fn name_clients(choice: &Choice, events: &mut [Event]) {
     for event in events {
         match (event.kind, choice) {
@@ -119,13 +120,13 @@ pub(super) fn effects(before: &State, after: &State, choice: &Choice, events: &[
         let each: Vec<String> = new.iter().map(|(name, value)| format!("{name} {value}")).collect();
         (!each.is_empty()).then(|| (each.join("; "), host.id().number()))
     });
-    effects.extend(grouped(changes).map(|(change, nodes)| format!("Now at {nodes}: {change}.")));
+    effects.extend(group_by_text(changes).map(|(change, nodes)| format!("Now at {nodes}: {change}.")));
     if !matches!(choice, Choice::Settle | Choice::Run(_)) {
         let sent = events.iter().filter(|event| event.kind == Kind::Send && event.node != event.peer);
         let sent = sent.filter_map(|event| {
             Some((format!("{} sends {}", event.node?, short(event.name.as_deref(), &event.about)), event.peer?))
         });
-        effects.extend(grouped(sent).map(|(sends, nodes)| format!("{sends} to {nodes}.")));
+        effects.extend(group_by_text(sent).map(|(sends, nodes)| format!("{sends} to {nodes}.")));
     }
     effects.extend(events.iter().filter_map(describe_notice));
     if effects.len() > MAX_EFFECTS {
@@ -150,8 +151,8 @@ fn describe_notice(event: &Event) -> Option<String> {
     }
 }
 
-/// Each text once, in the order of its first occurrence, with the list of its nodes.
-fn grouped(texts: impl Iterator<Item = (String, u32)>) -> impl Iterator<Item = (String, String)> {
+/// Groups the nodes by text. Returns each distinct text with its list of nodes, in order of first occurrence.
+fn group_by_text(texts: impl Iterator<Item = (String, u32)>) -> impl Iterator<Item = (String, String)> {
     let mut groups: Vec<(String, Vec<String>)> = Vec::new();
     for (text, node) in texts {
         match groups.iter_mut().find(|(known, _)| *known == text) {

@@ -26,11 +26,12 @@ pub const MEND_ROUNDS: u64 = 10;
 /// The results of lookups while nodes join and leave one after the other.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Churn {
-    /// Nodes that crashed or left; as many joined.
+    /// The number of nodes that crashed or left. The same number of nodes joined.
     pub gone: u32,
     /// Lookups.
     pub lookups: usize,
-    /// How many lookups were repeated at another node, because one did not answer or found no reachable owner.
+    /// How many lookups were retried at another node, because the first node did not respond or found no reachable
+    /// owner.
     pub again: usize,
     /// Lookups that did not find an existing key.
     pub lost: usize,
@@ -101,7 +102,7 @@ impl Run<'_, Chord> {
             self.ticks(1);
             self.handle_responses(&mut clients, &mut churn);
         }
-        churn.without_copy = self.without_copy();
+        churn.without_copy = self.count_lost_keys();
         churn
     }
 
@@ -153,7 +154,7 @@ impl Run<'_, Chord> {
         up.shuffle(&mut self.rng);
         let gone = (nodes * PERCENT).div_ceil(100);
         up.iter().take(gone as usize).for_each(|&node| self.net.crash(node));
-        let without_copy = self.without_copy();
+        let without_copy = self.count_lost_keys();
         let found = |outcomes: Vec<Outcome>| outcomes.iter().filter(|outcome| has_value(outcome)).count();
         let since = self.net.now();
         let found_at_once = found(self.look_up_in_ring());
@@ -162,7 +163,7 @@ impl Run<'_, Chord> {
         MassFailure { gone, keys: KEYS as usize, without_copy, found_at_once, found_later }
     }
 
-    fn without_copy(&self) -> usize {
+    fn count_lost_keys(&self) -> usize {
         let mut there = vec![false; KEYS as usize];
         for (_, node) in self.net.running() {
             for (key, _) in node.items().iter() {

@@ -17,9 +17,10 @@ impl World {
                 self.tally.unreachable += 1;
                 let peer = self.ids[*from].number();
                 self.note_message(Some(at), Kind::Lose, *id, peer, message);
-                // The process of a blocked node keeps running, and its connections stay open.
+                // A node that is blocked by a full disk keeps its connections open, so the sender gets no exit
+                // notification.
                 if *from != at && self.nodes[at].blocked.is_none() {
-                    self.may_notice(*from, at);
+                    self.maybe_notify_exit(*from, at);
                 }
             }
             Input::Call(call) => self.subjects.iter_mut().for_each(|subject| subject.call_undeliverable(call)),
@@ -35,7 +36,7 @@ impl World {
 
     /// A node has the opportunity to notice that another's process has ended, because a connection was closed or
     /// refused.
-    pub(super) fn may_notice(&mut self, at: usize, peer: usize) {
+    pub(super) fn maybe_notify_exit(&mut self, at: usize, peer: usize) {
         let Some(notices) = self.notices else { return };
         if self.network_rng.random_range(0..1000) < notices && !self.network.is_cut(peer, at) {
             self.queue.push(self.now, Event::Disconnect { at, peer });
@@ -100,7 +101,7 @@ impl World {
         if let Some(mut fault_rng) = self.fault_rates.strikes(Fault::Delay) {
             self.tally.count(Fault::Delay);
             if fault_rng.is_one_of(40) {
-                // A message so late that no node waits for it any more.
+                // Sometimes delay a message until after all timeouts.
                 return time + fault_rng.within(1..=600);
             }
             late = fault_rng.within(1..=self.delay);

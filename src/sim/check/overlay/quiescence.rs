@@ -25,7 +25,7 @@ pub(super) struct Sweep {
     waiting: Option<(RequestId, Expected)>,
     /// The first error in this sweep.
     wrong: Option<String>,
-    /// The result of the last complete sweep; `None` before.
+    /// The result of the last complete sweep; `None` until one has completed.
     last: Option<Result<(), String>>,
     /// The value that each node set in this sweep.
     set: BTreeMap<usize, Value>,
@@ -131,7 +131,7 @@ pub(super) fn check_placement(core: &[&Host], options: Options, ledger: &Ledger)
     let ring = ring(&nodes, options)?;
     check_copies(&nodes, &ring, options, generation, ledger)?;
     check_flooding(&nodes, generation, ledger)?;
-    entries(&nodes, generation, ledger)
+    check_index_entries(&nodes, generation, ledger)
 }
 
 /// The ring computed with a sorted map, if all nodes have the same ring.
@@ -147,7 +147,7 @@ fn ring(nodes: &BTreeMap<NodeId, &Overlay>, options: Options) -> Result<Ring, St
         ring.points().filter_map(|point| Some((ring.after(point.at)?.at, point.at))).collect();
     for (node, overlay) in nodes {
         for table in overlay.chord().virtuals() {
-            // If there is only one point, it has no neighbour but itself, and so none.
+            // A ring with a single point has no successor or predecessor.
             let next = ring.after(table.at).filter(|next| next.at != table.at);
             let first = table.successors.first().copied();
             if first != next {
@@ -199,7 +199,7 @@ fn check_flooding(nodes: &BTreeMap<NodeId, &Overlay>, generation: u64, ledger: &
 }
 
 /// The node that the index names must hold the key, and no other node may.
-fn entries(nodes: &BTreeMap<NodeId, &Overlay>, generation: u64, ledger: &Ledger) -> Result<(), String> {
+fn check_index_entries(nodes: &BTreeMap<NodeId, &Overlay>, generation: u64, ledger: &Ledger) -> Result<(), String> {
     for key in ledger.keys(generation, OverlayKind::Index) {
         let Some(entry) = ledger.entry(generation, &key) else { continue };
         for (node, overlay) in nodes {
