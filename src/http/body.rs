@@ -5,7 +5,7 @@ use tiny_http::HTTPVersion;
 use super::headers::Headers;
 use super::reply::Refusal;
 
-/// The longest line with the size of a chunk, in bytes, including its extensions and its line end.
+/// The maximum length of a chunk-size line, in bytes, including its extensions and its line end.
 const MAX_CHUNK_LINE: usize = 256;
 /// The longest trailer field, in bytes. It must fit into the read buffer.
 const MAX_TRAILER_LINE: usize = 1 << 10;
@@ -72,7 +72,7 @@ enum State {
     ChunkData(usize),
     /// The line end after a chunk's data is next.
     ChunkEnd,
-    /// A trailer field or the empty line is next; this many bytes of trailers have been skipped.
+    /// A trailer field or the final empty line is next. Holds the number of trailer bytes skipped so far.
     Trailers(usize),
     Done,
 }
@@ -92,8 +92,8 @@ impl BodyDecoder {
         matches!(self.state, State::Done)
     }
 
-    /// Moves the bytes of the body from the start of `input` to `body`, and returns how many bytes of `input` it has
-    /// used. Of an incomplete body it leaves at most the beginning of a line unused.
+    /// Moves body bytes from the start of `input` to `body`, and returns the number of input bytes consumed. While the
+    /// body is incomplete, at most one partial line stays unconsumed.
     pub(super) fn feed(&mut self, input: &[u8], body: &mut Vec<u8>) -> Result<usize, Refusal> {
         let mut used = 0;
         while let Some(count) = self.step(&input[used..], body)? {
@@ -122,7 +122,7 @@ impl BodyDecoder {
                 let next = match chunk_size(line)? {
                     0 => State::Trailers(0),
                     size if size > (self.max_bytes - body.len()) as u64 => return Err(TOO_LARGE),
-                    // It fits: the limit is a `usize`.
+                    // The cast is lossless, because the size is within the body limit, which is a `usize`.
                     size => State::ChunkData(size as usize),
                 };
                 (next, line.len() + 2)
@@ -171,11 +171,11 @@ fn line(input: &[u8], max_bytes: usize) -> Result<Option<&[u8]>, Refusal> {
     }
 }
 
-/// The size in the first line of a chunk. It ignores what follows a semicolon.
+/// Parses the size from a chunk-size line. Chunk extensions, which follow a semicolon, are ignored.
 fn chunk_size(line: &[u8]) -> Result<u64, Refusal> {
     let malformed = Refusal::new(400, "malformed chunk size");
     let digits = line.split(|&b| b == b';').next().unwrap_or(line).trim_ascii_end();
-    // The standard parser would accept a sign.
+    // Check the digits here, because the standard library's integer parser would accept a leading sign.
     if digits.is_empty() || digits.len() > 16 || !digits.iter().all(u8::is_ascii_hexdigit) {
         return Err(malformed);
     }

@@ -55,7 +55,8 @@ impl From<io::Error> for SocketError {
 pub(super) struct BufferedSocket {
     socket: Socket,
     session: Option<Arc<Session>>,
-    /// All bytes are initialised; the unused ones are `buffer[start..end]`. Empty while an idle connection waits.
+    /// The read buffer, fully initialised. `buffer[start..end]` holds the unconsumed input. An idle connection frees
+    /// the buffer while it is parked.
     buffer: Vec<u8>,
     start: usize,
     end: usize,
@@ -102,7 +103,7 @@ impl BufferedSocket {
         &self.buffer[self.start..self.end]
     }
 
-    /// Whether a read would return at once, if only with end of file.
+    /// Whether a read would return without blocking, either with data or with end of file.
     pub(super) fn has_more(&self) -> bool {
         self.has_buffered_input() || is_readable(&self.socket.stream)
     }
@@ -146,9 +147,9 @@ impl BufferedSocket {
         }
     }
 
-    /// Reads at least one more byte, and returns the number of bytes. If nothing has arrived, this waits for up to
-    /// `timeout`. If the buffer is full of unused bytes, its size doubles; a caller that uses none of them must
-    /// bound that.
+    /// Reads at least one more byte, and returns the number of bytes read. Waits up to `timeout` if nothing has
+    /// arrived. The buffer doubles when it is full of unconsumed bytes, so a caller that consumes nothing must enforce
+    /// its own size limit.
     pub(super) fn fill(&mut self, mut timeout: Duration) -> Result<usize, SocketError> {
         if self.end == self.buffer.len() {
             self.buffer.copy_within(self.start..self.end, 0);
@@ -158,7 +159,8 @@ impl BufferedSocket {
             self.buffer.resize((self.buffer.len() * 2).max(BUFFER_BYTES), 0);
         }
         let spare = &mut self.buffer[self.end..];
-        // Only the first read waits, or else a client that sends a record byte by byte would hold the thread.
+        // Only the first read waits. Otherwise a client that sends a TLS record byte by byte could occupy this thread
+        // for a long time.
         let mut read = |buffer: &mut [u8]| self.socket.read(buffer, mem::take(&mut timeout));
         let count = match &self.session {
             None => read(spare)?,
@@ -257,7 +259,8 @@ struct Socket {
 impl Socket {
     fn read(&mut self, buffer: &mut [u8], timeout: Duration) -> io::Result<usize> {
         let waits = !timeout.is_zero();
-        // A drained socket is most likely still empty, so a read before the wait would be a wasted system call.
+        // If the last read emptied the socket, it is probably still empty. In that case wait before reading, to save a
+        // system call.
         let read =
             if waits && self.is_drained { Err(ErrorKind::WouldBlock.into()) } else { (&*self.stream).read(buffer) };
         let count = match read {

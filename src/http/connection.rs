@@ -29,15 +29,18 @@ use super::{Options, RefusalForm, Request, STREAM_POLL_INTERVAL, Service, Stream
 
 /// A connection frees a body buffer above this size between calls, in bytes.
 const MAX_IDLE_BUFFER_BYTES: usize = 16 << 10;
-/// After transferring this many bytes a client counts as fast, and its thread waits for more.
+/// A client that has transferred this many bytes in one phase counts as fast. Its dedicated thread then waits on the
+/// socket instead of parking the connection.
 const FAST_BYTES: u64 = 16 << 10;
 /// The most connections with a dedicated thread. Beyond that, sharing a few threads is cheaper.
 const MAX_DEDICATED_THREADS: usize = 32;
-/// How long a thread waits for a peer's next request. It spans two heartbeats, so that each wakes only one thread.
+/// How long a dedicated thread waits for a peer's next request. The wait covers two heartbeat intervals, so a heartbeat
+/// wakes this thread directly instead of going through the poller.
 const PEER_WAIT: Duration = Duration::from_millis(110);
 /// How long the server keeps reading from a client after its last reply.
 const LINGER: Duration = Duration::from_secs(1);
-/// [`LINGER`] during a shutdown: long enough for a request that races with the server's last reply.
+/// Replaces [`LINGER`] during a shutdown. It is long enough to receive a request that the client sent before it saw the
+/// server's last reply.
 const LINGER_AT_CLOSING: Duration = Duration::from_millis(100);
 /// The idle timeout during a shutdown.
 const IDLE_TIMEOUT_AT_CLOSING: Duration = Duration::from_millis(50);
@@ -53,7 +56,7 @@ enum Phase {
     Head,
     /// The body of a request is incomplete.
     Body,
-    /// Another thread has to reply.
+    /// The service has deferred its reply, and the connection waits for another thread to produce it.
     Deferred,
     /// A reply is being sent.
     Reply,
@@ -68,7 +71,7 @@ struct Incoming {
     decoder: BodyDecoder,
 }
 
-/// A connection, which the poller or one thread owns.
+/// A client connection. At any time it is owned either by the poller or by the one thread that serves it.
 pub(super) struct Connection {
     socket: BufferedSocket,
     peer: SocketAddr,
@@ -78,18 +81,19 @@ pub(super) struct Connection {
     service: Arc<dyn Service>,
     reply_sender: Arc<ReplySender>,
     phase: Phase,
-    /// The start of the phase; `io_bytes` counts the bytes received or sent since.
+    /// The time at which the current phase began. `io_bytes` counts the bytes transferred since then.
     began: Instant,
     io_bytes: u64,
     /// The deadline for a slow client. Each byte extends it: see [`Connection::is_late`].
     slow_deadline: Instant,
     /// The bytes of the phase that have already extended `slow_deadline`.
     credited: u64,
-    /// The request whose body is incomplete, and its body. The body is kept for its allocation.
+    /// The request whose body is still arriving. `body` is a separate field so that later requests can reuse its
+    /// allocation.
     incoming: Option<Incoming>,
     body: Vec<u8>,
     reply_options: ReplyOptions,
-    /// The formatter of refusals for the request's path.
+    /// The function that formats error responses. The service chooses it by the request's path.
     refusal_form: RefusalForm,
     /// The number of requests so far.
     calls: u64,
@@ -99,8 +103,8 @@ pub(super) struct Connection {
     parked: Instant,
     /// Whether the client is another node of the cluster.
     is_node: bool,
-    /// The last field, so that it is dropped last: when the server finds the slot free, socket and service are
-    /// released.
+    /// The connection's entry in the connection table. This field must be last, so that the socket and the service are
+    /// already dropped when the server sees the slot become free.
     slot: ConnectionSlot,
 }
 
@@ -181,7 +185,7 @@ impl Connection {
         &self.reply_sender
     }
 
-    /// Whether another thread has to reply.
+    /// Whether the connection is waiting for a deferred reply from another thread.
     pub(super) fn is_deferred(&self) -> bool {
         self.phase == Phase::Deferred
     }
@@ -201,8 +205,9 @@ impl Connection {
         self.parked = Instant::now();
     }
 
-    /// Unparks the connection. Returns whether it gets a dedicated thread: its client is quick, and few others have
-    /// one. Each such connection holds a clone of `dedicated_threads`.
+    /// Unparks the connection, and returns whether it gets a dedicated thread. It gets one if the client has continued
+    /// quickly and [`MAX_DEDICATED_THREADS`] is not reached. The reference count of `dedicated_threads` tracks how many
+    /// connections have such a thread.
     pub(super) fn resume(&mut self, dedicated_threads: &Arc<()>) -> bool {
         let began = if self.phase == Phase::Idle { self.began } else { self.parked };
         let is_quick = self.calls > 0 && began.elapsed() < self.inline_wait();
@@ -223,7 +228,8 @@ impl Connection {
         self.slot.kind() != SlotKind::Closing
     }
 
-    /// Frees the connection's slot, and makes the next reply its last. Returns `false` if too many are closing already.
+    /// Moves the connection to a closing slot, and disables keep-alive so that it ends after the next reply. Returns
+    /// `false` if no closing slot is free.
     pub(super) fn release_slot(&mut self) -> bool {
         let released = self.slot.release_slot();
         self.reply_options.keep_alive &= !released;
@@ -264,8 +270,9 @@ impl Connection {
         if matches!(self.phase, Phase::Head | Phase::Body | Phase::Reply) { due.min(self.slow_deadline) } else { due }
     }
 
-    /// Whether the phase has timed out. Each byte transferred earns the client a millisecond, but never more than
-    /// `slow_grace` in advance, so it cannot pause for long after a quick start.
+    /// Whether the current phase has timed out. Each transferred byte extends the slow-client deadline by one
+    /// millisecond. That deadline is capped at `slow_grace` from now, so a client cannot send a burst and then pause
+    /// for long.
     fn is_late(&mut self) -> bool {
         let now = Instant::now();
         let earned = Duration::from_millis(self.io_bytes - self.credited);
@@ -290,15 +297,16 @@ impl Connection {
         self.slow_deadline = buffered::after(self.began, self.options.slow_grace);
     }
 
-    /// Serves the connection until it ends or would block. In the latter case returns it, to be parked.
+    /// Serves the connection until it ends or would block. Returns the connection if it would block, so that the caller
+    /// can park it.
     pub(super) fn serve(mut self: Box<Self>) -> Option<Box<Self>> {
         loop {
             match self.advance() {
                 Ok(()) => {}
                 Err(Halt::Wait) => return Some(self),
                 Err(Halt::Refused(refusal)) => self.refuse(refusal),
-                // Without this, bytes that the client still sends would cause a reset, and the client could lose the
-                // last reply.
+                // Half-close and keep reading. After a full close, further bytes from the client would cause a TCP
+                // reset, and the client could lose the last reply.
                 Err(Halt::Close) if self.socket.end().is_ok() => self.enter(Phase::Ended),
                 Err(Halt::Close | Halt::Gone) => return None,
             }
@@ -335,8 +343,8 @@ impl Connection {
         if awaits_peer { PEER_WAIT } else { INLINE_WAIT }
     }
 
-    /// The timeout of a read or write. A dedicated thread waits for the first bytes of a phase, and again once the
-    /// client has proved fast.
+    /// The timeout of the next read or write. It is zero, except on a dedicated thread that is waiting for the first
+    /// bytes of a phase or has already transferred [`FAST_BYTES`].
     fn timeout(&self) -> Duration {
         let waits = self.dedicated_thread.is_some() && (self.io_bytes == 0 || self.io_bytes >= FAST_BYTES);
         if waits { self.inline_wait() } else { Duration::ZERO }
@@ -345,7 +353,8 @@ impl Connection {
     /// Reads at least one more byte.
     fn fill(&mut self) -> Result<(), Halt> {
         self.flush()?;
-        // A client that sends byte by byte does not extend the phase.
+        // Check the deadline before every read, so that a client cannot avoid the timeout by sending one byte at a
+        // time.
         if self.io_bytes > 0 && self.is_late() {
             return Err(self.on_timeout());
         }
@@ -389,7 +398,8 @@ impl Connection {
     /// Continues the TLS handshake.
     fn handshake(&mut self) -> Result<(), Halt> {
         if self.io_bytes == 0 && self.socket.has_more() {
-            // From the first byte on, a shutdown does not close the connection at once.
+            // Record that the handshake has begun. A shutdown closes the connection immediately only while `io_bytes`
+            // is 0.
             self.io_bytes = 1;
         }
         match self.socket.handshake() {
@@ -400,8 +410,8 @@ impl Connection {
             }
             Err(SocketError::WouldBlock) => Err(self.wait()),
             Err(error) => {
-                // Often the client does not speak TLS at all. The session sends it a TLS alert; only a client that
-                // speaks TLS understands more than that.
+                // A common cause is a client that does not speak TLS. The server sends only a TLS alert, and no HTTP
+                // error response.
                 synod_base::debug!("http: TLS handshake with {} failed: {error}", self.peer);
                 Err(Halt::Close)
             }
@@ -426,7 +436,7 @@ impl Connection {
     }
 
     fn read_body(&mut self) -> Result<(), Halt> {
-        // In this phase there is always a request.
+        // `incoming` is always set in `Phase::Body`.
         let Some(incoming) = &mut self.incoming else { return Err(Halt::Gone) };
         let used = incoming.decoder.feed(self.socket.unread(), &mut self.body)?;
         self.socket.consume(used);
@@ -445,7 +455,7 @@ impl Connection {
     fn answer(&mut self, head: &Head, plan: &Plan) -> Result<(), Halt> {
         let is_http10 = head.version < (1, 1);
         self.reply_options = ReplyOptions { is_http10, keep_alive: plan.keep_alive, gzip: false, ..self.reply_options };
-        // A slot reserved for nodes serves any other client only once.
+        // If a client that is not a cluster node occupies a reserved slot, its connection is closed after one reply.
         let is_reserved = self.slot.kind() == SlotKind::Reserved;
         let is_direct = plan.keep_alive
             && !is_http10
@@ -455,7 +465,7 @@ impl Connection {
         let (mut reply, survived) = self.call_service(head, is_direct);
         self.reply_options.keep_alive &= survived && (!is_reserved || self.is_node);
         self.reply_options.gzip = gzip::is_accepted(head.headers());
-        // The deferred reply is also awaited if the service panicked after deferring it.
+        // If the service deferred its reply and then panicked, the connection must still wait for the deferred reply.
         if reply.is_deferred || !survived && self.reply_sender.has_deferred() {
             self.shrink();
             self.enter(Phase::Deferred);
@@ -509,8 +519,9 @@ impl Connection {
             && self.reply_sender.is_pending()
             && !self.socket.has_buffered_input()
         {
-            // Wait on the socket: the next request follows the reply, so this thread wakes once per call instead of
-            // twice. If the client has disconnected, the next read reports that again.
+            // Wait for the client's next request instead of for the reply, which another thread writes to the socket.
+            // This thread then wakes once per call instead of twice. A disconnect can be ignored here, because the next
+            // read reports it again.
             if self.socket.fill(INLINE_WAIT).is_err() {
                 self.dedicated_thread = None;
             }
@@ -557,7 +568,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Sends a reply without a length, which ends with the connection. This occupies the thread until then.
+    /// Sends a streaming reply, which has no `Content-Length` and ends when the connection closes. Blocks this thread
+    /// until the stream ends.
     fn send_streaming(&mut self, reply: Reply, version: HTTPVersion, mut stream: Box<dyn Stream>) -> Halt {
         self.socket.queue(|out| reply.print_stream_head(version, out));
         let timeout = self.options.write_deadline;
@@ -578,7 +590,8 @@ impl Connection {
             }
             match self.slot.shutdown_signal().wait(self.socket.stream().as_fd(), STREAM_POLL_INTERVAL) {
                 Ok(Wait::Late) => {}
-                // The client has closed its side, or sends another request: a stream is always the last reply.
+                // Stop on a shutdown, a disconnect or a further request. No other reply can follow a stream on this
+                // connection.
                 Ok(Wait::Ready | Wait::Shutdown) | Err(_) => break,
             }
         }

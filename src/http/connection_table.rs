@@ -10,10 +10,11 @@ use crate::sync::{Condvar, Instant, Mutex, TcpStream};
 
 /// The most slots reserved for other nodes of the cluster.
 const MAX_RESERVED: usize = 64;
-/// The number of general slots per reserved slot, and per closing slot.
+/// The table has one reserved slot and one closing slot for every this many general slots.
 const RESERVED_SHARE: usize = 16;
-/// The bounds on the number of closing slots: connections above the limit that stay open until the client has read its
-/// last reply, such as a 503. The server closes further ones at once.
+/// The minimum and maximum number of closing slots. A closing slot keeps a connection open beyond the connection limit
+/// until the client has read its last reply, such as a 503. If no closing slot is free, the server closes the
+/// connection immediately.
 const MIN_CLOSING: usize = 8;
 const MAX_CLOSING: usize = 64;
 
@@ -48,12 +49,14 @@ struct State {
     /// The number of connections in closing slots.
     closing: usize,
     entries: HashMap<u64, Entry>,
-    /// How many connections each address has. Loopback does not count: many clients call from there.
+    /// The number of connections from each IP address. Loopback addresses are not counted, because many clients share
+    /// them.
     addresses: HashMap<IpAddr, usize>,
 }
 
 struct Entry {
-    /// Shared with the connection: a clone would cost each connection a second file descriptor.
+    /// The socket, shared with the connection through an `Arc`. Duplicating the socket instead would cost a second file
+    /// descriptor.
     stream: Arc<TcpStream>,
     kind: SlotKind,
     address: Option<IpAddr>,
@@ -75,7 +78,7 @@ pub(super) enum SlotKind {
 pub(super) enum Full {
     /// All slots of this kind are taken.
     Table,
-    /// The client's address has more than its share.
+    /// The client's IP address has reached the per-address connection limit.
     Address(IpAddr),
 }
 
@@ -95,7 +98,7 @@ impl ConnectionTable {
         let mut state = self.state.lock();
         let has = address.map_or(0, |address| state.addresses.get(&address).copied().unwrap_or(0));
         match (kind, address) {
-            // A quarter of the slots is left to other addresses.
+            // One address may use at most three quarters of the slots, so that other addresses can still connect.
             (SlotKind::General, Some(address)) if has >= (self.max_served - self.max_served / 4).max(1) => {
                 return Err(Full::Address(address));
             }
@@ -116,7 +119,8 @@ impl ConnectionTable {
         Ok(ConnectionSlot { connections: Arc::clone(self), id, kind })
     }
 
-    /// Waits until `end` for a free closing slot. Returns `true` only if all were taken and one has become free.
+    /// Waits until a closing slot becomes free. Returns `false` if the deadline `end` passes first, or if a slot was
+    /// already free and there was no need to wait.
     pub(super) fn wait_for_closing_slot(&self, end: Instant) -> bool {
         let (mut state, most) = (self.state.lock(), closing_slots(self.max_served));
         let is_full = state.closing >= most;
@@ -175,7 +179,7 @@ pub(super) struct ConnectionSlot {
 }
 
 impl ConnectionSlot {
-    /// The number of the connection since the server started, for the diagnostic log.
+    /// The connection's sequence number, counted from the start of the server.
     pub(super) fn id(&self) -> u64 {
         self.id
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::deferred::ReplySender;
 use super::socket::is_readable;
 
-/// The connection whose call a thread serves.
+/// The state of the connection whose request this thread is handling.
 struct CurrentCall {
     reply_sender: Arc<ReplySender>,
     /// Whether the caller is another node of the cluster.
@@ -34,7 +34,8 @@ pub fn caller_is_gone() -> bool {
     CURRENT_CALL.with_borrow(|served| {
         let Some(CurrentCall { reply_sender, .. }) = served else { return false };
         let socket = reply_sender.socket();
-        // Readable can mean end of file, an error, or a pipelined request.
+        // A readable socket means end of file, an error or a pipelined request. Peeking finds data only for a pipelined
+        // request.
         is_readable(socket) && !socket.peek(&mut [0]).is_ok_and(|count| count > 0)
     })
 }

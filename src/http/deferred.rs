@@ -35,7 +35,7 @@ pub(super) struct ReplySender {
     state: Mutex<ReplyState>,
     /// Whether the server can request an early reply, as for a long poll.
     can_hurry: AtomicBool,
-    /// Notified when the deferred reply is no longer awaited.
+    /// Notified when the state leaves `Deferred`, to wake the connection's thread.
     finished: Condvar,
 }
 
@@ -43,7 +43,7 @@ pub(super) struct ReplySender {
 pub(super) enum ReplyState {
     /// No reply is deferred.
     NotDeferred,
-    /// Another thread has to reply.
+    /// The reply is deferred, and no thread has produced it yet.
     Deferred(Deferral),
     /// The connection must send this reply itself.
     Ready(Reply),
@@ -59,7 +59,8 @@ pub(super) enum ReplyState {
 pub(super) struct Deferral {
     /// Whether the client accepts compression.
     gzip: bool,
-    /// Whether any thread may send the reply: with HTTP/1.1, on a connection that stays open.
+    /// Whether the thread that produces the reply may write it directly to the socket. This requires HTTP/1.1 and
+    /// keep-alive.
     is_direct: bool,
     /// Whether the connection waits in the poller.
     is_parked: bool,
@@ -115,7 +116,7 @@ impl ReplySender {
         !matches!(*self.state.lock(), ReplyState::NotDeferred)
     }
 
-    /// Whether another thread has yet to reply.
+    /// Whether the reply is deferred and has not been produced yet.
     pub(super) fn is_pending(&self) -> bool {
         matches!(*self.state.lock(), ReplyState::Deferred(_))
     }
@@ -130,7 +131,8 @@ impl ReplySender {
         (!is_awaited(&mut state)).then(|| mem::replace(&mut *state, ReplyState::NotDeferred))
     }
 
-    /// Marks the connection as parked; the caller parks it before dropping the guard. `None` if no reply is pending.
+    /// Marks the connection as parked, and returns the lock guard. The caller must hold the guard until it has parked
+    /// the connection. Returns `None` if no reply is pending.
     pub(super) fn park(&self) -> Option<MutexGuard<'_, ReplyState>> {
         let mut state = self.state.lock();
         let ReplyState::Deferred(deferral) = &mut *state else { return None };
@@ -155,7 +157,8 @@ impl ReplySender {
         self.can_hurry.load(Ordering::SeqCst)
     }
 
-    /// Requests the deferred reply now. The connection must send it itself, to add `Connection: close`.
+    /// Asks the service to produce the deferred reply now. Disables direct sending, because the connection has to add
+    /// `Connection: close` to the reply.
     pub(super) fn hurry(&self) {
         let mut state = self.state.lock();
         let ReplyState::Deferred(deferral) = &mut *state else { return };
@@ -175,7 +178,7 @@ impl ReplySender {
 
     fn finish(&self, next: ReplyState) {
         if matches!(next, ReplyState::Failed) {
-            // A thread that reads from this socket must notice the failure.
+            // Shut the socket down, so that a thread that is blocked reading from it wakes and notices the failure.
             _ = self.stream.shutdown(Shutdown::Both);
         }
         let mut state = self.state.lock();
@@ -197,7 +200,8 @@ impl ReplySender {
         self.deliver(reply, false);
     }
 
-    /// Sends the reply, or hands it to the connection. With `is_worker` this thread compresses it instead of the pool.
+    /// Writes the reply to the socket, or passes it to the connection for sending. If `is_worker` is set, the calling
+    /// thread compresses a large reply; otherwise a pool thread compresses it.
     fn deliver(self: Arc<Self>, mut reply: Reply, is_worker: bool) {
         let (gzip, is_direct) = match &*self.state.lock() {
             ReplyState::Deferred(deferral) => (deferral.gzip, deferral.is_direct),
@@ -227,7 +231,8 @@ impl ReplySender {
         }
     }
 
-    /// Produces the bytes and sends them in a pool thread, until the client stalls. The connection sends the rest.
+    /// Calls `bytes` in a pool thread, and sends the result from that thread. If the client stops reading, the
+    /// connection takes over the unsent bytes.
     fn send_from_pool(self: Arc<Self>, bytes: impl FnOnce(&Self) -> Vec<u8> + Send + 'static) {
         let poller = Arc::clone(&self.poller);
         poller.spawn_blocking(move || {

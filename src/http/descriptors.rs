@@ -36,8 +36,9 @@ fn soft_limit(current: Option<u64>, hard: Option<u64>, cap: Option<u64>) -> Opti
     Some(hard.into_iter().chain(cap).min()?.max(current?))
 }
 
-/// The connection limit for a descriptor limit. An eighth of the descriptors, within bounds and at most half, is left
-/// for other uses. The rest also has to cover the reserved and closing slots.
+/// Computes the connection limit from the file descriptor limit. An eighth of the descriptors is set aside for other
+/// uses; this share is clamped to fixed bounds, and never exceeds half. The remaining descriptors must also cover the
+/// reserved and closing slots.
 fn connections_within(limit: usize) -> usize {
     let left = (limit / 8).clamp(MIN_LEFT, MAX_LEFT).min(limit / 2);
     let open = limit - left;

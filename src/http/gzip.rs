@@ -50,7 +50,7 @@ pub(super) fn decode(coded: &[u8], plain: &mut Vec<u8>, max_bytes: usize) -> Res
     }
 }
 
-/// Compresses the body, fast rather than small. Returns `None` if the result is no smaller.
+/// Compresses the body, favouring speed over size. Returns `None` if the result is not smaller than the input.
 pub(super) fn encode(plain: &[u8]) -> Option<Vec<u8>> {
     let mut encoder = GzEncoder::new(Vec::with_capacity(plain.len() / 4), Compression::fast());
     // Writing to a vector cannot fail.

@@ -41,7 +41,8 @@ impl Head {
     /// Parses the head at the start of `bytes`; `None` if its end has not arrived yet.
     pub(super) fn parse(bytes: &[u8], options: &Options) -> Result<Option<Self>, Refusal> {
         let too_large = Refusal::new(431, "the request headers are too large");
-        // On the heap: the pages of a large stack stay allocated until the thread exits.
+        // Allocate the header slots on the heap. On the stack they would touch pages that stay allocated until the
+        // thread exits.
         let mut slots = Box::new_uninit_slice(options.max_headers);
         let mut parsed = httparse::Request::new(&mut []);
         let len = match parsed.parse_with_uninit_headers(bytes, &mut slots) {
@@ -72,9 +73,9 @@ impl Head {
         Headers { text: &self.text, fields: &self.fields }
     }
 
-    /// Validates the request, and determines how its body will arrive. The order of the checks: the framing, without
-    /// which the rest of the stream cannot be read; the caller; the method and the path. `takes` selects the paths that
-    /// accept a POST.
+    /// Validates the request, and determines how its body is framed. The framing is checked first, because the rest of
+    /// the stream cannot be read without it. The caller is checked next, then the method and the path. `takes` returns
+    /// whether a path accepts a POST.
     pub(super) fn plan(&self, options: &Options, takes: impl Fn(&str) -> bool) -> Result<Plan, Refusal> {
         let headers = self.headers();
         let host = self.host()?;
@@ -85,8 +86,8 @@ impl Head {
             Method::Post if !takes(&self.path) => {
                 return Err(Refusal::new(404, "no such POST endpoint; send calls to / or /RPC2"));
             }
-            // Elsewhere a request with neither a length nor chunks has an empty body (RFC 9112, 6.3), but no XML-RPC
-            // call is empty.
+            // A request with neither a length nor chunks has an empty body (RFC 9112, 6.3). An XML-RPC call is never
+            // empty, so the XML-RPC paths refuse such a request.
             Method::Post if framing == Framing::Absent && is_for_calls(&self.path) => {
                 return Err(Refusal::new(411, "Content-Length or chunked encoding required"));
             }
@@ -143,14 +144,15 @@ fn guard_against_browsers(
         let is_https = scheme.eq_ignore_ascii_case("https");
         let usual_port = if is_https { 443 } else { 80 };
         let is_proxied = is_https && is_listed(theirs.name, &options.proxy_hosts);
-        // A page from another port of the same host belongs to another program.
+        // The port must match too, because a web page from another port of this host belongs to another program.
         let is_same = |own: &Authority<'_>| {
             theirs.name.eq_ignore_ascii_case(own.name)
                 && theirs.port.unwrap_or(usual_port) == own.port.unwrap_or(usual_port)
         };
         // A request that names no host matches no `Origin`.
         let matches_host = own().next().is_some() && own().all(is_same);
-        // A proxy may have replaced the `Host`. Then an `Origin` is accepted only with the default port.
+        // A reverse proxy may have replaced the `Host` header. If the `Origin` then differs from `Host`, it is accepted
+        // only with the default port.
         is_proxied && (matches_host || theirs.port.is_none()) || scheme.eq_ignore_ascii_case(own_scheme) && matches_host
     };
     if *method == Method::Post && !headers.all("origin").all(is_ours) {
@@ -170,7 +172,7 @@ fn is_own_name(name: &str, options: &Options) -> bool {
         || is_localhost(name)
         || is_listed(name, &options.allowed_hosts)
         || is_listed(name, &options.proxy_hosts)
-        // The operator may have given the name with the dot.
+        // The operator may have configured the host name with a trailing dot.
         || options.names.as_ref().is_some_and(|names| names.has(name) || names.has(&format!("{name}.")))
 }
 
@@ -185,7 +187,7 @@ fn is_listed(name: &str, names: &[String]) -> bool {
     names.iter().any(|listed| without_dot(listed).eq_ignore_ascii_case(name))
 }
 
-/// A name that ends with a dot is the same name, written in full (RFC 1034, 3.1): `vm.` is `vm`.
+/// Removes a trailing dot from a host name. `vm.` and `vm` name the same host (RFC 1034, 3.1).
 fn without_dot(name: &str) -> &str {
     name.strip_suffix('.').unwrap_or(name)
 }
@@ -249,7 +251,8 @@ mod tests {
         head.expect("the head is complete").plan(&options, takes).map_err(|refusal| refusal.status)
     }
 
-    /// The status of a POST with a length and these headers; 0 if the server takes it.
+    /// Validates a POST that has a `Content-Length` and these headers. Returns the status of the refusal, or 0 if the
+    /// request is accepted.
     fn post(headers: &str) -> u16 {
         plan(&format!("POST / HTTP/1.1\r\nContent-Length: 1\r\n{headers}\r\n")).err().unwrap_or(0)
     }
@@ -438,7 +441,7 @@ mod tests {
         }
     }
 
-    /// A foreign name in either the target or `Host` is refused, whatever the other one is.
+    /// If either the request target or the `Host` header names another server, the request is refused.
     #[test]
     fn foreign_name_in_request_target_or_host_header_is_refused() {
         let head = |target: &str, rest: &str| format!("POST {target} HTTP/1.1\r\nContent-Length: 1\r\n{rest}\r\n");

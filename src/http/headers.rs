@@ -16,7 +16,7 @@ impl Field {
     }
 }
 
-/// The position of `part`, a slice of `whole`. An empty part may come from elsewhere.
+/// The byte range of the subslice `part` within `whole`. If `part` is empty, it need not point into `whole`.
 fn range_of(part: &[u8], whole: &[u8]) -> Range<usize> {
     if part.is_empty() {
         return 0..0;

@@ -156,8 +156,8 @@ const EVICTION_WAIT: Duration = Duration::from_millis(50);
 /// During a shutdown the accept thread accepts connections for at most this long, even if the backlog does not become
 /// empty.
 const BACKLOG_DRAIN_TIMEOUT: Duration = Duration::from_millis(50);
-/// How long [`Server::close`] waits for threads whose sockets it has just shut down. They need microseconds, unless
-/// they are in the service.
+/// How long [`Server::close`] waits for connection threads after it has shut down their sockets. A thread normally
+/// finishes within microseconds, unless it is still running a service call.
 const FORCED_CLOSE_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The length of the queue of connections that wait to be accepted; the kernel may allow fewer.
@@ -168,35 +168,41 @@ const STREAM_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The limits of a [`Server`].
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The most connections served at once. A further one evicts another. If none can be evicted, the server responds
-    /// with 503, and closes it. Up to 64 further slots are reserved for other nodes.
+    /// The maximum number of connections served at once. At the limit, a new connection evicts an existing one. If no
+    /// connection can be evicted, the new one gets a 503 and is closed. Up to 64 additional slots are reserved for
+    /// other nodes.
     pub max_connections: usize,
-    /// From the first byte of a request to the end of its head; then 408, and the connection is closed. Also from the
-    /// start of a connection to the end of the TLS handshake; then the connection is closed.
+    /// The time limit from the first byte of a request to the end of its head. On a timeout the server responds with
+    /// 408 and closes the connection. The same limit applies to the TLS handshake, where a timeout only closes the
+    /// connection.
     pub head_deadline: Duration,
-    /// From the end of the head to the end of the body; then 408, and the connection is closed.
+    /// The time limit for receiving a request body. On a timeout the server responds with 408 and closes the
+    /// connection.
     pub body_deadline: Duration,
-    /// For one whole reply, however many writes it takes; then the connection is closed.
+    /// The time limit for sending one whole reply, however many writes it takes. On a timeout the server closes the
+    /// connection.
     pub write_deadline: Duration,
     /// How long a client may transfer less than 1,000 bytes a second. After that the head, body or reply times out.
     pub slow_grace: Duration,
     /// How long a connection may wait for the first byte of a request, the first request included; then it is closed.
     pub idle_timeout: Duration,
-    /// The most bytes of a request line with its headers; above it 431.
+    /// The maximum size of the request line and headers, in bytes. A larger head gets status 431.
     pub max_head_bytes: usize,
-    /// The most header fields in a request; above it 431.
+    /// The maximum number of header fields. A request with more gets status 431.
     pub max_headers: usize,
-    /// The most bytes of a body without the framing of chunks, before and after it is decoded; above it 413.
+    /// The maximum size of a request body, in bytes, both before and after decompression. Chunk framing does not count.
+    /// A larger body gets status 413.
     pub max_body_bytes: usize,
     /// Host names by which clients may call, besides `localhost` and every IP literal. The server refuses any other
     /// `Host` with 403. Otherwise a page whose name was rebound to the server's address could call it from a browser.
     pub allowed_hosts: Vec<String>,
-    /// Further allowed host names, at which a reverse proxy may terminate TLS: their pages may post with an `https`
-    /// origin.
+    /// Additional allowed host names that belong to a TLS-terminating reverse proxy. Web pages from these hosts may
+    /// POST with an `https` origin.
     pub proxy_hosts: Vec<String>,
     /// Further allowed host names, which may change while the server runs.
     pub names: Option<Names>,
-    /// Serve only loopback addresses among the IP literals: for a server that listens on loopback.
+    /// Whether to refuse requests whose host is an IP address other than loopback. Meant for a server that listens on
+    /// loopback.
     pub loopback_only: bool,
     /// The certificate for TLS; `None` for plain HTTP.
     pub tls: Option<ServerCertificate>,
@@ -265,8 +271,8 @@ pub trait Service: Send + Sync + 'static {
 /// Builds the reply of a refusal from its status and its reason.
 pub type RefusalForm = fn(u16, &str) -> Reply;
 
-/// Whether a path takes XML-RPC calls: `/` and `/RPC2`, with any number of slashes around them, as clients make them
-/// when they join an address and a path.
+/// Whether a path accepts XML-RPC calls. These paths are `/` and `/RPC2`. Extra leading and trailing slashes are
+/// allowed, because clients produce them when they join an address and a path.
 pub fn is_for_calls(path: &str) -> bool {
     path.starts_with('/') && matches!(path.trim_matches('/'), "" | "RPC2")
 }
@@ -346,8 +352,8 @@ impl Server {
         Ok(server)
     }
 
-    /// The address that the server listens on, with the real port if port 0 was asked for. That of a Unix socket has no
-    /// port.
+    /// The address that the server listens on. If port 0 was requested, this has the port that the system chose. The
+    /// address of a Unix socket has no port.
     pub fn local_addr(&self) -> SocketAddr {
         self.local_addr
     }
@@ -421,7 +427,8 @@ impl Acceptor {
                 }
                 // The client closed the connection first, or a signal came: a pause would not help.
                 Err(error) if matches!(error.kind(), ErrorKind::ConnectionAborted | ErrorKind::Interrupted) => Ok(()),
-                // The client stays in the backlog until another connection is evicted for it.
+                // Out of file descriptors: evict a connection to free one. The new client waits in the backlog until
+                // the next accept.
                 Err(error) if lacks_descriptors(&error) && self.poller.evict(None) => Ok(()),
                 Err(error) => Err(error),
             };
@@ -444,7 +451,8 @@ impl Acceptor {
             return;
         }
         let stream = Arc::new(stream);
-        // With TLS a 503 would need a handshake, which is too expensive while the server is full.
+        // A TLS server sends no 503, because that would need a handshake, which is too expensive while the server is
+        // full.
         let refuses = self.options.tls.is_none();
         let refused = || self.connections.admit(&stream, peer.ip(), SlotKind::Closing).ok().filter(|_| refuses);
         let Some(slot) = self.claim_slot(&stream, peer).or_else(refused) else {
@@ -466,7 +474,7 @@ impl Acceptor {
         }
     }
 
-    /// A slot for a new connection, for which another one may have to be evicted.
+    /// Takes a slot for a new connection, evicting an existing connection if necessary.
     fn claim_slot(&self, stream: &Arc<TcpStream>, peer: SocketAddr) -> Option<ConnectionSlot> {
         let admit = |kind| self.connections.admit(stream, peer.ip(), kind);
         let full = match admit(SlotKind::General) {
@@ -477,7 +485,7 @@ impl Acceptor {
             Full::Address(address) => Some(address),
             Full::Table => None,
         };
-        // Meanwhile further clients wait in the backlog.
+        // While this thread waits for an evicted connection to free its slot, new clients queue in the listen backlog.
         let end = buffered::deadline(EVICTION_WAIT);
         let mut has_evicted = self.poller.evict(only);
         while !has_evicted && self.connections.wait_for_closing_slot(end) {

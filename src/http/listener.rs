@@ -7,7 +7,7 @@ use std::os::unix::net::UnixListener;
 
 use super::{BACKLOG, socket};
 
-/// The clients of a Unix socket count as clients on loopback.
+/// The loopback address that is reported for clients of a Unix socket.
 const LOCAL: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
 /// A socket that accepts connections.
@@ -71,7 +71,8 @@ impl Listener {
     pub(super) fn configure(&self, stream: &TcpStream) -> io::Result<()> {
         socket::configure(stream)?;
         match self {
-            // Otherwise a reply in two segments waits 40 ms for the client's delayed acknowledgement.
+            // Disable Nagle's algorithm. Otherwise a reply in two segments waits 40 ms for the client's delayed
+            // acknowledgement.
             Self::Tcp(_) => stream.set_nodelay(true),
             Self::Unix(_) => Ok(()),
         }

@@ -76,8 +76,9 @@ impl<C> Parked<C> {
         self.due.first().copied()
     }
 
-    /// The next connection to evict: the lowest-ranked of the address with the most connections. Each loopback client
-    /// counts as a separate address. `only` restricts the choice to one address.
+    /// Chooses the next connection to evict. It finds the IP address with the most evictable connections, and returns
+    /// that address's lowest-ranked connection. Each loopback client counts as a separate address. `only` restricts the
+    /// choice to one address.
     pub(super) fn eviction_candidate(&self, only: Option<IpAddr>) -> Option<u64> {
         if only.is_some() {
             return self.ranks.get(&only)?.first().map(|(_, id)| *id);
@@ -97,7 +98,8 @@ mod tests {
 
     use super::*;
 
-    /// The eviction order of these connections, each an address (0 for loopback) and a rank.
+    /// Parks the connections, and returns their IDs in eviction order. Each connection is given as the last byte of its
+    /// address (0 for loopback) and its rank.
     fn order(connections: &[(u8, EvictionRank)]) -> Vec<u64> {
         let mut parked = Parked::default();
         for (id, (address, rank)) in (0..).zip(connections) {

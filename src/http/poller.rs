@@ -31,7 +31,7 @@ pub(super) struct Poller {
     watcher: Arc<Watcher>,
     pool: Arc<Pool>,
     connections: Arc<ConnectionTable>,
-    /// Each connection with a dedicated thread holds a clone, so the reference count gives their number.
+    /// Counts the connections that have a dedicated thread: each of them holds a clone of this `Arc`.
     dedicated_threads: Arc<()>,
     /// Whether the server has stopped accepting connections.
     has_stopped_accepting: AtomicBool,
@@ -41,7 +41,7 @@ pub(super) struct Poller {
 #[derive(Default)]
 struct State {
     parked: Parked<Box<Connection>>,
-    /// The registered sockets, and their events since their connections were last served.
+    /// For each registered socket, the events that have occurred since its connection was last served.
     watched: HashMap<u64, Readiness>,
     /// The time at which the poller wakes without an event.
     sleeps_until: Option<Instant>,
@@ -94,8 +94,8 @@ impl Poller {
         }
     }
 
-    /// Gives a connection to the pool. Returns whether it has to wait for a thread, so that the poller has to check
-    /// soon whether the threads make progress.
+    /// Submits a connection to the thread pool. Returns `true` if the job was queued because all workers are busy. The
+    /// poller must then check soon whether the pool has stalled.
     fn hand_over(self: &Arc<Self>, mut connection: Box<Connection>) -> bool {
         let id = connection.id();
         let has_own_thread = connection.resume(&self.dedicated_threads);
@@ -128,7 +128,8 @@ impl Poller {
     pub(super) fn park(self: &Arc<Self>, mut connection: Box<Connection>) {
         connection.rest();
         let reply_sender = Arc::clone(connection.reply_sender());
-        // The guard blocks the deferred reply until the connection is parked.
+        // Hold the reply's lock until the connection is parked, so that no other thread completes the deferred reply in
+        // between.
         let guard = connection.is_deferred().then(|| reply_sender.park());
         if matches!(guard, Some(None)) {
             return self.serve(connection);
@@ -159,7 +160,7 @@ impl Poller {
         }
     }
 
-    /// Resumes a connection that must send its deferred reply, or the remainder, itself.
+    /// Resumes a parked connection so that it can send its deferred reply, or the unsent part of that reply.
     pub(super) fn continue_with(self: &Arc<Self>, id: u64) {
         let connection = self.state.lock().take(id);
         if let Some(connection) = connection {
@@ -167,8 +168,8 @@ impl Poller {
         }
     }
 
-    /// Keeps a connection parked for the next request after its deferred reply was sent, if possible without a pool
-    /// thread.
+    /// Handles a parked connection whose deferred reply another thread has sent. The connection stays parked if it only
+    /// has to wait for the next request; otherwise a pool thread resumes it.
     pub(super) fn has_replied(self: &Arc<Self>, id: u64) {
         let mut state = self.state.lock();
         let Some(mut connection) = state.parked.remove(id) else { return };
@@ -190,8 +191,9 @@ impl Poller {
         self.state.lock().watched.remove(&id);
     }
 
-    /// Evicts a connection for a new one, see [`Parked::eviction_candidate`]: closes it, or, in a long poll, frees its
-    /// slot and requests an early reply. Returns `false` if none can be evicted.
+    /// Evicts the connection that [`Parked::eviction_candidate`] chooses, to make space for a new one. A connection in
+    /// a long poll gives up its slot and replies early; any other connection is closed. Returns `false` if no
+    /// connection can be evicted.
     pub(super) fn evict(&self, only: Option<IpAddr>) -> bool {
         let mut has_closed = false;
         loop {
@@ -240,14 +242,14 @@ impl Poller {
             }
             if self.is_closing() {
                 if !was_closing {
-                    self.hurry();
+                    self.recompute_deadlines();
                 }
                 was_closing = true;
                 if self.has_stopped_accepting.load(Ordering::SeqCst) && self.connections.is_empty() {
                     return self.pool.end();
                 }
             }
-            self.expire();
+            self.resume_expired();
         }
     }
 
@@ -278,7 +280,8 @@ impl Poller {
         readiness.is_read_closed |= event.readiness.is_read_closed;
         let Some(connection) = state.parked.get(event.id) else { return };
         if connection.is_deferred() {
-            // A pipelined request has to wait, but the pending call is notified of a disconnect.
+            // While a reply is deferred, only a disconnect is acted on. A pipelined request has to wait until the reply
+            // is sent.
             let reply_sender = event.readiness.is_read_closed.then(|| Arc::clone(connection.reply_sender()));
             drop(state);
             if let Some(reply_sender) = reply_sender {
@@ -294,7 +297,7 @@ impl Poller {
     }
 
     /// Resumes the connections whose deadlines have passed.
-    fn expire(self: &Arc<Self>) {
+    fn resume_expired(self: &Arc<Self>) {
         loop {
             let mut state = self.state.lock();
             let due = state.parked.next_due().filter(|(due, _)| *due <= Instant::now());
@@ -305,8 +308,8 @@ impl Poller {
         }
     }
 
-    /// Recomputes all deadlines, which a shutdown shortens.
-    fn hurry(&self) {
+    /// Recomputes the deadlines of all parked connections, because timeouts are shorter during a shutdown.
+    fn recompute_deadlines(&self) {
         let mut state = self.state.lock();
         for id in state.parked.ids() {
             if let Some(connection) = state.parked.remove(id) {
@@ -317,7 +320,8 @@ impl Poller {
 }
 
 impl State {
-    /// Whether a connection's socket is ready for its next read or write. Never while its reply is deferred.
+    /// Whether a connection's socket is ready for its next read or write. Always `false` while the connection waits for
+    /// a deferred reply.
     fn can_continue(&self, connection: &Connection) -> bool {
         let Some(readiness) = self.watched.get(&connection.id()) else { return false };
         let can_move = if connection.has_unsent() { readiness.is_writable } else { readiness.is_readable };
@@ -332,9 +336,11 @@ impl State {
         }
     }
 
-    /// Parks a connection. Returns whether the poller must be woken, because it would sleep past the deadline.
+    /// Parks a connection. Returns whether the poller must be woken, because it would sleep past the connection's
+    /// deadline.
     ///
-    /// If a shutdown begins now, either the deadline is early already, or [`Poller::hurry`] sees the connection.
+    /// A concurrent shutdown cannot be missed: either the deadline computed here is already the shorter one, or
+    /// [`Poller::recompute_deadlines`] runs later and finds the connection.
     fn insert(&mut self, connection: Box<Connection>) -> bool {
         let park_info = connection.park_info();
         self.parked.insert(connection.id(), connection, park_info);

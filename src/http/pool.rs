@@ -12,20 +12,20 @@ use std::time::Duration;
 
 use crate::sync::{Condvar, Instant, Mutex, MutexGuard, thread};
 
-/// The most threads. As many calls can block at once; further ones wait.
+/// The maximum number of threads, and therefore of calls that can block at once. Further calls wait in the queue.
 const MAX_THREADS: usize = 1024;
 /// The number of working threads while none is blocked.
 const WORKERS: usize = 4;
 /// The most threads that start at once when all others are blocked.
 const MAX_GROWTH: usize = 32;
-/// After this time without progress all threads count as blocked.
+/// If no thread takes a queued job for this long, the pool assumes that all threads are blocked, and adds threads.
 const STALL: Duration = Duration::from_millis(1);
 /// How long an idle thread waits before it exits.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(3);
 
 struct Job {
     run: Box<dyn FnOnce() + Send>,
-    /// Whether the job's thread is in addition to the [`WORKERS`].
+    /// Whether the job is expected to block. Its thread then does not count against [`WORKERS`].
     is_blocking: bool,
 }
 
@@ -47,7 +47,7 @@ struct State {
     wakeups: usize,
     /// The number of threads that run a blocking job or are blocked.
     blocking: usize,
-    /// The number of the next thread.
+    /// The sequence number for the name of the next thread.
     next_thread: u64,
     /// The last time that a thread took a job, the first job was queued, or [`Pool::grow_if_stalled`] added threads.
     last_progress: Option<Instant>,
@@ -55,8 +55,8 @@ struct State {
 }
 
 impl Pool {
-    /// Runs a job in one of the [`WORKERS`]. Returns whether it is queued, so that [`Pool::grow_if_stalled`] must be
-    /// called soon.
+    /// Runs a job on a worker thread. Returns `true` if all workers are busy and the job has to wait. The caller must
+    /// then ensure that [`Pool::grow_if_stalled`] is called soon.
     #[must_use]
     pub(super) fn run(self: &Arc<Self>, run: Box<dyn FnOnce() + Send>) -> bool {
         let mut state = self.state.lock();
@@ -96,8 +96,8 @@ impl Pool {
         run()
     }
 
-    /// Adds threads if jobs are queued and no thread has taken one for a while. Returns whether jobs are queued, so
-    /// that this must be called again soon.
+    /// Adds threads if jobs are queued and no thread has taken a job for [`STALL`]. Returns `true` while jobs are
+    /// queued, in which case the caller must call this method again soon.
     pub(super) fn grow_if_stalled(self: &Arc<Self>) -> bool {
         let mut state = self.state.lock();
         let waiting = state.jobs.len();
@@ -151,7 +151,7 @@ impl Pool {
                 state.last_progress = Some(Instant::now());
                 state.blocking += usize::from(is_blocking);
                 MutexGuard::unlocked(&mut state, || {
-                    // Unwind safe: a job owns all that it changes, or shares it behind locks.
+                    // Unwind safe: any data that a job changes is either owned by the job or protected by a lock.
                     if panic::catch_unwind(AssertUnwindSafe(run)).is_err() {
                         synod_base::error!("http: a connection handler panicked; this is a bug");
                     }

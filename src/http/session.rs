@@ -12,12 +12,12 @@ use rustls::{ClientConfig, ClientConnection, Connection, ServerConfig, ServerCon
 
 /// The most plaintext in a record.
 const RECORD_BYTES: usize = 16 << 10;
-/// The most that a record adds to its plaintext.
+/// The maximum number of bytes that a TLS record adds to its plaintext.
 const RECORD_OVERHEAD: usize = 29;
 /// The smallest buffer for a read of the socket.
 const MIN_READ_BYTES: usize = 2 << 10;
 
-/// A TLS session. Its records must be sent in the order in which it returns them.
+/// A TLS session. The caller must send the encrypted records in the order in which the session produced them.
 #[derive(Debug)]
 pub struct Session(Mutex<State>);
 
@@ -78,7 +78,7 @@ impl Session {
         }
     }
 
-    /// The last records: a `close_notify`, or the alert of a failure.
+    /// Returns the final TLS records to send: a `close_notify`, or an alert if the session has failed.
     pub(super) fn close(&self) -> Vec<u8> {
         if !self.is_handshaking() {
             self.0.lock().connection.send_close_notify();

@@ -49,7 +49,7 @@ impl ShutdownSignal {
 
     /// Waits until `socket` is readable (or has a connection to accept), the signal is raised, or `timeout` has passed.
     pub(super) fn wait(&self, socket: BorrowedFd<'_>, timeout: Duration) -> io::Result<Wait> {
-        // A timeout that is too long for the clock or for the system means no timeout.
+        // If the timeout is too large for `Instant` or for `poll`, wait without a timeout.
         let end = Instant::now().checked_add(timeout);
         let mut both = [
             PollFd::from_borrowed_fd(socket, PollFlags::IN),

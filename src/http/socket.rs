@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::retry_on_intr;
 
-/// How long a thread waits on a busy connection before it parks it: a client that calls again within this time wakes
-/// only one thread.
+/// How long a thread waits for the next request on a busy connection before parking the connection. A request within
+/// this time wakes the thread directly instead of going through the poller.
 pub(super) const INLINE_WAIT: Duration = Duration::from_millis(10);
-/// The longest that a pool thread sends the rest of a reply to a client that reads without a pause.
+/// The maximum time that a pool thread spends sending one reply, even if the client keeps reading.
 const LONGEST_SEND: Duration = Duration::from_millis(100);
 
 /// Prepares a connected socket for the other functions of this module.
@@ -22,10 +22,11 @@ const LONGEST_SEND: Duration = Duration::from_millis(100);
 /// # Errors
 /// The system refuses an option. XNU does so if the peer has already reset the connection.
 pub fn configure(stream: &TcpStream) -> io::Result<()> {
-    // A program that embeds the library may not ignore SIGPIPE. Elsewhere `std` sends with `MSG_NOSIGNAL`.
+    // Suppress SIGPIPE, because a program that embeds this library might not ignore the signal. On other platforms
+    // `std` sends with `MSG_NOSIGNAL`.
     #[cfg(target_vendor = "apple")]
     rustix::net::sockopt::set_socket_nosigpipe(stream, true)?;
-    // An accepted socket inherits this mode from its listener on macOS, but not on Linux.
+    // Set non-blocking mode explicitly: an accepted socket inherits it from the listener on macOS, but not on Linux.
     stream.set_nonblocking(true)
 }
 

@@ -26,12 +26,13 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 const LONG: Duration = Duration::from_secs(60);
 /// A deadline that a test must reach.
 const SHORT: Duration = Duration::from_millis(150);
-/// An idle timeout within which a client can call, also on a busy machine.
+/// An idle timeout that is long enough for a client to send its call, even on a busy machine.
 const IDLE: Duration = Duration::from_millis(1500);
 
 /// A service that returns the body of the request. Some paths and bodies make it misbehave.
 struct Echo {
-    /// A call with the body `wait` reports here, and blocks until `resume` receives something.
+    /// The service signals on this channel when it starts a call with the body `wait`. The call then blocks until
+    /// `resume` receives a message.
     entered: Sender<()>,
     resume: Mutex<Receiver<()>>,
     /// The channel for the deferred replies to calls with the body `later`.

@@ -17,8 +17,9 @@ use x509_parser::parse_x509_certificate;
 use x509_parser::time::ASN1Time;
 use x509_parser::x509::X509Version;
 
-/// The prefix of a client's name if its certificate is also a server certificate, as those of nodes are. So a node
-/// cannot call as a user who has the same name. No user of HTTP Basic has a colon in the name.
+/// The prefix added to a client's name if the client presents a server certificate, as nodes do. The prefix keeps a
+/// node from acting as a user with the same name. It cannot clash with an HTTP Basic user name, which never contains a
+/// colon.
 pub const OF_SERVER: &str = "node:";
 
 /// Why the files of a TLS server cannot be used. Every message names the file.
@@ -55,7 +56,7 @@ pub enum TlsError {
     Form {
         /// The file.
         path: PathBuf,
-        /// The form, and what the operator can do.
+        /// A description of the unsupported format, with advice for the operator.
         what: &'static str,
     },
     /// The certificate has expired.
@@ -290,7 +291,8 @@ impl Loaded {
     }
 
     fn set_authorities(&mut self, authorities: Vec<CertificateDer<'static>>) {
-        // During a rotation there are CAs that have not signed this chain, perhaps under the same name.
+        // Keep only the CAs that verify the chain. During a CA rotation other CAs are trusted too, and may even have
+        // the same name.
         let issuers = authorities.iter().filter(|authority| self.verify(&[authority]).is_ok());
         self.chain_expiry = self.chain_expiry.min(issuers.filter_map(expiry).max().unwrap_or(i64::MAX));
         self.authorities = authorities;
@@ -349,7 +351,7 @@ fn configure(
             source => TlsError::Unusable { certificates, key, source },
         }
     };
-    // Explicit, so that another crate's default provider has no effect here.
+    // Choose the crypto provider explicitly, so that a default installed by another crate has no effect here.
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()

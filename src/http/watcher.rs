@@ -49,10 +49,10 @@ impl Watcher {
         Ok((Self { registry, waker }, Events { poll, events: mio::Events::with_capacity(EVENTS) }))
     }
 
-    /// Registers a connection's socket until it is closed. Its current readiness is an event, too. Later events are
-    /// edge-triggered: bytes that were left unread cause none.
+    /// Registers a connection's socket with the poller. If the socket is already ready, that produces an event. Later
+    /// events are edge-triggered, so bytes that were left unread produce no new event.
     pub(super) fn watch(&self, id: u64, descriptor: RawFd) -> io::Result<()> {
-        // Ids are counted from 0, so they fit.
+        // The cast is safe, because connection IDs count up from 0 and stay small.
         let token = Token(id as usize);
         self.registry.register(&mut SourceFd(&descriptor), token, Interest::READABLE | Interest::WRITABLE)
     }

@@ -113,7 +113,7 @@ fn request_racing_with_shutdown_gets_no_reset() {
     thread::scope(|scope| {
         let closing = scope.spawn(|| fixture.server.close(TIMEOUT));
         assert!(!client.fill().unwrap(), "the end is an end");
-        // Like a call that was on its way when the server ended the connection.
+        // Simulates a request that was in transit when the server half-closed the connection.
         client.send(post("late"));
         client.send(post("later"));
         assert!(!client.fill().unwrap(), "and still is");

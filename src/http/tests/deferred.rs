@@ -84,7 +84,7 @@ fn a_call_can_learn_that_its_client_is_gone() {
         deferred.if_gone(Box::new(move || left.send(()).unwrap()));
         drop(client);
         has_left.recv_timeout(TIMEOUT).expect("word of the client's end");
-        // Without a reply: the call may never end.
+        // The slot must be freed although no reply was sent, because the deferred call might never finish.
         fixture.wait_for_connections(0);
         deferred.send(Reply::xml("to no client"));
     }
@@ -175,7 +175,8 @@ fn a_client_that_left_keeps_its_slot_until_its_deferred_reply_is_sent() {
     client.send(post("later"));
     let deferred = fixture.deferred();
     drop(client);
-    // A call in the service must keep its slot, because the slots bound the number of such calls.
+    // The slot stays occupied while the service handles the call, because the slots limit the number of concurrent
+    // calls.
     thread::sleep(SHORT);
     assert_eq!(fixture.server.connections(), 1);
     deferred.send(Reply::xml("to no client"));

@@ -7,7 +7,8 @@ fn limited_to(max_connections: usize) -> Options {
 }
 
 impl Fixture {
-    /// A client that was served although the server is full. While all other connections are busy, none can be evicted.
+    /// Connects to a full server, and retries until the client is served. An attempt fails while all other connections
+    /// are busy, because none can be evicted then.
     fn connect_and_evict(&self) -> Client {
         let mut served = None;
         wait_until("room", || {
@@ -20,7 +21,8 @@ impl Fixture {
         served.unwrap()
     }
 
-    /// Waits for parked connections: a client has its reply just before its connection is parked, and so evictable.
+    /// Waits until `count` connections are parked. Only parked connections can be evicted, and a client receives its
+    /// reply slightly before its connection is parked.
     fn wait_for_parked(&self, count: usize) {
         wait_until(&format!("{count} connections that wait"), || self.server.poller.parked() == count);
     }
@@ -109,7 +111,7 @@ fn peers_get_reserved_slots_and_keep_them() {
     let running: Vec<_> = (0..32).map(|_| fixture.connect_and_wait()).collect();
     let mut node = fixture.connect();
     assert_eq!(node.call("from a node").0, 200);
-    // Any other client gets one response.
+    // A client that is not a peer gets only one response in a reserved slot.
     for _ in 0..3 {
         let mut client = fixture.connect();
         client.send(post("hello"));
@@ -130,7 +132,7 @@ fn peers_get_reserved_slots_and_keep_them() {
 
 #[test]
 fn a_client_that_sends_too_slowly_is_refused() {
-    // The deadlines are far away.
+    // All other deadlines are long, so only `slow_grace` can cause the timeout.
     let fixture = open(Options { slow_grace: SHORT, ..long_deadlines() });
     for (begin, status) in
         [("GET / HTTP/1.1\r\nX: ", 408), ("POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5000\r\n\r\n", 408)]
@@ -147,6 +149,6 @@ fn a_client_that_reads_too_slowly_is_dropped() {
     let fixture = open(Options { slow_grace: SHORT, ..long_deadlines() });
     let mut client = fixture.connect();
     client.send(post("large"));
-    // The few bytes that fit into the socket buffers earn the client some seconds at most.
+    // The bytes that fit into the socket buffers extend the client's deadline by a few seconds at most.
     fixture.wait_for_connections(0);
 }

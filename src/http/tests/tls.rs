@@ -143,7 +143,8 @@ fn shutdown_sends_close_notify() {
     assert_eq!(read_response(&mut idle).0, 200);
     busy.write_all(post("wait").as_bytes()).unwrap();
     fixture.entered.recv().unwrap();
-    // In one TLS record, which the session already holds when the server reads the first call.
+    // Send both calls in one TLS record, so that the later call is already buffered in the session when the server
+    // reads the earlier one.
     busy.write_all([post("second"), post("third")].concat().as_bytes()).unwrap();
     thread::scope(|scope| {
         let closing = scope.spawn(|| fixture.server.close(TIMEOUT));
@@ -228,7 +229,7 @@ fn tls_file_errors_name_the_file_and_the_cause() {
     assert!(authority.to_string().contains(key.to_str().unwrap()), "{authority}");
 }
 
-/// OpenSSL creates such a certificate when it signs without extensions.
+/// OpenSSL creates an X.509 version 1 certificate when it signs without extensions.
 #[test]
 fn version_1_certificate_is_refused_with_advice() {
     let made = |name: &str| synod_testkit::root().join("tests/data/certificates").join(name);
