@@ -9,7 +9,8 @@ const BUCKETS: usize = 16;
 /// Durations, counted in buckets whose bounds double.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Histogram {
-    /// For each bound, the number of durations within it and above the bound before.
+    /// The count of each bucket. A bucket counts the durations above the previous bucket's bound, up to and including
+    /// its own.
     buckets: [u64; BUCKETS],
     count: u64,
     sum: Duration,
@@ -25,7 +26,7 @@ impl Histogram {
         self.sum = self.sum.saturating_add(duration);
     }
 
-    /// For each bound in seconds, the number of durations within it.
+    /// Yields each bucket's upper bound in seconds, with the number of durations up to that bound.
     pub fn cumulative(&self) -> impl Iterator<Item = (f64, u64)> + '_ {
         let mut sum = 0;
         self.buckets.iter().enumerate().map(move |(bucket, count)| {

@@ -4,7 +4,7 @@
 pub const TOO_OLD: &str = "X.509 version 1 certificates cannot name a host, so version 3 is required: sign it again with 'openssl \
          x509 -req -extfile FILE', where FILE has the line 'subjectAltName = DNS:HOST' or 'subjectAltName = IP:ADDRESS'";
 
-/// Pairs: the first line of a PEM file in an unsuitable form, and the advice for the operator.
+/// A list of unsupported PEM formats. Each pair holds the format's first line and the advice for the operator.
 type Forms = &'static [(&'static str, &'static str)];
 
 const KEYS: Forms = &[

@@ -9,7 +9,8 @@ pub use std::{thread, thread_local};
 
 pub use parking_lot::{Condvar, Mutex, MutexGuard};
 
-/// Whether a deliberate race is enabled here: literally `false`, except in `tests/threads`, which must find it.
+/// Whether the named deliberate race condition is enabled. Always `false` here. `tests/threads` defines its own
+/// version, to check that its tests detect each race.
 #[macro_export]
 macro_rules! race {
     ($name:ident) => {

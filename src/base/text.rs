@@ -69,7 +69,8 @@ pub fn stream<R: BufRead>(source: R) -> impl BufRead {
     }
 }
 
-/// Refuses a large file without reading it. Pipes and devices have no size, so [`read_bytes`] counts too.
+/// Opens a file, and refuses it without reading if it exceeds `max_bytes`. Pipes and devices report no size, so
+/// [`read_bytes`] enforces the limit again.
 fn open(path: &Path, max_bytes: u64) -> io::Result<File> {
     let file = File::open(path)?;
     if file.metadata().is_ok_and(|metadata| metadata.len() > max_bytes) { Err(too_large(max_bytes)) } else { Ok(file) }
@@ -83,7 +84,8 @@ fn read_bytes(source: impl Read, max_bytes: u64) -> io::Result<Vec<u8>> {
         return Err(too_large(max_bytes));
     }
     read?;
-    // Concatenated files, such as a certificate chain, have a byte order mark at the start of each.
+    // Remove a byte order mark from the start of any line. Concatenated files, such as a certificate chain, can contain
+    // several.
     let (mut from, mut to) = (0, 0);
     while from < bytes.len() {
         let rest = &bytes[from..];
@@ -110,7 +112,7 @@ struct Decoder<R> {
     text: Vec<u8>,
     /// How much of `text` the caller has taken.
     consumed: usize,
-    /// The line in which `text` ends. Only UTF-16 needs it, for its errors.
+    /// The line number at the end of `text`. It is needed only for UTF-16 error messages.
     line: usize,
     is_after_cr: bool,
     state: State,
@@ -195,7 +197,8 @@ impl<R: BufRead> Decoder<R> {
         });
     }
 
-    /// Drops a byte order mark. UTF-16 without one is recognized by an ASCII character at its start.
+    /// Detects the encoding, and drops the byte order mark. UTF-16 without a mark is recognized if its first character
+    /// is ASCII.
     fn detect_encoding(&mut self) {
         let (little, big) = (Encoding::Utf16(u16::from_le_bytes), Encoding::Utf16(u16::from_be_bytes));
         let (encoding, mark_bytes) = match self.raw[..] {
@@ -214,13 +217,13 @@ impl<R: BufRead> Decoder<R> {
     /// Decodes the complete characters in `raw`, up to the first invalid one.
     fn decode_utf16(&mut self, unit: fn([u8; 2]) -> u16) {
         let units = match self.raw.as_chunks::<2>().0 {
-            // The second half of a surrogate pair is in the next chunk.
+            // Keep a trailing high surrogate for later, because the second half of its pair is in the next chunk.
             [complete @ .., last] if (0xd800..0xdc00).contains(&unit(*last)) => complete,
             units => units,
         };
         let decoded_bytes = units.len() * 2;
         for decoded in char::decode_utf16(units.iter().copied().map(unit)) {
-            // UTF-32 decodes to a NUL after each ASCII character.
+            // Reject NUL too. It indicates UTF-32, which decodes as UTF-16 with a NUL after each ASCII character.
             let Some(character) = decoded.ok().filter(|character| *character != '\0') else {
                 self.state = State::InvalidUtf16;
                 return;

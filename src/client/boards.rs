@@ -65,7 +65,8 @@ impl Client {
         })
     }
 
-    /// Watches the changes after a revision. To miss none, call [`Client::revision`] before [`Client::posts`].
+    /// Watches the board for changes after a revision. To miss no change, get the revision from [`Client::revision`]
+    /// before listing with [`Client::posts`].
     pub fn watch_posts(&self, revision: u64) -> Watch<PostEvent> {
         Watch::new(self, revision, |caller, position, wait_ms| {
             let watched = caller.call::<strong::Watch, _>(Effect::Read, |_| (position, wait_ms))?;

@@ -37,7 +37,8 @@ struct Cluster {
     calling: Calling,
     expected: Arc<ExpectedCluster>,
     clients: Mutex<BTreeMap<String, node::Client>>,
-    /// Request IDs must increase, so each concurrent call uses its own fork of `root`, and returns it to `idle`.
+    /// The source of request ID sequences. IDs must increase within a sequence, so each concurrent call uses its own
+    /// fork of `root`. Forks that are not in use wait in `idle`.
     root: Mutex<Failover>,
     idle: Mutex<Vec<Failover>>,
 }
@@ -91,7 +92,8 @@ impl Client {
         Caller { cluster: Arc::clone(&self.cluster), failover: self.cluster.idle.lock().pop(), is_reusable: true }
     }
 
-    /// Creates a request ID sequence that is never reused, because the cluster identifies a lock holder by it.
+    /// Creates a request ID sequence that no other call will reuse. A lock needs this, because the cluster identifies
+    /// the holder by its sequence.
     pub(crate) fn unique_caller(&self) -> Caller {
         Caller { cluster: Arc::clone(&self.cluster), failover: None, is_reusable: false }
     }
@@ -152,10 +154,10 @@ impl Cluster {
     }
 }
 
-/// A request ID sequence, which makes one call at a time.
+/// A handle that owns one request ID sequence, and therefore makes only one call at a time.
 pub(crate) struct Caller {
     cluster: Arc<Cluster>,
-    /// `None` until the first call forks one.
+    /// The retry state; `None` until the first call forks it from the client's root.
     failover: Option<Failover>,
     is_reusable: bool,
 }

@@ -9,11 +9,12 @@ use synod_base::warn;
 /// The name of the header.
 pub const HEADER: &str = "Synod-Cluster";
 
-/// The cluster that a group of clients is pinned to: the first one that responds with an ID. It never changes.
+/// The ID of the cluster that a group of clients is pinned to. The first response that carries a cluster ID sets it,
+/// and it never changes.
 #[derive(Debug, Default)]
 pub struct ExpectedCluster {
     id: OnceLock<String>,
-    /// The addresses that were reported for belonging to another cluster.
+    /// The addresses for which a wrong-cluster warning has already been logged.
     reported: Mutex<BTreeSet<String>>,
 }
 
@@ -23,7 +24,8 @@ impl ExpectedCluster {
         self.id.get().map(String::as_str)
     }
 
-    /// Records the ID in a response. Logs a warning the first time that an address responds with another one.
+    /// Records the cluster ID from a response. Logs one warning per address that responds with a different ID than
+    /// expected.
     pub(crate) fn observe(&self, address: &str, id: &str) {
         let expected = self.id.get_or_init(|| id.to_owned());
         if expected != id && self.reported.lock().insert(address.to_owned()) {

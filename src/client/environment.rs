@@ -26,8 +26,8 @@ pub(crate) fn variable(name: &str) -> Result<Option<String>, String> {
     }
 }
 
-/// This process's fencing token, if it runs under a lock. An invalid token is an error, because no write would be
-/// fenced.
+/// This process's fencing token, if it runs under a lock. An invalid token is an error, because ignoring it would leave
+/// all writes unfenced.
 pub fn fence() -> Result<Option<Fence>, String> {
     let Some(text) = variable(TOKEN)? else { return Ok(None) };
     let invalid = |_| format!("invalid {TOKEN}: expected a number, got '{}'", text.escape_debug());

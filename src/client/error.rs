@@ -83,8 +83,8 @@ impl Error {
         self.fault_code
     }
 
-    /// The request ID of a write with an unknown outcome, for the shell's `outcome`. A failed lock acquisition may have
-    /// none.
+    /// The request ID of a write whose outcome is unknown. The shell's `outcome` command looks the write up by this ID.
+    /// A failed lock acquisition may have no request ID.
     #[must_use]
     pub fn request_id(&self) -> Option<&str> {
         self.request_id.as_deref()

@@ -27,7 +27,8 @@ use crate::hedge::{self, Watchdog};
 use crate::monitored::{self, Monitored};
 use crate::node::{CallError, Client, decode};
 
-/// The deadline of one attempt at one node, for instance while there is no leader: several election times.
+/// The deadline of one attempt at one node. It covers several elections, so a node without a leader has time to get
+/// one.
 pub const ATTEMPT: Duration = Duration::from_secs(2);
 /// The response timeout of one attempt.
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(6);
@@ -37,7 +38,8 @@ pub const DEADLINE: Duration = ATTEMPT.saturating_mul(5);
 /// The pause after all nodes have failed.
 pub(crate) const PAUSE: Duration = Duration::from_millis(50);
 
-/// Rejections by the state machine itself. They determine a write's outcome even if an earlier attempt was indefinite.
+/// The faults that the state machine itself returns. Such a fault is the write's final outcome, even if an earlier
+/// attempt left the outcome unknown.
 const DEFINITE: [FaultKind; 9] = [COMPARE, EXISTS, FENCED, FULL, NOT_FOUND, NOT_HOLDER, REUSED, TOO_LARGE, BAD_OPTION];
 
 /// An address at which the cluster can be called.
@@ -148,7 +150,7 @@ impl Failover {
         *self.endpoints.write() = endpoints;
     }
 
-    /// Stops sharing the endpoints. Existing forks keep them, and this client has none.
+    /// Clears this client's endpoints, without affecting its existing forks.
     pub fn detach(&mut self) {
         self.endpoints = Arc::default();
     }
@@ -219,8 +221,8 @@ impl Failover {
     /// is cut off reports no changes.
     pub fn find_current_node(&mut self, keep_waiting: KeepWaiting<'_>) -> Result<(), Failure> {
         self.read::<_, IgnoredAny>(hedge::PROBE, |options| (options,), keep_waiting)?;
-        // The watch must poll the node that served this read, so stop preferring the Unix socket if it was another
-        // node.
+        // The watch must poll the node that served this read. If that was not the node on the Unix socket, stop
+        // preferring the socket.
         self.prefers_first &= self.at.is_multiple_of(self.count());
         Ok(())
     }
@@ -261,8 +263,8 @@ impl Failover {
         let is_responsive = |endpoint: &Endpoint| !endpoint.monitor.as_ref().is_some_and(Monitored::is_hung);
         self.at += self.rotation().iter().position(is_responsive).unwrap_or(0);
         let (mut in_doubt, mut refusal): (Option<Attempt>, Option<Attempt>) = (None, None);
-        // For this pass over the endpoints: a rejection by another cluster's node, and whether a node of the expected
-        // cluster may be up.
+        // These two variables describe the current pass over the endpoints. `foreign` holds a rejection by a node of
+        // another cluster. `is_up` is whether any node of the expected cluster may be running.
         let (mut foreign, mut is_up): (Option<Attempt>, bool) = (None, false);
         for tried in 1.. {
             let endpoints = self.rotation();
@@ -285,7 +287,8 @@ impl Failover {
             self.failed_attempts += u64::from(verdict != Verdict::Final);
             match verdict {
                 Verdict::OtherCluster => foreign = Some(attempt),
-                // The local node's rejection is more informative than a 401 from a node that does not know the caller.
+                // Only the local node can authenticate a Unix socket caller, so other nodes respond with 401. Report
+                // the local node's earlier rejection instead, which is more informative.
                 Verdict::Final if self.prefers_first && matches!(attempt.error, CallError::Status(401)) => {
                     return Err(match (refusal, foreign) {
                         (None, Some(foreign)) => Failure::Final(foreign),
@@ -335,7 +338,8 @@ impl Failover {
 /// The endpoints and the current index, saved by [`Failover::pin`].
 pub struct Pinned(Arc<RwLock<Vec<Endpoint>>>, usize);
 
-/// One attempt, which stores its own result. It erases the call's types, so that the retry loop is compiled once.
+/// A callback that makes one attempt and stores the result itself. This hides the call's types from the retry loop, so
+/// the loop is compiled only once.
 type SendCall<'a> = dyn FnMut(&Client, &mut dyn FnMut() -> bool) -> Result<(), CallError> + 'a;
 
 /// Whether a node has responded, and declined the call.
@@ -363,9 +367,10 @@ fn classify(error: &CallError, effect: Effect, was_in_doubt: bool) -> Verdict {
         // A lab restart deletes the request IDs too, so a retry would be applied again.
         Some(RESTARTED) if effect != Effect::Read => Verdict::Final,
         Some(RESTARTED) => Verdict::NoEffect,
-        // The write was applied, and no node has its result.
+        // The write was applied, but its result has been evicted, so a retry cannot get it either.
         Some(RESULT_EVICTED) => Verdict::Final,
-        // Only a chosen value settles a proposal.
+        // An earlier attempt may still get its value chosen, so the proposal stays in doubt until a node reports the
+        // chosen value.
         _ if was_in_doubt && effect == Effect::Proposal => Verdict::InDoubt,
         kind if was_in_doubt && !kind.is_some_and(|kind| DEFINITE.contains(&kind)) => Verdict::InDoubt,
         _ => Verdict::Final,

@@ -1,4 +1,5 @@
-//! Hedged requests: a slow node is not awaited while another one responds (Dean and Barroso, "The Tail at Scale", 2013).
+//! Hedged requests: if a node is slow, the client also calls another node and uses the first response (Dean and
+//! Barroso, "The Tail at Scale", 2013).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
@@ -106,10 +107,10 @@ impl<T: DeserializeOwned + Send + 'static> Iterator for Hedged<T> {
     }
 }
 
-/// Finds out, while a call is pending, whether its node is hung or cut off.
+/// Detects whether the node that serves a pending call is hung or partitioned.
 ///
-/// It hedges a [`PROBE`] instead of the call. So a long poll or a large write at a healthy node is never repeated, and
-/// neither is a call that is slow because the whole cluster is.
+/// The watchdog sends a hedged [`PROBE`] instead of repeating the call itself. So a call is never repeated merely
+/// because it is slow, as with a long poll, a large write or an overloaded cluster.
 pub(crate) struct Watchdog {
     /// The node serving the call, followed by the others.
     nodes: Vec<Client>,

@@ -19,7 +19,7 @@ const CLOCK_CHECK: Duration = Duration::from_millis(100);
 /// The minimum deadline of an attempt.
 pub const SHORTEST_ATTEMPT: Duration = Duration::from_millis(100);
 
-// `Instant` stops during a suspension on both Linux and macOS.
+// The lease clock must keep running while the machine is suspended. `Instant` does not, on either Linux or macOS.
 #[cfg(target_os = "linux")]
 const CLOCK: ClockId = ClockId::Boottime;
 #[cfg(not(target_os = "linux"))]
@@ -74,7 +74,7 @@ struct State {
 }
 
 impl Lease {
-    /// `renewed_at` is [`now`] before the call that has granted or renewed it.
+    /// Creates a lease. `renewed_at` is the value of [`now`] just before the call that granted or renewed the lease.
     #[must_use]
     pub const fn new(ttl: Duration, renewed_at: Duration) -> Self {
         let state = Mutex::new(State { renewed_at, why_lost: None, is_stopped: false });
@@ -144,7 +144,7 @@ impl Renewer {
         Ok(Self { lease, thread: Some(thread.map_err(failed)?) })
     }
 
-    /// Stops the thread, and returns whether it had not been stopped before.
+    /// Stops the renewal thread. Returns `false` if it was already stopped.
     pub(crate) fn stop(&mut self) -> bool {
         self.lease.stop();
         self.thread.take().map(JoinHandle::join).is_some()

@@ -43,7 +43,7 @@ mod transaction;
 mod value;
 mod watch;
 
-// For the server and the program.
+// The hidden modules below are public only for use by the server and the `synod` program.
 #[doc(hidden)]
 pub mod cluster_id;
 #[doc(hidden)]

@@ -70,7 +70,8 @@ impl Waiter for Pending {
         match self.grant.renew(&mut self.caller, attempt, &mut |_| true) {
             Ok(()) => Ok(true),
             Err(error) if error.kind() == ErrorKind::Expired => Ok(false),
-            // The lock stays granted until its TTL expires.
+            // The cluster is unreachable, so the grant can be neither confirmed nor released. It may stay in effect
+            // until its TTL expires.
             Err(error) if error.kind() == ErrorKind::Unavailable => {
                 Err(Error::new(ErrorKind::OutcomeUnknown, format_args!("cannot confirm the grant: {error}")))
             }

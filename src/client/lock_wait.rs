@@ -15,7 +15,8 @@ pub const WAITER_TTL: Duration = Duration::from_secs(5);
 /// How long one call waits for the lock.
 const POLL: Duration = Duration::from_secs(1);
 
-/// The calls of one owner for one lock. `attempt` is the per-node deadline.
+/// The cluster calls that [`acquire`] makes for one owner and one lock. In each call, `attempt` is the per-node
+/// deadline.
 pub trait Waiter {
     type Error;
 
@@ -36,12 +37,13 @@ pub fn acquire<W: Waiter>(waiter: &mut W, ttl: Duration, wait: Duration) -> Resu
     let (first_ttl, began) = (ttl.min(WAITER_TTL), Instant::now());
     loop {
         let left = wait.saturating_sub(began.elapsed());
-        // A request that does not wait also leaves the queue.
+        // When no time is left, send a last request with a queue TTL of zero, which removes this waiter from the queue.
         let (queued, attempt) =
             if left.is_zero() { (Duration::ZERO, ATTEMPT) } else { (WAITER_TTL, left.clamp(SHORTEST_ATTEMPT, POLL)) };
         let answer = waiter.request(first_ttl, queued, attempt)?;
         if let Some(token) = answer.token.filter(|_| answer.granted) {
-            // The grant's age is unknown until it is renewed.
+            // The lock may have been granted some time ago, so count the lease from the renewal below instead of from
+            // the grant.
             let renewed_at = lease::now();
             if waiter.confirm(token, lease::attempt_within(first_ttl))? {
                 return Ok(Some((token, Lease::new(ttl, renewed_at))));

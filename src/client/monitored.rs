@@ -1,8 +1,9 @@
 //! A client that stops waiting for a hung node.
 //!
-//! A stopped process still accepts connections, so only a timeout reveals it. While a call is pending, the node is pinged with a
-//! method that needs neither its disk nor its peers. A node that responds to pings gets the whole timeout. One that does
-//! not counts as hung until it does, so it delays only the first call.
+//! A stopped process still accepts connections, so only a timeout reveals that it hangs. While a call is pending, the
+//! client pings the node with a method that needs neither disk nor peers. If the node responds to pings, the call gets
+//! its whole timeout. Otherwise the node counts as hung until it responds again, so only the first call to it is
+//! delayed.
 
 use std::sync::Arc;
 use std::thread;
@@ -70,7 +71,8 @@ impl Monitored {
         if pinged.is_some() {
             return;
         }
-        // Finding a specific node behind a load balancer may take longer than the ping timeout.
+        // Ping whichever node responds at this address. Reaching a specific node behind a load balancer could take
+        // longer than the ping timeout.
         let (client, shared) = (self.client.only(None), Arc::downgrade(&self.pinged));
         let pinging = thread::Builder::new().name("ping".to_owned()).spawn(move || {
             while shared.strong_count() > 0

@@ -47,8 +47,8 @@ pub const PEER_TIMEOUT: Duration = Duration::from_secs(5);
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// ureq's connect timeout includes the TLS handshake, which makes up to three round trips of 500 ms.
 const TLS_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Shorter than the server's idle timeout, so that the server seldom closes a pooled connection that is about to be
-/// used.
+/// How long an idle connection stays in the pool. This is shorter than the server's idle timeout, so the server seldom
+/// closes a connection just as the client reuses it.
 const MAX_IDLE: Duration = Duration::from_secs(30);
 /// The path of the XML-RPC endpoint.
 const RPC2: &str = "/RPC2";
@@ -348,8 +348,8 @@ impl Client {
         Self { expected: Some((address.into(), Arc::clone(cluster))), ..Self::calling(address, calling) }
     }
 
-    /// A client that shares these connections, and whose requests only `node` executes; with `None`, any node at the
-    /// address.
+    /// Returns a client that shares this client's connections, and whose requests only `node` may execute. With `None`,
+    /// any node at the address may execute them.
     #[doc(hidden)]
     #[must_use]
     pub fn only(&self, node: Option<NodeId>) -> Self {
@@ -373,8 +373,8 @@ impl Client {
         Self { traffic, ..self }
     }
 
-    /// Calls a method with a tuple of parameters. The client sends the call only once: after a second send the result
-    /// would be that of the second call, for example a definite fault of `files.create`.
+    /// Calls a method with a tuple of parameters. The call is never resent, because the second response could hide the
+    /// first call's effect. For example, a repeated `files.create` would report that the file already exists.
     ///
     /// # Errors
     /// See [`CallError`]. Each variant documents whether the call may have taken effect.
@@ -535,7 +535,7 @@ impl Resolver for NoAddress {
     }
 }
 
-/// ureq resolves the name before every call, even on an open connection.
+/// Lets ureq use the cached addresses. ureq calls its resolver before every request, even on an open connection.
 impl Resolver for AddressCache {
     fn resolve(&self, _: &Uri, _: &Config, _: NextTimeout) -> Result<ResolvedSocketAddrs, Error> {
         let known = self.addresses().map_err(|error| {

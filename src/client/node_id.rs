@@ -16,12 +16,13 @@ pub const HEADER: &str = "Synod-Node";
 /// The HTTP status "Misdirected Request".
 pub const MISDIRECTED: u16 = 421;
 
-/// With nine nodes behind a random balancer, all attempts miss the target once in 130,000 requests.
+/// The maximum number of attempts to reach the named node. With nine nodes behind a random load balancer, only one
+/// request in 130,000 uses them all without success.
 const MAX_ATTEMPTS: usize = 100;
 /// The time after which a misdirected request is no longer resent.
 const DEADLINE: Duration = Duration::from_secs(3);
 
-/// Definite: only other nodes have received the request.
+/// The error for a request that reached only nodes other than the named one. The request had no effect.
 #[derive(Debug, thiserror::Error)]
 #[error("only other nodes respond at {address}")]
 #[non_exhaustive]
@@ -46,7 +47,8 @@ pub(crate) fn send_to(
     let (node, began) = (node.to_string(), Instant::now());
     for _ in (0..MAX_ATTEMPTS).take_while(|_| began.elapsed() < DEADLINE) {
         let response = send(Some(&node))?;
-        // Dropping a response with an unread body closes its connection.
+        // A misdirected response is dropped with its body unread. That closes its connection, so the next attempt can
+        // reach another node.
         if response.status() != MISDIRECTED {
             return Ok(response);
         }

@@ -84,7 +84,8 @@ impl AddressCache {
         }
         let mut state = self.0.state.lock();
         if state.is_due(Instant::now()) {
-            // The system's resolver blocks for many seconds if the name servers are silent.
+            // Look the name up in a separate thread, because the system's resolver blocks for many seconds if the name
+            // servers do not respond.
             let inner = Arc::clone(&self.0);
             let spawned = thread::Builder::new().name("lookup".to_owned()).spawn(move || {
                 let result = (inner.lookup)(&inner.name);

@@ -144,7 +144,8 @@ impl Transport for Plain {
         Ok(count > 0)
     }
 
-    /// Peeks without blocking: an open connection has no data between two calls.
+    /// Checks with a non-blocking peek whether a pooled connection is still usable. Between calls a healthy connection
+    /// has nothing to read.
     fn is_open(&mut self) -> bool {
         let peeked = recv(&self.stream, &mut [0_u8][..], RecvFlags::PEEK | RecvFlags::DONTWAIT);
         matches!(peeked, Err(Errno::AGAIN))

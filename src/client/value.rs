@@ -14,7 +14,7 @@ pub(crate) fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Value> {
     Ok(Value::new(&fragment.map_err(|error| Error::invalid_input(format_args!("cannot encode the value: {error}")))?))
 }
 
-/// `name` is the key or instance, for the error.
+/// Converts a stored value to `T`. `name` is the key or instance that an error message mentions.
 pub(crate) fn decode<T: DeserializeOwned>(name: &str, value: &Value) -> Result<T> {
     let decoded = from_fragment(value.as_str()).and_then(|value| from_params(vec![value], PhantomData::<(T,)>));
     let wrong =

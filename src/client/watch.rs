@@ -6,16 +6,18 @@ use std::fmt;
 use crate::client::Caller;
 use crate::{Client, ErrorKind, Result};
 
-/// The duration of a long poll. A partitioned node reports no changes, so this also bounds the delay that it causes.
+/// The duration of a long poll, in milliseconds. A partitioned node reports no changes, so this also bounds how long
+/// such a node can delay the watch.
 const POLL_MS: u32 = 1000;
 
 /// Returns the events after a position, and the next position.
 type Poll<E> = dyn FnMut(&mut Caller, &str, u32) -> Result<(VecDeque<Result<E>>, String)> + Send;
 
-/// A blocking iterator over changes, in order and each once, also across failovers.
+/// A blocking iterator over changes. It yields each change exactly once and in order, even across failovers.
 ///
-/// It can continue after [`ErrorKind::Unavailable`], and after [`ErrorKind::WrongType`], which stands for one event. It
-/// ends after any other error, such as [`ErrorKind::HistoryLost`].
+/// Iteration can continue after [`ErrorKind::Unavailable`]. It can also continue after [`ErrorKind::WrongType`], which
+/// replaces one event whose value could not be decoded. Any other error, such as [`ErrorKind::HistoryLost`], ends the
+/// iteration.
 #[must_use = "a watch makes no call until it is iterated"]
 pub struct Watch<E> {
     caller: Caller,

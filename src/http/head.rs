@@ -121,9 +121,9 @@ impl Head {
 
 /// Refuses cross-site and DNS rebinding requests from a browser on this machine or network.
 ///
-/// A page can make its browser POST here, but it cannot hide its `Origin`. A page whose name was rebound to this
-/// server's address sends that name: as `Host`, or in the request's target, which then counts instead of `Host` (RFC
-/// 9112, 3.2.2). So all that is `named` there must be this server, and an `Origin` must match all of it. Neither check
+/// A web page can make its browser POST to this server, but it cannot hide its `Origin`. A page whose host name was
+/// rebound to this server's address sends that name, either as `Host` or in the request target (RFC 9112, 3.2.2).
+/// `named` holds these two host names. Each must name this server, and an `Origin` must match both. Neither check
 /// affects other clients: they send no `Origin`, and call the server by address or by a name that the options allow.
 fn guard_against_browsers(
     method: &Method,

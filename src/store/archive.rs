@@ -31,7 +31,8 @@ use super::schema::{Table, as_bits, as_int, as_text, bits, int, text};
 /// The index of `archive` by instance name.
 pub(super) const NAMES: &str = "archive_names";
 
-/// The most names that are only in memory. Adding them to `archive_names` writes at most as many pages.
+/// The maximum number of instance names that wait in memory for insertion into `archive_names`. This also bounds the
+/// number of pages that one bulk insert writes.
 const MAX_UNINDEXED: u64 = 2048;
 
 /// Archives a value, after first moving any rows of the table `decided` to the archive. The fields are instance,
@@ -79,7 +80,7 @@ pub(super) fn remove_votes(writer: &mut Writer<'_>, instance: &str) -> rusqlite:
     Ok(())
 }
 
-/// Adds the newest names to `archive_names`.
+/// Inserts the instance names that are still only in memory into `archive_names`.
 pub(super) fn index(connection: &Connection, changes: &mut Changes) -> rusqlite::Result<()> {
     let insert =
         "INSERT OR IGNORE INTO archive_names SELECT instance, seq FROM archive WHERE seq > ?1 ORDER BY instance";
@@ -124,7 +125,8 @@ pub(super) fn read_cursor(row: &[ValueRef<'_>], durable: &mut Durable) -> Option
     Some(())
 }
 
-/// Adds a row of `archive` to the catalog; `None` if it is not valid. It supersedes other state of its instance.
+/// Adds a row of `archive` to the catalog, and drops any other state of its instance. Returns `None` if the row is
+/// invalid.
 pub(super) fn read_row(row: &[ValueRef<'_>], catalog: &mut Catalog, durable: &mut Durable) -> Option<()> {
     let &[number, instance, ballot, ValueRef::Text(value), ValueRef::Text(_)] = row else { return None };
     let (number, instance) = (u64::try_from(as_int(number)?).ok()?, as_text(instance)?);
@@ -138,7 +140,7 @@ pub(super) fn read_row(row: &[ValueRef<'_>], catalog: &mut Catalog, durable: &mu
     Some(())
 }
 
-/// Reads `archive_names`, and returns the catalog to which the rows of `archive` are then added.
+/// Reads `archive_names` into a new catalog. The caller then adds the rows of `archive` to that catalog.
 pub(super) fn read_names(connection: &Connection) -> rusqlite::Result<Catalog> {
     let mut statement = connection.prepare("SELECT instance, seq FROM archive_names")?;
     let (mut rows, mut previous, mut catalog) = (statement.query([])?, Vec::new(), Catalog::default());
@@ -161,7 +163,8 @@ pub(super) fn rebuild_names(writer: &mut Writer<'_>) -> rusqlite::Result<Catalog
     connection.execute_batch(
         "DELETE FROM archive_names; INSERT OR IGNORE INTO archive_names SELECT instance, seq FROM archive ORDER BY seq",
     )?;
-    // A stale page can bring back an instance that has been learned again.
+    // Delete duplicate rows. They arise when a stale page brings back the old row of an instance that the node has
+    // since archived again.
     let mut duplicates = connection.prepare("SELECT seq FROM archive EXCEPT SELECT seq FROM archive_names")?;
     let duplicates: Vec<i64> = duplicates.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?;
     duplicates.into_iter().try_for_each(|number| writer.remove(Table::Archive, &[int(number)]))?;

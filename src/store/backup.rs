@@ -45,7 +45,7 @@ const MAGIC: [u8; 7] = *b"synodBK";
 #[doc(hidden)]
 pub const VERSION: u8 = 3;
 
-// The first byte of a chunk.
+// The chunk kinds. A chunk's first byte gives its kind.
 const STATE: u8 = 0;
 const LEADERLESS: u8 = 1;
 const HEAD: u8 = 2;
@@ -97,7 +97,7 @@ pub enum BackupError {
         /// The kind and location of the corruption.
         what: String,
     },
-    /// The directories are not those of a new cluster.
+    /// The target directories cannot be used for a new cluster.
     #[error("{0}; nothing was restored")]
     Directories(String),
     /// The file system returned an error.

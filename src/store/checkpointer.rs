@@ -28,7 +28,7 @@ pub(super) fn checkpoint(connection: &Connection, mode: &str) -> Outcome {
 /// The handle of the checkpoint thread.
 #[derive(Debug)]
 pub(super) struct Checkpointer {
-    /// Setting it to `None` stops the thread.
+    /// The channel for checkpoint requests. Setting this field to `None` stops the thread.
     requests: Option<SyncSender<()>>,
     outcomes: Receiver<Outcome>,
     thread: Option<JoinHandle<()>>,
@@ -51,7 +51,8 @@ impl Checkpointer {
                 }
             }
         };
-        // Without a thread the store runs all checkpoints itself. A simulation has none, to be deterministic.
+        // If there is no background thread, the store runs all checkpoints itself. A simulation starts no thread, so
+        // that it stays deterministic.
         let spawn = || thread::Builder::new().name("checkpointer".to_owned()).spawn(run).ok();
         let thread = synod_base::clock::virtual_time().is_none().then(spawn).flatten();
         Ok(Self { requests: Some(requests), outcomes, thread, is_busy: false, outcome: None })
@@ -97,7 +98,7 @@ impl Drop for Checkpointer {
 
 fn connect(file: &Path) -> rusqlite::Result<Connection> {
     let connection = open_database(file)?;
-    // The store closes its connection after this one, and runs the last checkpoint then.
+    // Skip the checkpoint on close. The store's own connection is closed later, and runs the final checkpoint.
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)?;
     Ok(connection)
 }

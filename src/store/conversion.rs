@@ -16,7 +16,7 @@ use super::{loading, recovery_tables};
 /// The tables whose columns did not change between the formats.
 const UNCHANGED_TABLES: [Table; 4] = [Table::Node, Table::Promised, Table::Accepted, Table::Decided];
 
-/// The one table whose rows had no checksum. It stores whether the node left the DHT ring.
+/// The table that stores whether the node left the DHT ring. Its rows had no checksum in the old formats.
 const LEFT: &str = "overlay_left";
 
 /// Copies everything from the old database into a new, empty one.
@@ -37,7 +37,7 @@ pub(super) fn convert(old: &Connection, new: &Connection, found: i64) -> rusqlit
     }
     is_used |= convert_log(old, new, found)? > 0;
     is_used |= convert_snapshot(old, &mut writer, found)?;
-    // After the log and the snapshot, because the row records where they end.
+    // Convert `log_epoch` after the log and the snapshot, because its row records the slot at which the log ends.
     convert_table(old, &mut writer, Table::LogEpoch, found)?;
     let proven: Option<bool> = new.query_row("SELECT proven FROM log_epoch", [], |row| row.get(0)).optional()?;
     let committed: Option<i64> = old.query_row("SELECT slot FROM log_committed", [], |row| row.get(0)).optional()?;
@@ -133,7 +133,7 @@ fn convert_table(old: &Connection, writer: &mut Writer<'_>, table: Table, found:
     Ok(count)
 }
 
-/// The checksum that a row had in the old format; `None` if it cannot have had one.
+/// Computes a row's checksum as the old format did. Returns `None` if the fields are not valid in that format.
 fn old_checksum(table: Table, fields: &[ValueRef<'_>]) -> Option<u32> {
     let shown = |field: ValueRef<'_>| match field {
         ValueRef::Integer(number) => Some(number.to_string()),
@@ -148,7 +148,7 @@ fn old_checksum(table: Table, fields: &[ValueRef<'_>]) -> Option<u32> {
             vec![shown(promised)?, shown(accepted)?, flag(proven)?]
         }
         (Table::Decided, [_, rest @ ..]) => rest.iter().map(|field| shown(*field)).collect::<Option<_>>()?,
-        // The overlays' keys.
+        // A row of the overlay's key-value table.
         (Table::Protocol(_), &[namespace, key, counter, node, value]) => {
             let (kind, value) = match value {
                 ValueRef::Null => ("removed", String::new()),

@@ -35,14 +35,15 @@ enum Case {
     Insensitive,
 }
 
-/// The temporary name of every file. Sharing one name keeps one block of a large directory in the cache.
+/// The temporary name under which every decided file is first written. Reusing one name touches the same directory
+/// block each time, so that block stays cached even in a large directory.
 const TEMPORARY: &str = ".next.txt.new";
 /// A temporary file for [`Case::of`]. No instance has this name.
 const PROBE: &str = ".case-probe";
 
 impl Case {
-    /// Creates a file and looks it up in upper case. A full disk must not stop a node, so the platform's default
-    /// applies if the file cannot be created.
+    /// Detects whether the directory is case-sensitive, by creating a file and looking it up in upper case. If the file
+    /// cannot be created, this assumes the platform's default, because a full disk must not stop a node.
     fn of(dir: &Path) -> Self {
         let probe = dir.join(PROBE);
         let is_insensitive = match File::create(&probe) {
@@ -96,7 +97,8 @@ impl Line {
 }
 
 pub(super) fn push_escaped(line: &mut String, mut text: &str) {
-    // Without an early exit this is vectorised. The controls beyond ASCII begin with 0xC2.
+    // A quick test for control characters. It uses `fold` instead of `any` so that the compiler can vectorise it. In
+    // UTF-8, the non-ASCII control characters begin with 0xC2.
     let may_have_control = text.bytes().fold(false, |found, byte| found | byte.is_ascii_control() | (byte == 0xC2));
     while may_have_control && let Some((at, control)) = text.char_indices().find(|(_, char)| char.is_control()) {
         line.push_str(&text[..at]);
@@ -192,7 +194,7 @@ pub struct Rebuild {
     files: DecidedFiles,
     archive: Option<Arc<dyn Source>>,
     unchecked: Option<ReadDir>,
-    /// The lines without a correct file so far, by file name.
+    /// The lines whose file has not been found correct or written yet, by file name.
     missing: BTreeMap<String, Line>,
     /// The lines whose write failed. They are retried after all others.
     failed: BTreeMap<String, Line>,
@@ -229,7 +231,8 @@ impl Rebuild {
         }
     }
 
-    /// Whether the archive has the instance; assumed after a failed read.
+    /// Whether the archive contains the instance. Also `true` after a failed archive read, so that the rebuild does not
+    /// delete the instance's file by mistake.
     fn is_archived(&self, instance: &Instance) -> bool {
         self.archive.as_ref().is_some_and(|archive| archive.contains(instance) || archive.has_failed())
     }
@@ -313,7 +316,7 @@ mod tests {
         rebuild();
         if !dir.path().join("RED.TXT").exists() {
             assert_eq!(names(), ["Red.txt", "red.txt"].map(String::from).into());
-            // With this link the directory looks case-insensitive.
+            // Simulate a case-insensitive directory: this link makes the probe file visible under its upper-case name.
             let link = dir.path().join(PROBE.to_ascii_uppercase());
             std::os::unix::fs::symlink(PROBE, link).unwrap();
         }

@@ -46,8 +46,8 @@ impl Digests {
         rest.is_empty().then_some(Self(all))
     }
 
-    /// A single hash over all digests. The tables that format 5 lacks add nothing while they are empty, so an older seal
-    /// still fits its database after a migration.
+    /// A single hash over all table digests. Tables added after format 5 do not affect the hash while they are empty,
+    /// so a seal written before a migration still matches the migrated database.
     pub(super) fn combined(&self) -> u64 {
         let tables = self.0.iter().rposition(|digest| *digest != 0).unwrap_or(0).max(Table::Forgotten.index()) + 1;
         xxh3_64(&self.encode()[..8 * tables])
@@ -188,8 +188,8 @@ pub(super) struct Scan {
     pub(super) bad: Vec<Vec<Cell>>,
 }
 
-/// Reads all rows of a table and passes each intact row of this generation to `take`, which returns `None` if the
-/// content is impossible.
+/// Reads all rows of a table, and passes each intact row of this generation to `take`. If `take` returns `None`, the
+/// row counts as corrupt.
 pub(super) fn scan(
     connection: &Connection,
     table: Table,
@@ -218,17 +218,18 @@ pub(super) fn scan(
     Ok(found)
 }
 
-/// The row of `batches`: the batch counts, except the log's, and the table digests.
+/// The single row of the table `batches`. It holds the table digests, and the batch counts other than the count of log
+/// batches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Counts {
     /// The number of synced batches with records that do not belong to the replicated log.
     pub(super) single: u64,
     /// The number of batches that changed a digest but are not counted as synced batches, such as unsynced ones.
     pub(super) noted: u64,
-    /// A copy of the generation, in case the `node` row is corrupt. A node that fell back to an earlier generation
-    /// would be made to discard all its state by its peers.
+    /// A copy of the generation, in case the `node` row is corrupt. Without it the node would fall back to an earlier
+    /// generation, and its peers would then make it discard all its state.
     pub(super) generation: u64,
-    /// A copy of `followed` in the node's own row.
+    /// A copy of the `followed` flag of the `node` row, in case that row is corrupt.
     pub(super) followed: bool,
     pub(super) digests: Digests,
 }

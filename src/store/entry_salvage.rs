@@ -34,9 +34,10 @@ const HEADER_BYTES: usize = 24;
 const NOOP_LENGTH: u32 = u32::MAX;
 const MEMBERS_FLAG: u32 = 1 << 31;
 
-/// How many entries are hashed to confirm one; all but the last may have a corrupt hash.
+/// The maximum number of consecutive entries that are hashed to verify the first of them. One matching stored hash is
+/// enough, so the hashes before it may be corrupt.
 const LOOKAHEAD: usize = 4;
-/// How many bytes a scan may decode and hash per byte of the row.
+/// Limits the work of a scan: it may decode and hash this many bytes per byte of the row.
 const BUDGET_FACTOR: usize = 256;
 
 /// A slot and the chain hash up to it.
@@ -45,7 +46,7 @@ pub(super) type Link = (u64, u64);
 /// Consecutive verified entries.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Run {
-    /// The link before the first entry.
+    /// The slot and chain hash just before the first entry.
     pub(super) start: Link,
     pub(super) entries: Vec<Entry>,
 }
@@ -60,8 +61,9 @@ impl Run {
     }
 }
 
-/// The verified runs of a row that leads from `start` to `end`, in order. The last run ends at `end`; only it may be
-/// empty. `accepted` is the epoch that the node accepted last, if that is known.
+/// Finds the runs of verifiable entries in a corrupt log row, in slot order. `start` and `end` are the chain links
+/// before and after the row. The last run always ends at `end`, and is the only run that may be empty. `accepted` is
+/// the node's last accepted epoch, if known.
 pub(super) fn intact_runs(bytes: &[u8], start: Link, end: Link, accepted: Option<Ballot>) -> Vec<Run> {
     let (mut runs, mut last) = Scanner::new(bytes, end).scan_forward(start);
     if last.end() != end {
@@ -130,10 +132,11 @@ impl<'a> Scanner<'a> {
         (runs, run)
     }
 
-    /// Follows the chain back from the row's end, as far as it holds.
+    /// Follows the hash chain backwards from the end of the row, until an entry cannot be verified.
     fn scan_backward(mut self, start: Link) -> Run {
         let mut run = Run::empty(self.end);
-        // The entry that stores the hash of `run.start`, with its offset. Its predecessor's hash verifies it.
+        // The earliest entry found so far, with its offset. It joins `run` once the scan finds a preceding header whose
+        // hash verifies it.
         let mut pending: Option<(usize, Entry)> = None;
         for offset in (0..self.bytes.len()).rev() {
             let Some(header) = self.header(offset) else { continue };
@@ -160,7 +163,8 @@ impl<'a> Scanner<'a> {
         run
     }
 
-    /// The entry at an offset, if it follows this hash. Its own stored hash may be corrupt if a later one confirms it.
+    /// Returns the entry at `offset` if it continues the hash chain from `previous`. The entry's own stored hash may be
+    /// corrupt, provided that the stored hash of a later entry confirms the chain.
     fn verified_entry(&mut self, mut offset: usize, mut previous: u64) -> Option<Entry> {
         let mut first = None;
         for _ in 0..LOOKAHEAD {
@@ -175,7 +179,8 @@ impl<'a> Scanner<'a> {
         None
     }
 
-    /// The offset of the entry that follows this header's hash, or the end of the row after its last entry.
+    /// Searches for the entry that continues the chain from this header's hash, and returns its offset. If the header
+    /// belongs to the last entry, returns the length of the row.
     fn successor(&mut self, offset: usize, header: Header) -> Option<usize> {
         if header.hash == self.end.1 {
             return Some(self.bytes.len());

@@ -22,7 +22,7 @@ pub(super) fn io_error(path: &Path) -> impl FnOnce(io::Error) -> StoreError + us
     move |source| StoreError::Io { path, source }
 }
 
-/// Locks a directory for this process, and waits up to `timeout` for a process that is just stopping.
+/// Locks a directory for this process. Waits up to `timeout` for the lock, in case its holder is shutting down.
 pub(super) fn lock(dir: &Path, timeout: Duration) -> Result<File, StoreError> {
     let path = dir.join("lock");
     let io = |source| StoreError::Io { path: path.clone(), source };
@@ -52,7 +52,7 @@ pub fn create_directory(dir: &Path) -> io::Result<()> {
     let missing = missing_ancestors(dir);
     DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
     missing.into_iter().try_for_each(|new| match File::open(parent_dir(new)) {
-        // A parent may be writable, but not readable.
+        // A parent directory that is writable but not readable cannot be opened for syncing, so skip it.
         Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(()),
         parent => parent?.sync_all(),
     })
@@ -90,7 +90,8 @@ pub(super) fn assert_syncs_fully(connection: &Connection) {
     assert_eq!(["fullfsync", "checkpoint_fullfsync", "synchronous"].map(pragma), [1, 1, 2]);
 }
 
-/// Writes a new database and makes it durable. It has no journal, so the caller must not use an incomplete one.
+/// Creates a database file and syncs it. The file is written without a journal, so the caller must discard it if the
+/// write does not complete.
 pub(super) fn build_database(
     file: &Path,
     fill: impl FnOnce(&Connection) -> rusqlite::Result<()>,

@@ -43,7 +43,8 @@ impl Headroom {
     }
 }
 
-/// Deletes some decided files if the database could not create its own files. They are written again when there is space.
+/// Deletes some decided files if the disk has too few free inodes for the database's own files. The deleted files are
+/// written again when there is space.
 pub(super) fn reclaim_inodes(data: &Path) {
     if !Headroom::of(data).is_ok_and(|disk| disk.inodes > 0 && disk.free_inodes < INODES.0 / 4) {
         return;

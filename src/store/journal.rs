@@ -45,8 +45,11 @@ impl Journal {
         File::options().create(true).append(true).open(self.path(0))
     }
 
-    /// Truncates lines torn by a power failure. Returns the archive's number of the last value in the journal, or 0.
-    /// Values from number `end` on were learned after the start, so their lines are from a lost database.
+    /// Prepares the journal for appending after a start, and truncates lines torn by a power failure. Returns the
+    /// archive row number of the last value in the journal, or 0.
+    ///
+    /// Lines whose row number is `end` or higher are ignored. The node learned those values after this start, so such a
+    /// line was written before it lost its database.
     pub fn resume(&self, archive: &ArchiveReader, end: u64) -> io::Result<u64> {
         for age in 0..FILES {
             let text = unless_missing(fs::read(self.path(age)))?;

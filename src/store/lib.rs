@@ -82,8 +82,9 @@ use synod_protocol::durable::Durable;
 use synod_protocol::service::Services;
 use synod_protocol::types::{Instance, Value};
 
-/// Writes the state of a snapshot to disk, on any thread and ahead of the record that makes the snapshot valid. If it
-/// is not called, [`Store::write`] writes the state with the record.
+/// A function that writes a snapshot's state to disk. Any thread may call it before the snapshot's record is written;
+/// the state becomes valid only with that record. If it is not called, [`Store::write`] writes the state together with
+/// the record.
 pub type StateWriter = Arc<dyn Fn(&Services) -> Result<(), StoreError> + Send + Sync>;
 
 /// Stable storage for a node's records.

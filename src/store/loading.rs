@@ -36,7 +36,8 @@ use super::{restarts, retirements};
 pub(super) struct Finding {
     pub(super) table: &'static str,
     pub(super) what: String,
-    /// Whether the repair needs a peer. Corruption that the store repairs itself is reported once.
+    /// Whether the repair needs data from a peer. If not, the store repairs the corruption itself and reports it only
+    /// once.
     pub(super) needs_peer: bool,
 }
 
@@ -75,8 +76,8 @@ pub(super) struct Inspection {
     pub(super) parts: BTreeSet<Part>,
     pub(super) tables: Vec<TableScan>,
     pub(super) log: log_scan::LogScan,
-    /// The number of synced log batches, from the database or the seal, whichever is higher. `counts` is merged
-    /// likewise.
+    /// The number of synced log batches: the higher of the database's count and the seal's count. The `counts` field
+    /// also takes the higher values.
     pub(super) batches: u64,
     pub(super) counts: Counts,
     epochs: Epochs,
@@ -93,12 +94,13 @@ pub(super) struct Inspection {
 struct Expected {
     /// The digests that the tables should have.
     digests: Digests,
-    /// The end of the log according to the seal, if the seal counts the same synced batches as the database, or exceeds
-    /// it only in log batches.
+    /// The end of the log according to the seal. Set only if the seal is up to date: it counts the same synced batches
+    /// as the database, or more log batches.
     log_end: Option<(u64, u64)>,
-    /// The reason why no part of the state can be trusted, if so.
+    /// Set if no part of the state can be trusted; holds the reason.
     all_lost_reason: Option<String>,
-    /// How many synced log batches are missing that may have held more than entries, such as a promise.
+    /// The number of synced log batches that the seal counts but the database lacks. They may have held a promise as
+    /// well as entries.
     missing_log_batches: u64,
     is_row_wrong: bool,
 }
@@ -110,7 +112,8 @@ impl Expected {
             line.log >= log && line.single >= counts.single && noted >= counts.noted
         };
         let state = line.and_then(|line| line.state.filter(|state| newer(line, state.noted)));
-        // An unsynced batch outdates the seal's digest, but never moves the end of the log.
+        // After an unsynced batch the seal's digest is out of date. Its end of the log is still valid, because only
+        // synced batches change the log.
         let has_same_batches = |line: &&SealRecord| row.is_some_and(|row| (line.log, line.single) == (log, row.single));
         let mut expected = Self {
             digests: row.map_or(*found, |row| row.digests),
@@ -120,7 +123,7 @@ impl Expected {
             is_row_wrong: row.is_none_or(|row| row.digests != *found),
         };
         if let Some(state) = state.filter(|state| state.digest == found.combined()) {
-            // The tables match the seal, which overrides the `batches` row.
+            // The tables match the seal's digest, so they are intact even if the `batches` row disagrees.
             (expected.log_end, expected.digests) = (Some(state.end), *found);
             return expected;
         }
@@ -150,7 +153,7 @@ fn batches_lost(batches: u64) -> String {
 }
 
 impl Inspection {
-    /// Inspects the whole database, and the state in `dir` that it names.
+    /// Inspects the whole database, and the snapshot state file in `dir` that the database references.
     pub(super) fn of(
         connection: &Connection,
         dir: &Path,
@@ -159,7 +162,8 @@ impl Inspection {
     ) -> rusqlite::Result<Self> {
         let mut durable = Durable::empty();
         let row = Counts::read(connection)?;
-        // The generation only grows, so the larger of the two values is the newer one.
+        // Both the `batches` row and the `node` row store the generation. It only grows, so the larger value is the
+        // newer one.
         let mut own = row.map_or((1, false), |row| (row.generation, row.followed));
         let (mut epochs, mut snapshot, mut known_lost) = (None, None, None);
         let mut found = Digests::default();
@@ -201,8 +205,10 @@ impl Inspection {
             return Err(rusqlite::Error::ToSqlConversionFailure(error.into()));
         }
         let recovery = &mut durable.recovery;
-        // At the first start after a restore, a seal on another disk is still that of the former cluster. Directories that are
-        // restored separately get the same generation each time, but they vote only after all members have responded.
+        // At the first start after a restore, a seal on another disk may still belong to the former cluster, and must
+        // be ignored. For directories restored separately the generation does not reveal this, because every such
+        // restore produces the same one. Ignoring their seal is safe, because these nodes vote only after all members
+        // have responded.
         let is_restored = recovery.life.start == 0 && recovery.is_founded && own.0 > 1 && snapshot.is_some();
         let is_own = |line: &SealRecord| {
             line.origin.is_some_and(|(generation, _)| generation == own.0) && recovery.forgotten.is_empty()
@@ -260,8 +266,8 @@ impl Inspection {
     fn check_tables(&mut self) {
         for TableScan { table, scan, is_digest_valid } in &self.tables {
             let name = table.name();
-            // A corrupt replica of a key is dropped and fetched again from its source; the digest shows whether other
-            // rows are missing.
+            // A corrupt replica of a key needs no recovery: it is dropped, and fetched again from its source. This
+            // holds only if the digest matches, which shows that no other rows are missing.
             let is_copy = matches!(table, Table::Protocol(table) if table.is_copy) && *is_digest_valid;
             let is_repaired = is_copy || matches!(table, Table::Node | Table::Cursors);
             for key in &scan.bad {
@@ -343,7 +349,7 @@ impl Inspection {
         if self.epochs.accepted > self.epochs.promised {
             self.epochs.promised = self.epochs.accepted;
         }
-        // Without the snapshot the log is complete only if its first entry is still there.
+        // If the snapshot is corrupt, replaying the log can replace it, but only if the log still begins at slot 1.
         let is_from_beginning = found.entries.base() == 0 && found.entries.length() > 0;
         if self.is_snapshot_bad && is_from_beginning {
             let of_snapshot = self.notes.iter_mut().filter(|note| note.table == Table::Snapshot.name());
@@ -352,8 +358,9 @@ impl Inspection {
             self.epochs.proven = false;
         }
         let covered = snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);
-        // A stale page can bring back replaced entries, to which the commit index does not refer. If they continue the
-        // hash chain, only `log_epoch` distinguishes them from current ones.
+        // A stale page can bring back entries that were later replaced, and the commit index must not mark those as
+        // committed. So discard the commit index if the hash chain is broken or `log_epoch` is corrupt. Only
+        // `log_epoch` can expose stale entries that do continue the chain.
         let has_damage = |table| self.notes.iter().any(|note| note.table == table && note.needs_peer);
         self.is_committed_bad |= found.is_unlinked && has_damage("log") || has_damage(Table::LogEpoch.name());
         let committed = committed.filter(|_| !self.is_committed_bad);
@@ -386,11 +393,11 @@ impl Inspection {
     fn mark_lost(&mut self) {
         let recovery = &mut self.durable.recovery;
         recovery.forgotten.extend(&self.parts);
-        // A node that has lost data is not a new node.
+        // Mark the node as founded. Otherwise a node that has lost all its data would look like a new node.
         recovery.is_founded |= self.parts == BTreeSet::from(Part::ALL);
         if self.parts.contains(&Part::Log) {
             (self.epochs.proven, self.durable.log.proven) = (false, false);
-            // From now on the log is compared with its present end.
+            // Reset the floor to the current end of the log, so that later loads check the log against this end.
             self.epochs.floor = self.durable.log.end();
             (self.epochs.start, self.epochs.since) = (self.epochs.floor.0, self.batches);
         }
@@ -587,7 +594,8 @@ fn read_accepted(row: &[ValueRef<'_>], durable: &mut Durable) -> Option<()> {
     let own = shown.strip_suffix(INHERITED);
     let (instance, ballot): (Instance, Ballot) = (as_text(instance)?.parse().ok()?, own.unwrap_or(shown).parse().ok()?);
     let (is_inherited, value) = (own.is_some(), Value::new(as_text(value)?));
-    // The acceptance raised the promise when it was made, but it must not lower a promise made since.
+    // Replaying an acceptance also sets the promise to its ballot. Save the stored promise first, because it may be
+    // higher.
     let promised = durable.instances.get(&instance).and_then(|state| state.promised);
     durable.apply(&match is_inherited {
         true => Record::Inherit { instance: instance.clone(), ballot, value },

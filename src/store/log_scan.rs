@@ -44,9 +44,10 @@ pub(super) struct LogScan {
     pub(super) notes: Vec<String>,
     /// The corruption that the store repairs from the remaining data.
     pub(super) repaired: Vec<String>,
-    /// Whether the log may have had more entries than any source records.
+    /// Whether entries may be missing from the end of the log, beyond the end that the stored data records.
     pub(super) is_in_doubt: bool,
-    /// Whether whole rows are missing or do not fit, so that nothing links the entries before them to the rest.
+    /// Whether the hash chain is broken by a missing or mismatched row. The entries before the break then cannot be
+    /// verified against the later ones.
     pub(super) is_unlinked: bool,
     /// The highest epoch of an entry.
     pub(super) newest: Option<Ballot>,
@@ -112,8 +113,8 @@ impl Row {
         self.key.cast_unsigned()
     }
 
-    /// The entries, if they continue the chain from this hash and, in an intact row, end at the row's last slot and
-    /// hash.
+    /// Returns the row's entries if they continue the hash chain from `from`. If the row's checksum is valid, the
+    /// entries must also end at the last slot and hash that the row stores.
     fn chained_entries(&self, from: u64) -> Option<&[Entry]> {
         let entries = self.entries.as_deref()?;
         let mut previous = from;
@@ -133,7 +134,7 @@ pub(super) fn read(connection: &Connection, evidence: &Evidence<'_>) -> rusqlite
     let mut found = LogScan { batch: evidence.epochs.batch, ..LogScan::default() };
     let covered = evidence.snapshot.map_or((0, 0), |snapshot| (snapshot.slot, snapshot.hash));
     let mut begun = false;
-    // Whether rows were skipped whose end is unknown.
+    // Whether the scan has skipped a corrupt row without knowing the slot at which that row ends.
     let mut is_end_unknown = false;
     let mut statement =
         connection.prepare("SELECT first, last, before, hash, batch, crc, entries FROM log ORDER BY first")?;
@@ -149,7 +150,8 @@ pub(super) fn read(connection: &Connection, evidence: &Evidence<'_>) -> rusqlite
         }
         let (start, since) = (evidence.epochs.start, evidence.epochs.since);
         if row.is_intact && evidence.is_epoch_intact && row.last > start && row.batch < since {
-            // The row came back with a stale page; other rows may have been lost with it.
+            // This row predates the accepted epoch, so it comes from a stale page. That page may also have overwritten
+            // newer rows.
             found.repaired.push(format!("the row of entry {} is stale", row.first()));
             found.bad.push(row.key);
             found.is_in_doubt = true;
@@ -162,8 +164,8 @@ pub(super) fn read(connection: &Connection, evidence: &Evidence<'_>) -> rusqlite
                 first if is_chained && first.wrapping_sub(1) <= covered.0 => (first - 1, row.before),
                 first if is_chained || first.wrapping_sub(1) > covered.0 => covered,
                 first => {
-                    // The snapshot covers the start of this corrupt row. The next row shows how far it extended beyond
-                    // the snapshot.
+                    // This corrupt row begins inside the snapshot, so skip it. If it extended beyond the snapshot, the
+                    // next row will reveal the gap.
                     found.repaired.push(format!("the row of entry {first}"));
                     found.bad.push(row.key);
                     is_end_unknown = true;
@@ -185,7 +187,8 @@ pub(super) fn read(connection: &Connection, evidence: &Evidence<'_>) -> rusqlite
             is_end_unknown = false;
         } else if row.is_intact && row.first() > end {
             if row.first() == end + 1 && row.before != hash {
-                // One of the two rows is stale. Both agree on chosen entries, so only the later entries are dropped.
+                // This row does not continue the previous row's hash, so one of the two is stale. Committed entries are
+                // the same in every version of the log, so drop only the uncommitted entries read so far.
                 found.truncate(evidence.committed.max(covered.0));
                 found.is_in_doubt = true;
             }
@@ -204,7 +207,8 @@ pub(super) fn read(connection: &Connection, evidence: &Evidence<'_>) -> rusqlite
         } else {
             found.bad.push(row.key);
             is_end_unknown |= row.first() > end;
-            // A row that overlaps the one before came with a stale page; other rows may have been lost with it.
+            // A row that overlaps the previous row comes from a stale page. That page may also have overwritten newer
+            // rows.
             found.is_in_doubt |= row.first() <= end;
             if row.first() <= end {
                 found.repaired.push(format!("the row of entry {}", row.first()));
@@ -293,7 +297,7 @@ impl LogScan {
         self.extend(rest);
     }
 
-    /// Drops the entries after a slot, back to the last gap at most.
+    /// Drops the entries after `slot`, but only those that follow the last gap.
     fn truncate(&mut self, slot: u64) {
         match self.gaps.back_mut() {
             Some(gap) => gap.rest.truncate(usize::try_from(slot.saturating_sub(gap.through)).unwrap_or(usize::MAX)),
@@ -304,7 +308,8 @@ impl LogScan {
     /// Drops stale entries: after [`Epochs::floor`], only entries of the accepted epoch are valid.
     fn drop_stale(&mut self, epochs: &Epochs) {
         if self.newest > epochs.accepted {
-            // `log_epoch` itself is stale.
+            // The log has entries from a later epoch than `log_epoch` records. So `log_epoch` is stale, and cannot be
+            // used to judge the entries.
             return;
         }
         let (floor, _) = epochs.floor;
@@ -390,7 +395,8 @@ impl LogScan {
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
-/// The bytes of a corrupt row to search for intact entries: all of them, so that only unverifiable entries are lost.
+/// Returns the bytes of a corrupt row in which to search for intact entries. The whole row is searched, so that only
+/// unverifiable entries are lost.
 fn salvageable_bytes(entries: rusqlite::types::ValueRef<'_>) -> &[u8] {
     as_blob(entries).filter(|_| !mutant!(RowLostWhole)).unwrap_or_default()
 }

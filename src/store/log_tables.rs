@@ -20,8 +20,8 @@ pub(super) struct Epochs {
     pub(super) promised: Option<Ballot>,
     pub(super) accepted: Option<Ballot>,
     pub(super) proven: bool,
-    /// The last slot that was kept when the epoch was accepted (`start`), and the batch that did this (`since`). A row
-    /// that ends after `start` but belongs to an earlier batch is stale.
+    /// `start` is the last slot that the node kept when it accepted the epoch, and `since` is the number of the batch
+    /// that recorded the acceptance. A log row is stale if it ends after `start` but was written before batch `since`.
     pub(super) start: u64,
     pub(super) since: u64,
     /// The length of the log when the epoch was accepted, and the hash of the chain up to there. The log is at least
@@ -92,11 +92,13 @@ pub(super) fn clear(writer: &mut Writer<'_>, proven: bool, batch: u64) -> rusqli
     Epochs { proven, batch, ..Epochs::default() }.write(writer)
 }
 
-/// The most rows of compacted entries that a transaction deletes. It inserts only one, so deletion keeps up.
+/// The maximum number of compacted log rows that one transaction deletes. A transaction inserts only one log row, so
+/// deletion keeps up with insertion.
 const COMPACTED_ROWS: u8 = 8;
 
-/// Writes one record inside the transaction of the batch with this number; `state` is the encoded location of its
-/// snapshot's state. Returns the new end of the log, if the record changes it.
+/// Writes one log record within the current transaction. `batch` is the number of the batch. `state` is the encoded
+/// location of the snapshot's state, if the record has a snapshot. Returns the new end of the log, if the record
+/// changes it.
 pub(super) fn write(
     writer: &mut Writer<'_>,
     record: &Record,
@@ -177,7 +179,8 @@ pub(super) fn write(
     end(writer.connection).map(Some)
 }
 
-/// Deletes some of the rows up to a slot, but never the last row of the log. Returns whether others are left.
+/// Deletes a limited number of log rows up to slot `through`, but never the log's last row. Returns whether more rows
+/// remain to be deleted.
 pub(super) fn delete_compacted(connection: &Connection, through: u64) -> rusqlite::Result<bool> {
     let deleted = connection
         .prepare_cached(
@@ -240,8 +243,8 @@ pub(super) fn slots_of(note: &str) -> Option<(u64, u64)> {
     Some((first.parse().ok()?, last.parse().ok()?))
 }
 
-/// Stores entries after a slot and replaces the rows there up to the next gap; rows after that gap stay. Returns the
-/// end of the new entries.
+/// Stores entries after slot `after`, replacing the existing rows up to the next gap. Rows beyond that gap are kept.
+/// Returns the last slot and hash of the new entries.
 fn splice(connection: &Connection, after: u64, entries: &[Entry], batch: u64) -> rusqlite::Result<(u64, u64)> {
     let holding = "SELECT last FROM log WHERE first <= ?1 ORDER BY first DESC LIMIT 1";
     let following = "SELECT last FROM log WHERE first = ?1";
@@ -262,7 +265,8 @@ fn splice(connection: &Connection, after: u64, entries: &[Entry], batch: u64) ->
     Ok((after + entries.len() as u64, entries.last().map_or(before, |entry| entry.hash)))
 }
 
-/// Stores entries after a slot and replaces everything there. Returns their end.
+/// Stores entries after slot `after`, and deletes all existing entries beyond that slot. Returns the last slot and hash
+/// of the new entries.
 fn replace(writer: &mut Writer<'_>, after: u64, entries: &[Entry], batch: u64) -> rusqlite::Result<(u64, u64)> {
     clear_gaps(writer)?;
     let connection = writer.connection;
@@ -322,7 +326,7 @@ pub(super) fn cut(connection: &Connection, after: u64) -> rusqlite::Result<u64> 
     Ok(kept.last().map_or(before, |entry| entry.hash))
 }
 
-/// Writes entries as one row after a slot with this hash.
+/// Inserts the entries as one row. They follow slot `after`, whose chain hash is `before`.
 pub(super) fn insert(
     connection: &Connection,
     (after, before): (u64, u64),
@@ -331,7 +335,8 @@ pub(super) fn insert(
 ) -> rusqlite::Result<()> {
     let (Some(first), Some(end)) = (entries.first(), entries.last()) else { return Ok(()) };
     if !first.follows(before) {
-        // The protocol has checked that the entries chain, so the row before them is corrupt.
+        // The protocol has already verified the entries' hash chain, so a mismatch means that the preceding stored row
+        // is corrupt.
         return Err(corrupt_row("log"));
     }
     let (first, last) = (after + 1, after + entries.len() as u64);

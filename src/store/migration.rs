@@ -64,11 +64,13 @@ impl Migration<'_> {
         Ok(())
     }
 
-    /// Does everything but the rename. An error is the reason for the refusal.
+    /// Performs every step of the migration except the final rename. An error holds the reason for refusing the
+    /// migration.
     fn prepare(&self, source: Connection, copy: &Path) -> Result<(), String> {
         let wal = self.dir.join("node.db-wal");
         let skip_checkpoint = |skip| source.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, skip);
-        // A refusal leaves the files byte for byte as they were.
+        // Do not checkpoint an existing WAL on close, so that a refused migration leaves the files byte for byte
+        // unchanged.
         skip_checkpoint(fs::metadata(&wal).is_ok_and(|wal| wal.len() > 0)).map_err(|error| error.to_string())?;
 
         build_database(copy, |new| conversion::convert(&source, new, self.found))
@@ -79,8 +81,8 @@ impl Migration<'_> {
             .and_then(|_| source.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(())))
             .and_then(|()| source.close().map_err(|(_, error)| error))
             .map_err(|error| format!("cannot checkpoint the original: {error}"))?;
-        // SQLite deletes the WAL when the last connection closes. A leftover WAL must not be applied to the new
-        // database.
+        // SQLite deletes the WAL when the last connection closes, so a remaining WAL means that another program has the
+        // database open. Stop here, or SQLite would apply that WAL to the new database.
         if wal.exists() {
             return Err("another program has node.db open; close it and start again".to_owned());
         }
@@ -100,14 +102,16 @@ impl Migration<'_> {
 
     fn keep_original(&self) -> Result<(), StoreError> {
         let original = self.dir.join(ORIGINAL);
-        // An interrupted migration may have left this directory, and the older release may have run since.
+        // Recreate the directory. An interrupted migration may have left one behind, which is out of date if the older
+        // release has run since.
         remove_directory(&original).and_then(|()| fs::create_dir(&original)).map_err(io_error(&original))?;
         link_or_copy(&self.dir.join("node.db"), &original.join("node.db"))?;
-        // State files are append-only, so a link keeps the state that the original references.
+        // A hard link is enough for a state file: the file is append-only, so the state that the original database
+        // references never changes.
         for (_, state) in snapshot_files::files(self.dir).map_err(io_error(self.dir))? {
             link_or_copy(&state, &original.join(state.file_name().unwrap_or_default()))?;
         }
-        // Copies, because the seal is overwritten in place.
+        // Copy these files instead of linking them, because the seal is overwritten in place.
         for name in ["seal", cluster_file::FILE] {
             let (file, kept) = (self.dir.join(name), original.join(name));
             if file.exists() {
@@ -137,7 +141,7 @@ pub(super) fn has_original(dir: &Path) -> bool {
     dir.join(ORIGINAL).exists()
 }
 
-/// Deletes the original. The node has voted, so going back to it would break a promise.
+/// Deletes the pre-migration database. Once the node has voted, restoring that database would make it forget a promise.
 pub(super) fn discard_original(dir: &Path) {
     let original = dir.join(ORIGINAL);
     if let Err(error) = remove_directory(&original) {

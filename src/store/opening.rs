@@ -53,7 +53,7 @@ pub(super) enum Kind {
 /// that commit.
 const CACHE_KIB: i64 = 4 << 10;
 
-/// Enough attempts at opening for a second check, a salvage and then a conversion.
+/// The maximum number of attempts to open a database: enough to check it twice, salvage it, and then migrate it.
 const ATTEMPTS: usize = 5;
 
 impl Opening {
@@ -70,8 +70,8 @@ impl Opening {
             // Fails early, so that a read-only file is not mistaken for a corrupt one.
             File::options().write(true).open(&file).map_err(io_error(&file))?;
         }
-        // One sequential read fills the system's cache many times faster than SQLite's reads of single pages. It must
-        // precede the connection, because closing a file releases SQLite's locks on it.
+        // Read the files once to warm the page cache, which is much faster than SQLite's page-by-page reads. This must
+        // happen before the connection is opened, because closing a file releases SQLite's locks on that file.
         _ = read_all_files(dir);
         let (mut notes, mut was_old, mut is_new, mut is_readable) = (Vec::new(), false, false, false);
         for _ in 0..ATTEMPTS {
@@ -103,7 +103,8 @@ impl Opening {
                     return Err(StoreError::Format { file: file.clone(), found, expected: FORMAT });
                 }
                 Kind::Corrupt(_) if !is_readable => {
-                    // SQLite reports a failed read as corruption too.
+                    // SQLite also reports a failed read as corruption, so read the files directly to tell the two
+                    // apart.
                     drop(connection);
                     read_all_files(dir)?;
                     is_readable = true;
@@ -139,8 +140,8 @@ impl PartialPage {
     }
 }
 
-/// Reads all files of the database. If the disk fails to return a page, that page may still be intact, and readable
-/// later.
+/// Reads all files of the database, to detect I/O errors. An I/O error is not treated as corruption, because the page
+/// may be intact and readable later.
 fn read_all_files(dir: &Path) -> Result<(), StoreError> {
     for name in ["node.db", "node.db-wal"] {
         let file = dir.join(name);
@@ -245,7 +246,8 @@ fn classify(connection: &Connection) -> rusqlite::Result<Kind> {
         return Ok(Kind::Corrupt(verdict.lines().take(3).collect::<Vec<_>>().join("; ")));
     }
     let is_expected = tables == schema::expected()?;
-    // The format number in the header may be corrupt, but the `batches` row has a checksum.
+    // Trust the `batches` row over the format number in the header: the row's checksum covers the format, while the
+    // header has no checksum.
     if is_expected && Counts::read(connection)?.is_some() {
         if found != FORMAT {
             connection.pragma_update(None, "user_version", FORMAT)?;
@@ -291,8 +293,8 @@ fn set_aside_count(dir: &Path) -> usize {
     (1..).take_while(|number| dir.join(set_aside_name(*number)).exists()).count()
 }
 
-/// Puts a salvaged database in place if the corrupt one has been set aside, and deletes it otherwise: then it may be
-/// incomplete.
+/// Completes or undoes an interrupted salvage. If the corrupt database has already been moved aside, the salvaged
+/// database takes its place. Otherwise the salvaged database may be incomplete, and is deleted.
 fn finish_replacement(dir: &Path) -> Result<(), StoreError> {
     let new = dir.join("node.db.new");
     if !new.exists() {

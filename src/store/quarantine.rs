@@ -15,7 +15,8 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::files::{build_database, io_error, link_or_copy, remove, sync_directory};
 use super::{StoreError, schema, snapshot_files};
 
-/// Saves the committed rows of `dir/node.db` that the open transaction of `repairing` no longer has. Returns the file.
+/// Copies the rows that the open transaction of `repairing` has deleted or replaced into a quarantine file, and returns
+/// the file's path.
 pub(super) fn save_removed(dir: &Path, repairing: &Connection, with_states: bool) -> Result<PathBuf, StoreError> {
     let names = (1_u64..).map(|number| dir.join(format!("quarantine-{number}.db")));
     let file = names.into_iter().find(|file| !file.exists()).unwrap_or_default();

@@ -59,7 +59,8 @@ pub fn look(dir: &Path, seal_dir: Option<&Path>) -> Result<Preview, RecoverError
     Ok(Preview { id, losses: plan.losses().to_vec() })
 }
 
-/// The subdirectory of the copy for a seal that is kept outside the node's directory.
+/// The subdirectory of the temporary copy that receives the seal, if the node keeps its seal outside its data
+/// directory.
 const SEALS: &str = "seals";
 
 /// Copies all files that hold the node's persistent state. Returns the copy, and its seal directory.

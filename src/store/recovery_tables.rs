@@ -15,7 +15,7 @@ pub(super) fn write(writer: &mut Writer<'_>, record: &Record) -> rusqlite::Resul
     let own = read_own_boot_id(writer)?;
     match record {
         Record::Start { life } => write_boot_id(writer, *life, own.1),
-        // Stored in the file `cluster`.
+        // This record is stored in the file `cluster`, not in the database.
         Record::Cluster(_) => Ok(()),
         Record::Found => write_boot_id(writer, own.0, true),
         Record::Renew { incarnation } => write_boot_id(writer, BootId { incarnation: *incarnation, ..own.0 }, own.1),
@@ -53,7 +53,7 @@ fn delete_reports(connection: &Connection, part: Part) -> rusqlite::Result<()> {
     }
     let left: i64 = connection.query_row("SELECT count(*) FROM forgotten", [], |row| row.get(0))?;
     if left == 0 {
-        // With the last part recovered, the reports that affect all parts are deleted too.
+        // Once the last lost part is recovered, also delete the corruption reports that affect all parts.
         let all = Table::all().filter(|table| table.parts() == Part::ALL);
         for name in all.map(|table| table.name()).chain([DATABASE, super::cluster_file::FILE]) {
             drop.execute([name])?;
@@ -62,7 +62,7 @@ fn delete_reports(connection: &Connection, part: Part) -> rusqlite::Result<()> {
     Ok(())
 }
 
-/// The table name in a report of corruption of the whole file.
+/// The pseudo table name for a corruption report about the whole database file.
 pub(super) const DATABASE: &str = "node.db";
 
 fn read_own_boot_id(writer: &Writer<'_>) -> rusqlite::Result<(BootId, bool)> {

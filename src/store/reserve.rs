@@ -88,8 +88,8 @@ impl Reserve {
         file.set_len(BYTES)
     }
 
-    /// Tries a write at this offset of a temporary file. Returns the error if the disk is out of space; otherwise the
-    /// caller's error had another cause.
+    /// Tests whether the disk is full, by writing to a temporary file at offset `length`. Returns the error only if it
+    /// is an out-of-space error.
     pub(super) fn probe(&self, length: u64) -> Option<io::Error> {
         let path = self.path.with_extension("probe");
         let probed = File::create(&path).and_then(|file| file.write_all_at(&[1; CHUNK], length));
@@ -119,7 +119,7 @@ mod tests {
         assert!(reserve.release());
         assert_eq!((length(), reserve.is_held()), (None, false));
         assert!(!reserve.release(), "it is gone");
-        // An incomplete file is no reserve.
+        // A partly written file does not count as a reserve.
         fs::write(dir.path().join("reserve"), "x").unwrap();
         assert!(Reserve::open(dir.path()).is_held());
         assert_eq!(length(), Some(BYTES));

@@ -10,7 +10,7 @@ use super::schema::{Table, as_text, int, text};
 
 const PROTOCOL: &str = "retired";
 
-/// Stores a prefix, and deletes the longer ones that it covers.
+/// Stores a retired prefix, and deletes the stored prefixes that begin with it, since they are now redundant.
 pub(super) fn write(writer: &mut Writer<'_>, prefix: &str) -> rusqlite::Result<()> {
     let query = "SELECT key FROM protocol_rows WHERE protocol = ?1 AND key > ?2 AND substr(key, 1, length(?2)) = ?2";
     let mut longer = writer.connection.prepare_cached(query)?;
@@ -33,7 +33,8 @@ pub(super) fn delete(writer: &mut Writer<'_>, archived: &mut Changes, instances:
         archive::remove(writer, archived, instance)?;
         archive::remove_votes(writer, instance)?;
     }
-    // This table has no index, and a decision can have two rows: see `Record::Decide`.
+    // Find the `decided` rows of all instances in one scan, because that table has no index on the name. An instance
+    // can have two rows there: see `Record::Decide`.
     let mut decided =
         writer.connection.prepare_cached("SELECT seq, instance FROM decided WHERE instance BETWEEN ?1 AND ?2")?;
     let range = [instances.iter().min(), instances.iter().max()].map(|end| end.map(Instance::as_str));

@@ -33,7 +33,7 @@ pub(super) struct Source {
     tables: Vec<(String, String)>,
     /// The node that owns the database, if an intact row names it.
     pub(super) owner: Option<u32>,
-    /// The copy's directory, if the source is a copy.
+    /// The temporary directory that holds the database, if a copy is being read instead of the original.
     _copy: Option<TempDir>,
 }
 
@@ -81,7 +81,7 @@ impl Source {
     pub(super) fn copy(&self, new: &Connection) -> rusqlite::Result<bool> {
         let mut rows = 0;
         let mut read = Vec::new();
-        // One transaction, or each of the many queries would lock the files again.
+        // Read everything in one transaction. Otherwise each of the many queries would lock the files again.
         let reading = self.connection.unchecked_transaction()?;
         for (name, _) in &self.tables {
             let found = Reader { connection: &self.connection, table: name }.rows();
@@ -215,7 +215,8 @@ impl Reader<'_> {
         let high = of_key(rows.last()).map_or(Some(high), |last| last.min(high).checked_sub(1));
         found.extend(rows);
         let Some(high) = high.filter(|high| !is_all && low < *high) else { return };
-        // Keys are small numbers: while the end is unknown, the middle of the range would lie far beyond all of them.
+        // While the upper bound is huge, double the lower bound instead of bisecting. Real keys are small, so the
+        // midpoint would lie far beyond all of them.
         let middle = if low >= 0 && high > low.saturating_mul(2).max(1 << 20) {
             low.saturating_mul(2).max(1 << 20)
         } else if low < 0 && high >= 0 {
@@ -228,7 +229,7 @@ impl Reader<'_> {
     }
 }
 
-/// A copy of the database with the schema pages of a new one.
+/// Opens a temporary copy of the database whose schema pages are replaced by those of a new database.
 fn with_restored_schema(dir: &Path) -> Option<(Connection, TempDir)> {
     let copy = tempfile::Builder::new().prefix("salvage").tempdir_in(dir).ok()?;
     let template = copy.path().join("template.db");

@@ -194,9 +194,10 @@ impl Table {
         self.columns().2
     }
 
-    /// The parts of the state that count as lost if this table is corrupt. A corrupt snapshot loses none, because peers
-    /// can send it again; nor does `node`, which `batches` duplicates. Corrupt incarnations lose all parts, because
-    /// nothing can be trusted without them.
+    /// The parts of the node's state that count as lost if this table is corrupt. For the snapshot table there are
+    /// none, because peers can send a snapshot again. For `node` there are none, because `batches` duplicates its
+    /// content. For the incarnation tables all parts are lost, because no state can be trusted without the
+    /// incarnations.
     pub(super) const fn parts(self) -> &'static [Part] {
         match self {
             Self::Promised | Self::Accepted | Self::Decided | Self::Archive => &[Part::Single],
@@ -207,8 +208,8 @@ impl Table {
         }
     }
 
-    /// The checksum of a row written in this generation. In tables that a lab restart empties it covers the generation
-    /// too: a stale page could otherwise bring back rows from before the restart.
+    /// The checksum of a row written in this generation. For tables that a lab restart empties, the checksum includes
+    /// the generation. Otherwise a stale page could bring back valid-looking rows from before the restart.
     pub(super) fn checksum(self, generation: u64, row: &[ValueRef<'_>]) -> u32 {
         let has_generation = !matches!(self, Self::Node | Self::Life | Self::Heard | Self::Forgotten);
         checksum(self.name(), has_generation.then_some(&bits(generation)).into_iter().chain(row))
@@ -239,7 +240,7 @@ pub(super) struct Statements {
 static STATEMENTS: LazyLock<Vec<Statements>> = LazyLock::new(|| {
     let make = |table: Table| {
         let (name, columns, keys) = table.columns();
-        // `IS`, because a corrupt key may be NULL.
+        // Compare with `IS` instead of `=`, because a corrupt key may be NULL.
         let key: Vec<String> = (0..keys).map(|at| format!("{} IS ?{}", columns[at], at + 1)).collect();
         let key = key.join(" AND ");
         let placeholders: Vec<String> = (1..=columns.len() + 1).map(|at| format!("?{at}")).collect();
@@ -398,8 +399,8 @@ fn feed(value: ValueRef<'_>, mut take: impl FnMut(&[u8])) {
 /// The suffix of an accepted ballot that was copied from another node.
 pub(super) const INHERITED: &str = " inherited";
 
-/// Hashes the encoding of a table's name and some fields. One call of `hash` is several times faster than one per
-/// chunk.
+/// Encodes a table name and some fields into one buffer, and hashes that buffer. A single call of `hash` is several
+/// times faster than one call per field.
 pub(super) fn hash_row<'a, 'b: 'a, T>(
     table: &str,
     fields: impl IntoIterator<Item = &'a ValueRef<'b>>,

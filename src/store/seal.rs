@@ -97,7 +97,8 @@ impl SealRecord {
             }
             _ => return None,
         };
-        // For a line of an older format the id is irrelevant.
+        // Validate the line by formatting it again. Older formats do not contain the node ID, so any placeholder ID
+        // works for them.
         let as_written = line.format_line(id.or_else(|| NodeId::new(1))?);
         (as_written == text).then_some((id, line))
     }
@@ -140,7 +141,8 @@ impl Seal {
             let io = |source| StoreError::Io { path: elsewhere.to_owned(), source };
             super::create_directory(elsewhere).map_err(io)?;
             if found == SealContent::Missing {
-                // Until a separate seal directory was configured, the seal was in the node's own directory.
+                // Fall back to the seal in the node's own directory, where it was kept before a separate seal directory
+                // was configured.
                 found = read(&dir.join("seal"), dir, id)?;
             }
         }

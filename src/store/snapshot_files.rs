@@ -26,9 +26,11 @@ use super::reserve::is_out_of_space;
 
 /// The file length below which a new state is always appended, instead of starting a new file.
 const MIN_ROTATION_BYTES: u64 = if cfg!(test) { 4 << 10 } else { 16 << 20 };
-/// The sync interval. A sync of the database may have to wait for this file's dirty pages, so they are kept few.
+/// The state file is synced each time this many bytes have been written. This keeps its dirty pages few, because a sync
+/// of the database may have to wait for them.
 const UNSYNCED_BYTES: usize = 4 << 20;
-/// The first bytes of an encoded location. The inline state of earlier formats begins differently.
+/// The magic bytes of an encoded location. They distinguish it from the inline state that earlier formats stored in the
+/// same column.
 const MAGIC: [u8; 4] = *b"SYF\x01";
 
 /// The location of a state: its file and its end in that file.
@@ -110,7 +112,8 @@ impl SnapshotFiles {
         Self { dir: dir.to_owned(), referenced: AtomicU64::new(0), last: Mutex::default() }
     }
 
-    /// Writes a state durably, unless it is the last one written. Returns its location.
+    /// Writes a state to disk, syncs it, and returns its location. Skips the write if this state was the last one
+    /// written.
     pub(super) fn persist(&self, state: &Services) -> Result<Location, StoreError> {
         let mut last = self.last.lock();
         if last.file.is_some() && last.at.position.end > 0 && last.state == *state {
@@ -134,7 +137,7 @@ impl SnapshotFiles {
         self.referenced.store(location.number, Ordering::Relaxed);
     }
 
-    /// Continues the file of the state that a loaded database references.
+    /// Resumes appending to the state file that the loaded database references.
     pub(super) fn resume(&self, location: Location, state: &Services) {
         let file = File::options().append(true).open(path(&self.dir, location.number)).ok();
         *self.last.lock() = Last { file, at: location, state: state.clone() };
@@ -149,7 +152,8 @@ impl Last {
             fs::remove_file(old)?;
         }
         let Location { first_end, position, .. } = self.at;
-        // A partial state received from a peer shares nothing with this file's states.
+        // Start a new file if this one has grown too large. Also start one for a partial snapshot from a peer, which
+        // shares no data with the states in this file.
         let must_rotate = first_end > 0 && (state.is_part() || position.end > MIN_ROTATION_BYTES.max(2 * first_end));
         let file = match &mut self.file {
             Some(file) if !must_rotate => file,

@@ -57,15 +57,15 @@ use super::snapshot_files::{Location, SnapshotFiles};
 use super::{Decision, StateWriter, Store, StoreError, cluster_file, log_tables, quarantine, recovery_tables};
 use super::{restarts, retirements};
 
-/// After this many records the store begins a checkpoint even if the node is busy; after twice as many it waits for it.
-/// The write-ahead log, then 8 MiB and at most 16 MiB long, is overwritten from its beginning: a sync of existing
-/// blocks costs half as much as one that extends the file.
+/// After this many records the store starts a checkpoint even if the node is busy. After twice as many it waits for
+/// that checkpoint to finish. This keeps the write-ahead log at about 8 MiB, and at most 16 MiB. SQLite then overwrites
+/// the log from its beginning, and syncing existing blocks costs half as much as extending the file.
 const CHECKPOINT_RECORDS: usize = 1024;
 
 /// How many prepared statements are kept: more than the batches of a busy node use.
 const STATEMENTS: usize = 64;
 
-/// The store warns when a reader has held back this many records.
+/// The store logs a warning when another process's read transaction has kept this many records from being checkpointed.
 const BACKLOG_WARNING_RECORDS: usize = 16 * CHECKPOINT_RECORDS;
 /// How long a write waits for another process's write lock; rusqlite's default.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -84,8 +84,9 @@ pub struct Sqlite {
     id: NodeId,
     /// Records in the write-ahead log since the last checkpoint was begun.
     since_checkpoint: usize,
-    /// The number of WAL records that the checkpoint thread still has to copy; set by an incomplete checkpoint, until
-    /// the WAL is truncated. The copying may take long, so the store does not wait for it.
+    /// The number of WAL records that the checkpoint thread still has to copy. Set when a checkpoint is incomplete, and
+    /// cleared when the WAL is truncated. While it is set the store does not wait for checkpoints, because they may
+    /// take long.
     backlog: Option<usize>,
     seal: Seal,
     /// The content of the seal.
@@ -99,7 +100,7 @@ pub struct Sqlite {
     /// The last slot of the log, and the hash of the chain up to there.
     end: (u64, u64),
     states: Arc<SnapshotFiles>,
-    /// The last compacted slot, while rows of compacted entries remain.
+    /// The last compacted slot. Set only while log rows up to that slot still have to be deleted.
     compacted: Option<u64>,
     /// The corruption found while opening.
     notes: Vec<Finding>,
@@ -141,7 +142,8 @@ impl Sqlite {
         super::create_directory(dir).map_err(io_error(dir))?;
         let lock = lock(dir, LOCK_TIMEOUT)?;
         super::headroom::reclaim_inodes(dir);
-        // The reserve is opened first: on a full disk that frees it, and SQLite needs space for its own files.
+        // Open the reserve before the database. On a full disk this releases the reserve, which gives SQLite space for
+        // its own files.
         let reserve = Reserve::open(dir);
         let (seal, found) = Seal::open(dir, id, seal_dir)?;
         let sealed = found.record();
@@ -192,7 +194,8 @@ impl Sqlite {
         if store.is_disk_low {
             warn!("{}: not enough disk space for the reserve: {DISK_LOW}", store.reserve.path().display());
         }
-        // Makes durable what an earlier process wrote without a sync, because the node relies on it from now on.
+        // An earlier process may have written data without syncing it. Make that data durable, because the node relies
+        // on it from now on.
         store.checkpoint()?;
         Ok(store)
     }
@@ -230,7 +233,7 @@ impl Sqlite {
     fn commit(&mut self, records: &[Record], at: &str, sync: bool, state: &[u8]) -> rusqlite::Result<()> {
         let compacted = records.iter().rev().find_map(|record| match record {
             Record::Log(Compact { through, .. }) => Some(Some(*through)),
-            // These records replace the rows, which voids a pending deletion.
+            // These records replace the whole log, so the pending deletion of compacted rows is cancelled.
             Record::Log(log::state::Record::Install { .. } | log::state::Record::Restore { .. })
             | Record::Generation { .. } => Some(None),
             _ => None,
@@ -273,7 +276,7 @@ impl Sqlite {
         kept.map(Some)
     }
 
-    /// Writes the last identity of the cluster among the records.
+    /// Writes the file `cluster` from the last cluster record in this batch, if there is one.
     fn write_cluster_file(&mut self, records: &[Record]) -> Result<(), StoreError> {
         let last = records.iter().rev().find_map(|record| match record {
             Record::Recovery(recovery::Record::Cluster(stored)) => Some(stored),
@@ -292,7 +295,8 @@ impl Sqlite {
 
     fn transact<T>(&self, write: impl FnOnce(&Self) -> rusqlite::Result<T>) -> rusqlite::Result<T> {
         let perform = |sql: &str| self.connection.prepare_cached(sql)?.execute([]).map(|_| ());
-        // A transaction that has begun with a read does not wait for the write lock.
+        // Take the write lock at the start. If a transaction begins with a read, SQLite fails its first write instead
+        // of waiting for the lock.
         perform("BEGIN IMMEDIATE")?;
         let written = write(self).and_then(|written| perform("COMMIT").map(|()| written));
         if written.is_err() && !self.connection.is_autocommit() {
@@ -369,7 +373,8 @@ impl Sqlite {
         if counts.digests != self.counts.digests && !of_log && !others {
             counts.noted += 1;
         }
-        // Appending entries does not change the counts, so it saves writing this page.
+        // Write the `batches` row only if it has changed. A batch that only appends log entries then writes one page
+        // less.
         if counts != self.counts {
             counts.write(&self.connection)?;
         }
@@ -390,7 +395,7 @@ impl Sqlite {
     fn write_seal(&mut self) -> Result<(), StoreError> {
         let line = self.seal_record();
         match self.seal.write(&line) {
-            // An outdated seal causes no false alarm, so a full disk is no error here.
+            // Ignore a full disk. The seal then stays out of date, which never causes a false report of corruption.
             Err(StoreError::Io { source, .. }) if is_out_of_space(&source) => Ok(()),
             Err(error) => Err(error),
             Ok(()) => {
@@ -426,7 +431,8 @@ impl Sqlite {
         }
         match cluster {
             Some(cluster) => inspection.durable.recovery.cluster = cluster,
-            // The database has the corruption report now, and the peers have the content.
+            // The file `cluster` is corrupt or missing. It can be replaced now: the database has recorded the
+            // corruption, and the peers can supply the content.
             None => {
                 let file = self.dir().join(cluster_file::FILE);
                 if !is_lost {
@@ -446,8 +452,8 @@ impl Sqlite {
             self.write_seal()?;
             self.seal.sync()?;
         }
-        // The archive's last rows may have been deleted, but the writer of decided files relies on row numbers that
-        // never decrease while a node runs.
+        // Never lower the archive's last row number, even if the last rows were deleted. The writer of decided files
+        // relies on row numbers that never decrease while the node runs.
         inspection.catalog.summary.last = inspection.catalog.summary.last.max(self.archive.last());
         inspection.durable.archive = Archive { loaded: inspection.catalog.summary, source: Some(self.archive()) };
         self.archive.load(self.counts.generation, std::mem::take(&mut inspection.catalog));
@@ -468,8 +474,8 @@ impl Sqlite {
         Ok(repaired)
     }
 
-    /// Deletes the original of a migration if these durable records are a vote: a promise or an acceptance of a node whose
-    /// state is intact.
+    /// Deletes the pre-migration database if these synced records contain a vote. A vote is a promise or an acceptance
+    /// by a node whose state is intact.
     fn discard_original_after_vote(&mut self, records: &[Record]) -> Result<(), StoreError> {
         if self.has_original && records.iter().any(is_vote) {
             let query = "SELECT EXISTS (SELECT * FROM log_epoch WHERE proven)
@@ -502,8 +508,8 @@ impl Sqlite {
         }
     }
 
-    /// Turns off the checkpoint on close. After a failed sync a later successful one proves nothing; the next start
-    /// copies what is really on disk.
+    /// Disables SQLite's checkpoint on close, after a failed sync. The kernel may have dropped the unwritten pages, so
+    /// a later successful sync would prove nothing. The next start checkpoints what is really on disk.
     fn disable_checkpoint_on_close(&self) {
         _ = self.connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true);
     }
@@ -511,25 +517,27 @@ impl Sqlite {
     fn run_checkpoint(&mut self) -> rusqlite::Result<()> {
         if self.backlog.is_none() {
             self.checkpointer.finish()?;
-            // This mode never waits. After a complete checkpoint the next write restarts the WAL.
+            // A `PASSIVE` checkpoint never waits for other connections. If it completes, the next write restarts the
+            // WAL from its beginning.
             if checkpointer::checkpoint(&self.connection, "PASSIVE")? {
                 return Ok(());
             }
             self.backlog = Some(0);
         }
-        // SQLite syncs the WAL only if it copies something. It holds no lock on this file that closing it could
-        // release.
+        // Sync the WAL directly, because SQLite syncs it only when a checkpoint copies pages. Opening and closing the
+        // file here is safe: SQLite holds no lock on it that the close could release.
         File::open(self.wal()).and_then(|wal| wal.sync_data()).map_err(|error| {
             rusqlite::Error::SqliteFailure(ffi::Error::new(ffi::SQLITE_IOERR_FSYNC), Some(error.to_string()))
         })
     }
 
-    /// Advances the work on a backlog without waiting for the other thread. `retry` starts a checkpoint even if few
-    /// records were written since the last one.
+    /// Continues checkpointing a WAL backlog, without waiting for the background thread. With `retry`, starts a
+    /// checkpoint even if few records were written since the last one.
     fn drain_backlog(&mut self, retry: bool) -> rusqlite::Result<()> {
         let Some(mut backlog) = self.backlog else { return Ok(()) };
         if self.checkpointer.has_ended() && self.checkpointer.finish()? {
-            // The store checkpoints the rest itself once it is short, or once the background thread cannot catch up.
+            // Checkpoint the rest of the WAL in this thread if little remains, or if the background thread cannot catch
+            // up with new writes.
             if self.since_checkpoint < CHECKPOINT_RECORDS || self.since_checkpoint > backlog / 2 {
                 return self.truncate_wal();
             }
@@ -574,8 +582,8 @@ impl Sqlite {
         }
     }
 
-    /// Why there is no space, if the disk is full. SQLite's error does not tell a full disk from a broken one, so the
-    /// store tries a write of its own beside the database.
+    /// Returns a description of the error if it was caused by a full disk. SQLite's error does not distinguish a full
+    /// disk from a broken one, so the store tries a test write beside the database.
     fn out_of_space_reason(&self, source: &rusqlite::Error) -> Option<String> {
         let rusqlite::Error::SqliteFailure(error, _) = source else { return None };
         if error.code == rusqlite::ErrorCode::DiskFull {
@@ -640,7 +648,8 @@ impl Store for Sqlite {
         if !self.is_loaded {
             self.load_and_repair()?;
         }
-        // The seal is updated only after synced batches, and its end of the log must stay correct.
+        // Always sync a batch that changes the log or the generation. The seal records the end of the log, and is
+        // updated only after synced batches.
         let sync =
             sync || batch_kinds(records).0 || records.iter().any(|record| matches!(record, Record::Generation { .. }));
         let mode = |connection: &Connection, mode: &str| -> rusqlite::Result<()> {
@@ -671,7 +680,8 @@ impl Store for Sqlite {
             self.discard_original_after_vote(records)?;
         }
         if self.is_disk_low && !was_disk_low {
-            // After a checkpoint SQLite overwrites the WAL from its beginning, so it needs no new space for a while.
+            // Space is low, so force a checkpoint. SQLite then overwrites the WAL from its beginning, and needs no new
+            // space for a while.
             self.since_checkpoint = CHECKPOINT_RECORDS;
         }
         self.since_checkpoint += records.iter().map(weight).sum::<usize>();
@@ -710,7 +720,7 @@ impl Store for Sqlite {
     }
 
     fn find_room(&mut self) -> Result<bool, StoreError> {
-        // The backlog may be what fills the disk.
+        // Checkpoint the WAL backlog first, because a long WAL may be the reason why the disk is full.
         self.checkpoint_with(|store| store.drain_backlog(true))?;
         if !self.reserve.create() {
             return Ok(false);
@@ -773,8 +783,8 @@ const fn is_vote(record: &Record) -> bool {
 /// The warning for a full disk.
 const DISK_LOW: &str = "disk space is low; this node rejects client writes until space is freed";
 
-/// Whether a synced batch counts as a batch of the log, and whether as a batch of other records. Snapshots and commit
-/// indexes count as neither: losing them does no harm.
+/// Classifies a synced batch for the batch counts. Returns whether it has log records, and whether it has other
+/// records. Snapshots and commit indexes count as neither, because losing them does no harm.
 fn batch_kinds(records: &[Record]) -> (bool, bool) {
     let counts = |record: &Record| match record {
         Record::Log(Append { entries, .. }) => !entries.is_empty(),
@@ -784,7 +794,7 @@ fn batch_kinds(records: &[Record]) -> (bool, bool) {
     (records.iter().any(counts), records.iter().any(|record| !matches!(record, Record::Log(_))))
 }
 
-/// The size of a record in the write-ahead log, in records of the usual size.
+/// Estimates how much of the write-ahead log a record takes, as a multiple of a typical record.
 fn weight(record: &Record) -> usize {
     match record {
         Record::Log(

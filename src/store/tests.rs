@@ -1,4 +1,4 @@
-//! Both stores apply the same records in the same way; a directory that is in use or another node's is refused, and
+//! Tests that the SQLite and in-memory stores agree, that opening refuses a locked or foreign directory, and that
 //! corruption is reported.
 
 use std::path::Path;
@@ -59,8 +59,8 @@ fn is_archived(durable: &Durable, instance: &Instance) -> bool {
 /// The increment of the restart count for a lab reset.
 const RESET: u64 = 1 << 32;
 
-/// Records as a node writes them: promises only grow, an instance is decided once, and no vote follows its archiving.
-/// `choices` selects them.
+/// Generates a valid sequence of records from the random `choices`. As on a real node, promises only increase, an
+/// instance is decided once, and an archived instance gets no further votes.
 fn history(choices: &[(u8, u8)]) -> Vec<Record> {
     let mut state = Durable::empty();
     let mut records = Vec::new();
@@ -154,11 +154,12 @@ fn overlay_state_persists_and_corrupt_replicas_are_dropped() {
         assert_eq!(sqlite.load().unwrap().registered.overlay, held, "it is dropped for good");
         sqlite.write(&records[1..2], "now", true).unwrap();
     }
-    // No other node knows which numbers this node has used.
+    // Corruption of `overlay_reserved` marks the overlay state as lost, because no other node knows which numbers this
+    // node has used.
     assert!(sqlite.load().unwrap().recovery.forgotten.is_empty());
     Connection::open(dir.path().join("node.db")).unwrap().execute("UPDATE overlay_reserved SET upto = 1", []).unwrap();
     assert!(sqlite.load().unwrap().recovery.forgotten.contains(&Part::Overlay));
-    // A new generation deletes them.
+    // A new generation deletes all overlay state.
     sqlite.write(&[Record::Generation { generation: 2, followed: false }], "now", true).unwrap();
     assert_eq!(sqlite.load().unwrap().registered.overlay, Held::default());
 }
@@ -330,7 +331,8 @@ fn copy(from: &Path, to: &Path, names: &[&str]) {
     }
 }
 
-/// The end of the frames written since the write-ahead log was last restarted; later ones are older.
+/// The offset at which the current frames of the write-ahead log end. Any frames beyond it are left over from before
+/// the log was last restarted.
 fn end_of_frames(wal: &[u8]) -> usize {
     let page_bytes = u32::from_be_bytes(wal[8..12].try_into().unwrap()) as usize;
     let newest = wal[32..].chunks(24 + page_bytes).take_while(|frame| frame.len() > 24 && frame[8..16] == wal[16..24]);
@@ -481,10 +483,10 @@ fn a_batch_that_hits_a_full_disk_leaves_nothing_behind() {
     for _ in 0..2 {
         let refused = store.write(&values(50), "now", true);
         assert!(matches!(refused, Err(StoreError::NoRoom { .. })), "{refused:?}");
-        // The store has also tried the reserve's space.
+        // The store has released the reserve and retried the write before giving up.
         assert!(!reserve.exists() && store.is_short());
         assert_eq!(store.load().unwrap(), before);
-        // A process killed now has not stored it either.
+        // The refused batch is also absent after a crash at this point.
         let killed = crash_copy(dir.path());
         assert_eq!(Sqlite::open(killed.path(), id(8000)).unwrap().load().unwrap(), before);
         // Small records still fit, with a sync and without one.

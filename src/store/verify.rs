@@ -92,13 +92,13 @@ pub enum VerifyError {
 /// The directory belongs to no node, is in use, or cannot be read.
 pub fn verify(dir: &Path, seal_dir: Option<&Path>) -> Result<Report, VerifyError> {
     let (file, own_seal) = (dir.join("node.db"), dir.join("seal"));
-    // Without read permission for the directory its owner is unknown.
+    // Report an inaccessible directory as an I/O error, because it might still belong to a node.
     fs::metadata(dir).map_err(io_error(dir))?;
     let is_there = |path: &Path| path.try_exists().map_err(io_error(path));
     if !is_there(&file)? && !is_there(&own_seal)? && !is_there(&dir.join("node.db.new"))? {
         return Err(VerifyError::NotANode(dir.to_owned()));
     }
-    // A directory without a lock file was never in use, or no longer is.
+    // If there is no lock file, no process is using the directory, so there is nothing to lock.
     let _lock = if dir.join("lock").exists() { Some(lock(dir, Duration::ZERO)?) } else { None };
     let mut report = Report { dir: dir.to_owned(), id: seal::owner(&own_seal), ..Report::default() };
     let copy = tempfile::tempdir().map_err(io_error(&std::env::temp_dir()))?;
@@ -154,7 +154,7 @@ pub fn verify(dir: &Path, seal_dir: Option<&Path>) -> Result<Report, VerifyError
     {
         report.damages.push("seal: the file is missing; if it is in another directory, pass --seal".to_owned());
     }
-    // Without an ID the `node` row does not match, which the report shows.
+    // If the owner is unknown, inspect with a placeholder ID. The report then shows the `node` row as not matching.
     let id = report.id.or_else(|| NodeId::new(1)).ok_or_else(|| VerifyError::NotANode(dir.to_owned()))?;
     let inspection = Inspection::of(&connection, dir, id, found.record().as_ref()).map_err(failed)?;
     fill(&mut report, &inspection);

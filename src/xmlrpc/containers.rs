@@ -15,7 +15,7 @@ use super::value::Value;
 
 /// The elements of an array.
 pub(super) enum Elements<'a, 'de> {
-    /// An empty array may lack `<data>`.
+    /// The elements are read from XML tokens. An empty array may omit its `<data>` element.
     Tokens {
         pull: &'a mut Pull<'de>,
         has_data: bool,
@@ -157,14 +157,16 @@ impl<'de> MapAccess<'de> for Members<'_, 'de> {
         }
     }
 
-    /// Not inlined, so that there is one copy per type, and not per member of each struct.
+    /// Never inlined, to limit code size: the binary then has one copy per member type instead of one per struct
+    /// member.
     #[inline(never)]
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, DecodeError> {
         seed.deserialize(self.value()?).map_err(|error| self.with_member_name(error))
     }
 }
 
-/// Up to this number, names are compared one by one to find a duplicate; beyond it a set is used.
+/// Duplicate member names are found by linear search in structs with up to this many members, and with a hash set in
+/// larger structs.
 const MAX_LINEAR_NAMES: usize = 16;
 
 /// The members of a struct whose `<struct>` is consumed.
@@ -172,13 +174,14 @@ pub(super) struct MemberTokens<'a, 'de> {
     pull: &'a mut Pull<'de>,
     /// The index of this struct's first name in [`Pull::names`].
     first: usize,
-    /// The index of this struct's last name. A nested struct that fails leaves its own names behind it.
+    /// The index of this struct's latest member name in [`Pull::names`]. It is not always the last element there,
+    /// because a nested struct that fails to decode leaves its names in the vector.
     last: usize,
     /// All names, once there are more than [`MAX_LINEAR_NAMES`].
     many: Option<HashSet<Cow<'de, str>>>,
     /// The value, if it precedes the member's name.
     early: Option<Value>,
-    /// Whether a `</member>` is due.
+    /// Whether the current member's `</member>` tag has yet to be consumed.
     is_open: bool,
     ended: bool,
 }

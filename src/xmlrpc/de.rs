@@ -20,7 +20,7 @@ use super::wide::whole;
 
 /// A value whose type is known. Every method that deserializes it consumes it, including its end tag.
 pub(super) enum Opened<'a, 'de> {
-    /// The tag of its type was the last token.
+    /// A value whose type tag, such as `<int>`, was the last token read.
     Typed(&'a mut Pull<'de>, Type),
     /// A value without a type tag is a string; its end tag is consumed already.
     Untyped(Cow<'de, str>),
@@ -73,8 +73,8 @@ impl<'a, 'de> Opened<'a, 'de> {
         }
     }
 
-    /// An integer, which may also be a decimal string or a whole double: many clients can send numbers beyond 32 bits
-    /// in no other way, and responses contain these forms.
+    /// Reads a 64-bit integer. A decimal string or a whole double is accepted too, because many clients have no other
+    /// way to send numbers beyond 32 bits. Responses also use these forms.
     fn long(self) -> Result<i64, DecodeError> {
         match self.kind() {
             Type::String => parse_int(&self.string()?),
@@ -108,8 +108,8 @@ impl<'a, 'de> Opened<'a, 'de> {
         }
     }
 
-    /// Reads a date as its canonical text. The caller passes it on as a newtype, the only form that serde's buffers
-    /// distinguish from a string.
+    /// Reads a date as its canonical text. The caller passes the text to the visitor as a newtype, because serde could
+    /// not otherwise tell a buffered date from a string.
     fn date(self) -> Result<Self, DecodeError> {
         let text = match self {
             Self::Typed(pull, Type::DateTime) => content(pull)?.parse::<DateTime>()?.to_string(),
@@ -133,7 +133,8 @@ impl<'a, 'de> Opened<'a, 'de> {
         }
     }
 
-    /// Arrays and structs are still parsed, to check their tags and names; the text of scalars is skipped.
+    /// Skips the value. Arrays and structs are still parsed, to check their tags and member names. The text of scalars
+    /// is not checked.
     pub(super) fn skip(self) -> Result<(), DecodeError> {
         match self {
             Self::Untyped(_) | Self::Held(_) => Ok(()),

@@ -86,7 +86,7 @@ impl<'de> Call<'de> {
         let present = pull.next_is(Tag::Params, "<params>")?;
         let mut params = Params::of_call(pull, present);
         let value = seed.deserialize(&mut params)?;
-        // The seed may not have used its deserializer.
+        // Skip any unread parameters, because the seed may have returned without reading from the deserializer.
         params.skip_rest()?;
         if present {
             pull.close()?;
@@ -106,8 +106,9 @@ pub fn from_response<T: DeserializeOwned>(body: &[u8], limits: &Limits) -> Resul
     response(&text, limits).map_err(|first| prefer_document_error(first, || response::<IgnoredAny>(&text, limits)))
 }
 
-/// Selects the error to report: a document that is no valid XML-RPC must not be reported as a wrong type, even if the
-/// type error comes first. So `reparse` reads the whole document without types.
+/// Chooses the error to report after a failed decode. An invalid document must be reported as invalid, even if decoding
+/// hit a type error first. So after a type error, `reparse` checks the whole document without types, and its error
+/// takes precedence.
 fn prefer_document_error<T>(first: DecodeError, reparse: impl FnOnce() -> Result<T, DecodeError>) -> DecodeError {
     if first.kind() != DecodeErrorKind::InvalidParams {
         return first;
@@ -156,7 +157,8 @@ pub fn from_fragment(text: &str) -> Result<Value, DecodeError> {
 
 pub(super) fn value_from_fragment(text: &str, limits: &Limits) -> Result<Value, DecodeError> {
     let mut pull = Pull::new(text, limits);
-    // The end of the text replaces the missing end tag of `<value>`; `Pull::tag` treats both alike.
+    // A fragment has no closing `</value>`. That is fine, because `Pull::tag` treats the end of the text like an end
+    // tag.
     let value = Value::deserialize(Opened::read(&mut pull)?)?;
     pull.end()?;
     Ok(value)

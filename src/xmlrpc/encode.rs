@@ -124,7 +124,7 @@ pub fn to_fault(fault: &Fault, out: &mut Vec<u8>) {
     out.extend_from_slice(b"<methodResponse><fault><value><struct><member><name>faultCode</name><value><int>");
     push_int(out, fault.code.into());
     out.extend_from_slice(b"</int></value></member><member><name>faultString</name><value><string>");
-    // With a replacement character this cannot fail.
+    // `push_text` cannot fail when it is given a replacement character.
     let _ = push_text(out, &fault.string, Some("\u{fffd}"));
     out.extend_from_slice(b"</string></value></member></struct></value></fault></methodResponse>");
 }
@@ -147,7 +147,8 @@ pub fn to_fragment(value: &Value) -> Result<String, EncodeError> {
 ///
 /// An [`EncodeError`] if the value cannot be sent.
 pub fn to_value<T: Serialize + ?Sized>(value: &T) -> Result<Value, EncodeError> {
-    // Encodes and decodes the value: slower than a second serializer, but by exactly the same rules.
+    // Convert by encoding and then decoding. This is slower than a dedicated serializer, but guarantees the same rules
+    // as on the wire.
     let text = fragment(value, 0)?;
     let limits = Limits { body_bytes: usize::MAX, values: usize::MAX, ..Limits::default() };
     // Text written here can be read back, unless it contains an invalid `Fragment` or a map with the same key twice.
@@ -157,7 +158,7 @@ pub fn to_value<T: Serialize + ?Sized>(value: &T) -> Result<Value, EncodeError> 
 fn fragment<T: Serialize + ?Sized>(value: &T, capacity: usize) -> Result<String, EncodeError> {
     let mut out = Vec::with_capacity(capacity);
     value.serialize(Inner::new(&mut Encoder::new(&mut out, true)))?;
-    // The output is always UTF-8, but there is no reason to panic if it were not.
+    // The encoder only writes UTF-8. If a bug broke that, return an error instead of panicking.
     String::from_utf8(out).map_err(|error| EncodeError::Fragment(error.to_string()))
 }
 

@@ -125,7 +125,8 @@ impl From<DecodeError> for Fault {
 impl de::Error for DecodeError {
     fn custom<T: Display>(message: T) -> Self {
         let message = message.to_string();
-        // A value that is too deep to store exceeds a limit, whether or not its message does. Serde passes only text.
+        // Report a value that is too deep to store as an exceeded limit instead of a type error, even if the enclosing
+        // message is within its own depth limit. Serde passes only the error text, so compare the text.
         if message == EncodeError::Depth(DEPTH).to_string() { Self::request(message) } else { Self::params(message) }
     }
 

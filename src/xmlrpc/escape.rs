@@ -20,8 +20,8 @@ pub(super) fn is_white(text: &str) -> bool {
 
 /// The first character of `text` that XML cannot carry, if any.
 pub(super) fn illegal_char(text: &str) -> Option<char> {
-    // Only control characters, and characters whose UTF-8 form begins like that of U+FFFE and U+FFFF, need a closer
-    // look.
+    // Only two kinds of byte can begin an illegal character: control characters, and the first UTF-8 byte of U+FFFE and
+    // U+FFFF.
     let suspect = |byte: u8| ((byte < b' ') & (byte != b'\t') & (byte != b'\n') & (byte != b'\r')) | (byte == 0xef);
     let mut rest = text;
     while let Some(at) = position(rest.as_bytes(), suspect) {
@@ -35,13 +35,13 @@ pub(super) fn illegal_char(text: &str) -> Option<char> {
     None
 }
 
-/// Whether character data cannot contain `byte`, or a character that begins with it, without further checks.
+/// Whether `byte` may begin a character that has to be escaped or refused in XML character data.
 const fn is_special(byte: u8) -> bool {
     // `|` instead of `||`: without branches the compiler uses vector instructions.
     (byte < b' ') | (byte == b'&') | (byte == b'<') | (byte == b'>') | (byte == 0xef)
 }
 
-/// [`is_special`] for every byte; faster for the remaining bytes that fill no vector.
+/// A lookup table for [`is_special`]. It is faster for trailing bytes that are too few for a vector instruction.
 const SPECIAL: [bool; 256] = {
     let mut table = [false; 256];
     let mut byte = 0;
@@ -61,9 +61,11 @@ fn find_special(bytes: &[u8]) -> Option<usize> {
     bytes[start..].iter().position(|&byte| SPECIAL[usize::from(byte)]).map(|at| start + at)
 }
 
-/// Appends `text` as character data. A character that XML cannot carry is replaced by `replacement`, or refused.
+/// Appends `text` as XML character data. A character that XML cannot carry is replaced by `replacement`, or refused if
+/// that is `None`.
 ///
-/// `>` is escaped for the sake of `]]>`, and `\r` because a reader would take it for a line end.
+/// `>` is escaped because `]]>` is not allowed in character data. `\r` is escaped because a reader would convert it to
+/// a line feed.
 #[inline]
 pub(super) fn push_text(out: &mut Vec<u8>, text: &str, replacement: Option<&str>) -> Result<(), EncodeError> {
     if find_special(text.as_bytes()).is_some() {
@@ -105,8 +107,8 @@ fn position(bytes: &[u8], wanted: impl Fn(u8) -> bool + Copy) -> Option<usize> {
     bytes[start..].iter().position(|&byte| wanted(byte)).map(|at| start + at)
 }
 
-/// The length of the leading whole chunks without a wanted byte. It tests a chunk without branches, so that the
-/// compiler uses vector instructions.
+/// Skips leading `N`-byte chunks in which no byte satisfies `wanted`, and returns the number of bytes skipped. Each
+/// chunk is tested without branches, so that the compiler can use vector instructions.
 #[inline]
 fn skip_clean_chunks<const N: usize>(bytes: &[u8], wanted: impl Fn(u8) -> bool) -> usize {
     let (chunks, _) = bytes.as_chunks::<N>();

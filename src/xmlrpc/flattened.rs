@@ -26,7 +26,7 @@ macro_rules! __flattened {
         #[serde(remote = "Self")]
         $vis struct $Name {
             $($(#[$about_a])* pub $a: $A,)*
-            /// Further members, which other structs have, too.
+            /// The embedded struct whose members are flattened into this one.
             #[serde(flatten)]
             pub $rest: $Rest,
             $($(#[$about_b])* pub $b: $B,)*

@@ -18,7 +18,8 @@ use super::text::text;
 use super::value::Value;
 use super::wide::whole;
 
-/// The names of the types that JSON lacks. A value of such a type is an object with this one member.
+/// The member names that tag the types that JSON lacks. A base64 or date value is written as an object with only that
+/// member.
 const BASE64: &str = "base64";
 const DATE_TIME: &str = "dateTime.iso8601";
 /// An extra member, always null, that marks an object as a plain struct although it looks like bytes or a date. No
@@ -43,8 +44,9 @@ pub fn to_json(value: &Value) -> Vec<u8> {
     to_json_preserving(value, &[])
 }
 
-/// Like [`to_json`], but [`from_json`] restores the content of members with these names exactly: there a whole double
-/// keeps its point, and a struct that looks like bytes or a date gets the member `"struct": null`.
+/// Like [`to_json`], but writes the struct members named in `members` losslessly, so that [`from_json`] restores them
+/// exactly. Within these members a whole double keeps its decimal point, and a struct that looks like bytes or a date
+/// gets the extra member `"struct": null`.
 pub fn to_json_preserving(value: &Value, members: &[&str]) -> Vec<u8> {
     // All names of members are strings, so this cannot fail.
     serde_json::to_vec(&JsonView { value, preserved: members, is_exact: false }).unwrap_or_default()
@@ -87,7 +89,8 @@ struct JsonView<'a> {
 impl Serialize for JsonView<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self.value {
-            // A node writes its own integers beyond 32 bits as doubles, see `WithI8`.
+            // Write a whole double beyond 32 bits as a JSON integer, because nodes encode large integers as doubles
+            // (see `WithI8`).
             Value::Double(number) if !self.is_exact && number.abs() > f64::from(i32::MAX) => match whole(*number) {
                 Ok(number) => serializer.serialize_i64(number),
                 Err(_) => serializer.serialize_f64(*number),
@@ -158,7 +161,8 @@ impl<'de> Visitor<'de> for Nested<'_> {
     }
 
     fn visit_u64<E: de::Error>(self, number: u64) -> Result<Value, E> {
-        // `long_integer` refuses numbers beyond `i64`.
+        // The fallback value is never returned to a caller, because `from_json` rejects integers beyond `i64` with
+        // `long_integer`.
         Ok(Value::Int(i64::try_from(number).unwrap_or(i64::MAX)))
     }
 
@@ -224,7 +228,7 @@ fn from_object<E: de::Error>(mut members: BTreeMap<String, Value>) -> Result<Val
     Ok(Value::Struct(members))
 }
 
-/// The name and text of a string member that is named after a type that JSON lacks.
+/// If the object has a string member named `base64` or `dateTime.iso8601`, returns that member's name and text.
 fn type_tag(members: &BTreeMap<String, Value>) -> Option<(&'static str, &str)> {
     [BASE64, DATE_TIME].into_iter().find_map(|name| match members.get(name) {
         Some(Value::String(text)) => Some((name, text.as_str())),
@@ -243,7 +247,8 @@ fn check_characters<E: de::Error>(text: &str) -> Result<(), E> {
     }
 }
 
-/// The first integer beyond 64 bits in a valid JSON text. The parser would round it to a double.
+/// Finds the first integer literal beyond 64 bits in a valid JSON text. This needs its own scan, because the JSON
+/// parser silently rounds such a number to a double.
 fn long_integer(text: &str) -> Option<&str> {
     let bytes = text.as_bytes();
     let (mut at, mut is_in_string) = (0, false);

@@ -109,7 +109,8 @@ pub use wide::{I8, WithI8, any_u64};
 
 /// The deepest nesting of a stored value: the default of [`Limits::depth`], and the limit for the writer.
 const DEPTH: usize = 64;
-/// The levels that a message may put around a stored value. A watch event in a multicall takes six.
+/// The extra nesting levels that a message may add around a stored value. For example, a watch event in a multicall
+/// adds six.
 const HEADROOM: usize = 16;
 
 /// How large a message may be. Each limit has its own fault text, with code −32600.
@@ -131,15 +132,16 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// For calls. A value of the greatest depth also fits into a transaction, a multicall or a peer's message;
-    /// [`to_fragment`] enforces the depth of the value itself.
+    /// The limits for calls. The depth has headroom, so that a value of maximum depth still fits inside a transaction,
+    /// a multicall or a peer's message. [`to_fragment`] enforces the depth of the value itself.
     pub const CALL: Self = Self { body_bytes: 4 << 20, depth: DEPTH + HEADROOM, values: 100_000 };
 
-    /// For a node's responses. They admit every result on a state within its limits; the largest is the list of all
-    /// locks. The size bounds the number of values.
+    /// The limits for a node's responses. They allow the largest result that a cluster within its own limits can
+    /// return, which is the list of all locks. The number of values is bounded only by the size.
     pub const RESPONSE: Self = Self { body_bytes: 64 << 20, depth: DEPTH + HEADROOM, values: usize::MAX };
 
-    /// The error for nesting beyond [`Self::depth`]. It omits the headroom, which a value cannot use.
+    /// The error for nesting beyond [`Self::depth`]. The reported limit excludes [`HEADROOM`], because a stored value
+    /// cannot use those levels.
     fn too_deep(&self) -> EncodeError {
         EncodeError::Depth(if self.depth == DEPTH + HEADROOM { DEPTH } else { self.depth })
     }

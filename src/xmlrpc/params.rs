@@ -35,13 +35,14 @@ pub(super) struct Params<'a, 'de> {
     received: usize,
     /// The number that the type expects; `None` for any number.
     wanted: Option<usize>,
-    /// Parameters passed on so far, missing ones included.
+    /// The number of parameters passed to the visitor so far, including placeholders for missing ones.
     given: usize,
     ended: bool,
 }
 
 impl<'a, 'de> Params<'a, 'de> {
-    /// `present` if `<params>` was the last token; else the call has no such element and no parameters.
+    /// Creates the deserializer for a call's parameters. `present` is whether a `<params>` tag has just been consumed;
+    /// without that tag the list is empty.
     pub(super) const fn of_call(pull: &'a mut Pull<'de>, present: bool) -> Self {
         Self::new(Source::Tokens(pull), !present)
     }
@@ -57,7 +58,7 @@ impl<'a, 'de> Params<'a, 'de> {
         Ok(value)
     }
 
-    /// Each parameter must be read before the next call.
+    /// Opens the next parameter. The caller must consume it before calling this method again.
     fn next(&mut self) -> Result<Option<Opened<'_, 'de>>, DecodeError> {
         let next = match &mut self.source {
             _ if self.ended => None,
@@ -102,7 +103,8 @@ impl<'a, 'de> Params<'a, 'de> {
 impl<'de> SeqAccess<'de> for Params<'_, 'de> {
     type Error = DecodeError;
 
-    /// Not inlined, so that there is one copy per type, and not per parameter of each method.
+    /// Never inlined, to limit code size: the binary then has one copy per parameter type instead of one per method
+    /// parameter.
     #[inline(never)]
     fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, DecodeError> {
         if self.wanted.is_some_and(|wanted| self.given >= wanted) {

@@ -99,7 +99,8 @@ pub(super) struct Pull<'de> {
     next: usize,
     /// The open elements, the innermost last.
     open: Vec<Element<'de>>,
-    /// Whether an empty-element tag was returned as `Open`, and its `Close` is still due.
+    /// Whether the last token was the `Open` of a self-closing tag such as `<nil/>`, so that the next token must be its
+    /// `Close`.
     empty: bool,
     has_root: bool,
     /// The number of open arrays and structs.
@@ -144,7 +145,8 @@ impl<'de> Pull<'de> {
         }
     }
 
-    /// Consumes the next token if it is a short tag of XML-RPC within the root, as most are; `Some(None)` for an end tag.
+    /// The fast path for tags: consumes the next token if it is a short XML-RPC tag inside the root element. Returns
+    /// `Some(None)` for an end tag, and `None` if the fast path does not apply.
     fn short_tag(&mut self) -> Option<Option<Tag>> {
         if self.closes_short(self.next) {
             return Some(None);
@@ -157,8 +159,9 @@ impl<'de> Pull<'de> {
         Some(Some(tag))
     }
 
-    /// Consumes this short start tag if it comes next, within the root. Where the grammar determines the next tag, this
-    /// is one comparison with a constant, and a separate branch that the processor predicts.
+    /// Consumes the start tag `markup` if it comes next inside the root element. This is a fast path for places where
+    /// the grammar determines the next tag: it takes one comparison with a constant, and each call site gets its own
+    /// well-predicted branch.
     #[inline(always)]
     pub(super) fn opens_short(&mut self, markup: &str) -> bool {
         let rest = self.text.as_bytes().get(self.next..).filter(|rest| rest.starts_with(markup.as_bytes()));
@@ -220,11 +223,12 @@ impl<'de> Pull<'de> {
         }
     }
 
-    /// Whether `rest`, which follows `</`, closes the innermost element without white space in the tag; if so, it is
-    /// consumed.
+    /// Consumes the end tag of the innermost element, and returns whether it did. `rest` is the text after `</`. An end
+    /// tag that contains white space is not matched here.
     fn closes(&mut self, rest: &str) -> bool {
         let Some(Element { name, .. }) = self.open.last() else { return false };
-        // quick-xml reads `<a'>'>` as one tag, but ends every end tag at the first `>`.
+        // A start tag's name can contain a quoted `>`, as in `<a'>'>`. No end tag matches such a name, because
+        // quick-xml ends every end tag at the first `>`.
         let closes = rest.as_bytes().get(name.len()) == Some(&b'>')
             && rest.as_bytes().starts_with(name)
             && !name.contains(&b'>');
@@ -305,8 +309,8 @@ impl<'de> Pull<'de> {
         })
     }
 
-    /// Reads the character data up to the next tag, joined and with line ends as LF. The tag is `None` if it is an end
-    /// tag.
+    /// Reads all character data up to the next tag, with line ends normalized to LF. Returns the text and that tag,
+    /// which is `None` for an end tag.
     pub(super) fn text_to_tag(&mut self) -> Result<(Cow<'de, str>, Option<Tag>), DecodeError> {
         let mut text = Cow::Borrowed("");
         loop {
@@ -382,8 +386,8 @@ impl<'de> Pull<'de> {
         }
     }
 
-    /// Consumes a start tag, and white space before it. `name` must be the wanted tag as documents have it, such as
-    /// `<value>`: it is compared with the text, and not only shown in errors.
+    /// Consumes the start tag `wanted`, and any white space before it. `name` must be the tag's exact markup, such as
+    /// `<value>`, because the fast path compares it with the input.
     #[inline(always)]
     pub(super) fn expect(&mut self, wanted: Tag, name: &str) -> Result<(), DecodeError> {
         if self.opens_short(name) {
@@ -456,15 +460,16 @@ impl<'de> Pull<'de> {
     }
 }
 
-/// A tag name whose `>` is within the first eight bytes. Name and `>` are packed into one word, for a single
-/// comparison.
+/// Parses a tag name if its closing `>` is within the first eight bytes. The name and the `>` are packed into one
+/// `u64`, so that comparing tags takes a single instruction.
 #[inline]
 fn short_name(rest: &[u8]) -> Option<Element<'_>> {
     const fn repeat_byte(byte: u8) -> u64 {
         u64::from_le_bytes([byte; 8])
     }
     let word = u64::from_le_bytes(*rest.first_chunk()?);
-    // The lowest set bit of `ends` is the top bit of the first `>`: the subtraction borrows only from a zero byte.
+    // Find the first `>` without a loop. The XOR turns each `>` into a zero byte. Subtracting 1 from every byte then
+    // borrows first at the lowest zero byte, so the lowest set bit of `ends` is that byte's top bit.
     let others = word ^ repeat_byte(b'>');
     let ends = others.wrapping_sub(repeat_byte(1)) & !others & repeat_byte(0x80);
     let through = ends ^ ends.checked_sub(1)?;
@@ -485,7 +490,8 @@ fn plain_tag(rest: &str) -> Option<(&str, bool)> {
 
 #[inline]
 fn tag(name: &[u8]) -> Option<Tag> {
-    // Bytes, because the compiler builds a decision tree for byte patterns, but compares strings one by one.
+    // Match on bytes: the compiler builds a decision tree for byte patterns, but would compare string patterns one by
+    // one.
     Some(match name {
         b"value" => Tag::Value,
         b"string" => Tag::Type(Type::String),
@@ -510,7 +516,8 @@ fn tag(name: &[u8]) -> Option<Tag> {
     })
 }
 
-/// Only the extension types may have a prefix, and any prefix is accepted, because the sender defines its name space.
+/// Looks up the tag of an extension type, such as `ex:i8`. Only these types may have a namespace prefix. Any prefix is
+/// accepted, because the sender chooses it.
 fn extension(name: &str) -> Tag {
     match name.split_once(':') {
         Some((_, "i1" | "i2" | "i8" | "biginteger")) => Tag::Type(Type::Int),

@@ -35,7 +35,7 @@ pub(super) fn parse_int(text: &str) -> Result<i64, DecodeError> {
 /// A finite double, with or without an exponent.
 pub(super) fn parse_double(text: &str) -> Result<f64, DecodeError> {
     let trimmed = text.trim_matches(WHITE);
-    // Rust's parser also accepts `inf`, `infinity` and `nan`.
+    // Check the characters first, because Rust's parser would also accept `inf`, `infinity` and `nan`.
     let plain = trimmed.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'+' | b'-' | b'.' | b'e' | b'E'));
     match trimmed.parse::<f64>() {
         Ok(number) if plain && number.is_finite() => Ok(number),
@@ -53,8 +53,8 @@ pub(super) fn parse_boolean(text: &str) -> Result<bool, DecodeError> {
     }
 }
 
-/// Padded base64 of the standard alphabet, with white space anywhere. Nodes write none, so this decodes first: a search
-/// for white space took longer than the decoding.
+/// Decodes padded base64 in the standard alphabet, ignoring white space. It first tries the text as it is, because
+/// nodes send no white space, and searching for white space takes longer than decoding.
 pub(super) fn parse_base64(text: &str) -> Result<Vec<u8>, DecodeError> {
     let packed = |_| {
         let mut packed = Vec::with_capacity(text.len());

@@ -23,7 +23,8 @@ pub(super) struct Encoder<'o> {
     nil: bool,
     /// The number of open arrays and structs.
     depth: usize,
-    /// Set by a member whose value is `None`; the caller that began the member removes it.
+    /// Set when a member's value turns out to be `None`. The code that wrote the member's name then removes the member
+    /// from the output.
     absent: bool,
     /// Where `<i8>` is allowed.
     i8: I8,
@@ -34,7 +35,7 @@ impl<'o> Encoder<'o> {
         Self { out, nil, depth: 0, absent: false, i8: I8::Everywhere }
     }
 
-    /// For elements of an array whose tags another function writes.
+    /// Creates an encoder for the elements of an array. The caller writes the array's own tags.
     pub(super) fn in_array(out: &'o mut Vec<u8>) -> Self {
         Self { out, nil: false, depth: 1, absent: false, i8: I8::Everywhere }
     }
@@ -64,7 +65,8 @@ impl<'o> Encoder<'o> {
         Ok(())
     }
 
-    /// Call this before each value: it bounds the stack, and ensures that readers accept the nesting.
+    /// Checks the nesting depth before a value is written. The limit bounds stack use, and ensures that readers accept
+    /// the output.
     fn check_depth(&self) -> Written {
         if self.depth < DEPTH { Ok(()) } else { Err(EncodeError::Depth(DEPTH)) }
     }
@@ -197,7 +199,8 @@ impl<'e, 'o> Serializer for Inner<'e, 'o> {
         Ok(())
     }
 
-    /// Writes the text straight to the output: each message between nodes has several of these.
+    /// Formats the value directly into the output, without a temporary string. Every message between nodes has several
+    /// such values.
     fn collect_str<T: fmt::Display + ?Sized>(self, value: &T) -> Written {
         let mut text = DisplayedText { out: self.encoder.out, written: Ok(()) };
         text.out.extend_from_slice(b"<string>");
@@ -387,7 +390,7 @@ pub(super) struct Members<'e, 'o> {
 }
 
 impl Members<'_, '_> {
-    /// Writes the opening tags of a member and its name.
+    /// Writes the opening tags `<member><name>`, and records where the member begins.
     fn begin(&mut self) {
         self.start = self.encoder.out.len();
         self.encoder.out.extend_from_slice(b"<member><name>");

@@ -48,7 +48,7 @@ impl Shape {
     /// The shape of the type that `read` deserializes.
     pub fn of<T>(read: impl FnOnce(Probe<'_>) -> Result<T, DecodeError>) -> Self {
         let mut shape = Self::Any;
-        // The value is of no use, and an error only ends the search.
+        // Only the recorded shape matters. The value is discarded, and an error just ends the probing early.
         _ = read(Probe(&mut shape));
         shape
     }
@@ -77,7 +77,8 @@ impl<'de> Deserializer<'de> for Probe<'_> {
         Int: visit_u64(1) for deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128 deserialize_u8
             deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128;
         Double: visit_f64(1.0) for deserialize_f32 deserialize_f64;
-        // A string that is valid as a name, a number and a ballot.
+        // The sample "1.1" parses as a name, as a number and as a ballot, so types that validate their string accept
+        // it.
         String: visit_str("1.1") for deserialize_str deserialize_string deserialize_identifier;
         String: visit_char('1') for deserialize_char;
         Base64: visit_bytes(&[]) for deserialize_bytes deserialize_byte_buf;
@@ -239,7 +240,7 @@ mod tests {
             /// A member before the flattened ones.
             pub name: String,
             flat about: About,
-            /// A member after them.
+            /// A member after the flattened ones.
             pub last: Option<bool>,
         }
     }

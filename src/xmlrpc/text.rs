@@ -56,7 +56,7 @@ fn decode_as_declared(body: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
             Some(byte) => Err(DecodeError::character(format!("byte 0x{byte:02X} is not US-ASCII"))),
         },
         "iso-8859-1" | "iso8859-1" | "iso_8859-1" | "latin1" => Ok(latin1(body)),
-        // In real UTF-16 this declaration could not have been read byte by byte.
+        // The declaration was readable as single bytes, so the document cannot really be UTF-16.
         "utf-16" | "utf-16le" | "utf-16be" => Err(encoding_error("UTF-16 needs a byte order mark")),
         _ => Err(encoding_error("unsupported encoding; use UTF-8")),
     }

@@ -67,7 +67,8 @@ impl Value {
         }
     }
 
-    /// Moves the children that have children themselves to `parents`, so that the rest is flat.
+    /// Moves every child that has children of its own into `parents`. Afterwards this value can be dropped without deep
+    /// recursion.
     fn take_parents(&mut self, parents: &mut Vec<Self>) {
         match self {
             Self::Array(elements) => {

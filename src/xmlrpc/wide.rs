@@ -20,7 +20,7 @@ use super::error::DecodeError;
 use super::escape::{push_f64, push_int};
 use super::scalar::parse_int;
 
-/// A double represents all integers up to this one exactly, and their negatives.
+/// The largest magnitude up to which a double represents every integer exactly.
 const EXACT: i64 = 1 << 53;
 
 /// Where integers beyond 32 bits are written as `<i8>`.
@@ -108,7 +108,7 @@ pub(super) fn whole(number: f64) -> Result<i64, DecodeError> {
     }
 }
 
-/// A `u64`, or an `Option` that has one.
+/// The types that [`any_u64`] can read: `u64` and `Option<u64>`.
 pub trait AnyU64: From<u64> {
     /// The newtype name by which a [`Probe`](super::Probe) recognizes it.
     const NAME: &'static str;

@@ -17,7 +17,7 @@ const FILTER_WORDS: usize = 1 << 19;
 const SATURATED: u128 = 15;
 const VALUES_PER_DIGEST: u64 = 256;
 
-/// Describes the rows of `archive`.
+/// An in-memory summary of the rows of the table `archive`.
 #[derive(Clone, Default)]
 pub(crate) struct Catalog {
     pub(crate) summary: Summary,
@@ -45,7 +45,7 @@ impl fmt::Debug for Catalog {
 }
 
 impl Catalog {
-    /// Accounts for a row of `archive_names`.
+    /// Records a row of `archive_names`, for the later comparison with the rows of `archive`.
     pub(super) fn expect(&mut self, number: u64, name: &[u8]) {
         self.indexed = self.indexed.max(number);
         self.difference = self.difference.wrapping_add(xxh3_64_with_seed(name, number));
@@ -91,7 +91,7 @@ impl Catalog {
         }
     }
 
-    /// Removes rows from the filter and from every summary that includes them.
+    /// Removes these rows from the Bloom filter, and from every prefix summary that covers them.
     fn remove(&mut self, rows: &BTreeMap<u64, String>) {
         rows.values().for_each(|name| self.count(name.as_bytes(), -1));
         let (mut rows, mut removed) = (rows.iter().peekable(), Summary::default());
@@ -110,7 +110,7 @@ impl Catalog {
         self.filter.get(word).is_some_and(|word| shifts.iter().all(|shift| word >> shift & SATURATED != 0))
     }
 
-    /// The latest known summary that ends at or before a number.
+    /// The summary of the longest archive prefix that ends at or before this row number.
     pub(super) fn summary_before(&self, number: u64) -> Summary {
         if self.summary.last <= number {
             return self.summary;
@@ -139,7 +139,8 @@ impl Catalog {
     }
 }
 
-/// The filter word of a name, and the shifts of its four cells. They share a word, so a lookup reads one cache line.
+/// Hashes a name to one word of the Bloom filter, and to the bit offsets of four counters in that word. Using a single
+/// word means that a lookup reads only one cache line.
 fn cells(name: &[u8]) -> (usize, [u64; 4]) {
     let hash = xxh3_64(name);
     ((hash >> 32) as usize % FILTER_WORDS, [0, 5, 10, 15].map(|shift| 4 * (hash >> shift & 31)))
@@ -192,7 +193,8 @@ impl Changes {
         self.indexed == self.last
     }
 
-    /// Whether the archive has this instance now; `None` if only `archive_names` can show that.
+    /// Whether the archive contains this instance, counting this transaction's changes. `None` means that the caller
+    /// has to query `archive_names`.
     pub(super) fn contains(&self, name: &str) -> Option<bool> {
         let catalog = &self.archive.catalog.lock().1;
         let may_be_old = !self.is_clearing && catalog.may_contain(name.as_bytes());

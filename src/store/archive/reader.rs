@@ -19,13 +19,15 @@ use crate::digest::corrupt_row;
 use crate::files::with_stable_plans;
 use crate::schema::{Table, as_bits, as_int, as_text};
 
-/// A page has at most this many rows, and ends with the row that reaches `PAGE_BYTES`.
+/// The limits of one page of results: at most `PAGE_ROWS` rows, and no further row once the page has `PAGE_BYTES`
+/// bytes.
 const PAGE_ROWS: usize = 256;
 const PAGE_BYTES: usize = 1 << 20;
 
 const BY_NUMBER: &str = "SELECT *, instance FROM archive WHERE seq > ?1 ORDER BY seq";
 
-/// A query for the rows whose name has this relation to the parameter. The last column is the name that found the row.
+/// Builds a query that selects rows by comparing their instance name with the parameter, using the SQL operator
+/// `$relation`. The last column is the name as stored in `archive_names`.
 macro_rules! by_name {
     ($relation:literal) => {
         concat!(
@@ -43,7 +45,7 @@ macro_rules! by_name {
 pub struct ArchiveReader {
     /// `None` once the store is closed.
     connection: Mutex<Option<Connection>>,
-    /// The generation, and the catalog of its rows.
+    /// The current generation, and the catalog of that generation's archive rows.
     pub(super) catalog: Mutex<(u64, Catalog)>,
     failure: OnceLock<String>,
 }
@@ -64,7 +66,7 @@ impl ArchiveReader {
             .collect()
     }
 
-    /// The number of an instance's value.
+    /// The archive row number of this instance's value.
     pub(crate) fn number_of(&self, name: &str) -> Option<u64> {
         let catalog = self.catalog.lock();
         let unindexed = catalog.1.may_contain(name.as_bytes()).then(|| catalog.1.unindexed.get(name).copied())?;
@@ -77,7 +79,7 @@ impl ArchiveReader {
     #[must_use]
     pub fn decision(&self, name: &str) -> Option<Decision> {
         let Stored { known, at, .. } = self.numbered_after(self.number_of(name)?.checked_sub(1)?, 1).pop()?;
-        // Another thread may have deleted it meanwhile.
+        // Another thread may have deleted the row since its number was looked up, so check the name.
         (known.instance.as_str() == name).then_some(Decision { instance: known.instance, value: known.value, at })
     }
 
@@ -92,7 +94,7 @@ impl ArchiveReader {
                 connection.prepare_cached("SELECT instance, at FROM decided WHERE instance BETWEEN ?1 AND ?2")?;
             unarchived.query_map([names().next(), names().next_back()], |row| row.try_into())?.collect()
         });
-        // One row at a time, because the driver shares the connection.
+        // Query one row at a time, so that the driver, which shares this connection, never waits long.
         times.extend(names().filter_map(|name| Some((name.clone(), self.decision(name)?.at))));
         times
     }
@@ -180,7 +182,8 @@ impl Source for ArchiveReader {
         drop(catalog);
         let mut unindexed = unindexed.into_iter().map_while(|number| self.by_number(number)).peekable();
         let (mut page, mut bytes) = (Vec::new(), 0);
-        // The merge ends with the last indexed row that was read, because others may follow it.
+        // Stop merging once the fetched indexed rows are used up. More indexed rows may exist, and they could sort
+        // before the remaining unindexed rows.
         while page.len() < PAGE_ROWS && bytes < PAGE_BYTES && has_indexed == indexed.peek().is_some() {
             let is_first = |known: &Known| indexed.peek().is_none_or(|next| known.instance < next.instance);
             let Some(known) = unindexed.next_if(is_first).or_else(|| indexed.next()) else { break };
@@ -195,8 +198,8 @@ impl Source for ArchiveReader {
         if summary.last >= number {
             return summary.digest;
         }
-        // Reads only the names, which precede the large values in a row. A corrupt name gives a digest that matches
-        // nothing.
+        // Read only the instance names, which is cheap because they precede the large values in a row. The rows are not
+        // verified: a corrupt name just produces a digest that matches no other.
         self.query(|connection| {
             let mut names = connection.prepare_cached("SELECT instance FROM archive WHERE seq > ?1 AND seq <= ?2")?;
             let mut names = names.query([summary.last, number].map(|end| i64::try_from(end).unwrap_or(i64::MAX)))?;

@@ -59,7 +59,8 @@ pub fn from_directory(dir: &Path, seal_dir: Option<&Path>, path: &Path) -> Resul
     }
 }
 
-/// Applies the whole log. The stored commit index lags, so the entries beyond it may well have been acknowledged.
+/// Rebuilds the state machine by applying the whole log. This includes the entries beyond the stored commit index: that
+/// index lags, so they may have been acknowledged to clients.
 pub(crate) fn replay(log: &DurableState) -> Option<Services> {
     let mut state = log.snapshot.as_ref().map(|snapshot| snapshot.state.clone()).unwrap_or_default();
     for counter in state.applied().counter + 1..=log.length() {

@@ -87,7 +87,7 @@ fn open(path: &Path) -> io::Result<Box<dyn Read>> {
     let source: Box<dyn Read> =
         if path == Path::new(STDIO) { Box::new(io::stdin()) } else { Box::new(File::open(path)?) };
     let mut source = BufReader::with_capacity(1 << 20, source);
-    // A pipe may have delivered only one byte so far.
+    // Detect gzip by its two magic bytes, or by the first byte alone if a pipe has delivered only that byte so far.
     let is_gzip = matches!(source.fill_buf()?, [0x1f] | [0x1f, 0x8b, ..]);
     Ok(if is_gzip { Box::new(MultiGzDecoder::new(source)) } else { Box::new(source) })
 }

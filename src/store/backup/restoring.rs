@@ -32,8 +32,8 @@ use crate::files::{create_directory, missing_ancestors, sync_directory};
 use crate::recovery_tables::DATABASE;
 use crate::sqlite::Sqlite;
 
-/// The records of the learned values, by the time at which they were learned, or by the backup's time if that is
-/// unknown.
+/// The records of the learned values, grouped by the time at which they were learned. Values with an unknown time are
+/// filed under the backup's time.
 type Decisions = BTreeMap<String, Vec<Record>>;
 
 /// The options of a restore.
@@ -52,7 +52,7 @@ pub struct RestoreOptions {
 pub struct Restored {
     /// The generation of the new cluster.
     pub generation: u64,
-    /// The number after which its revisions, tokens and IDs continue.
+    /// The new cluster issues revisions, fencing tokens and IDs above this number.
     pub revision: u64,
     /// The backup's metadata.
     pub head: Head,
@@ -87,7 +87,7 @@ pub fn restore_nodes(path: &Path, nodes: &[(NodeId, PathBuf)], random: u64) -> R
     restore_with(path, nodes, &RestoreOptions::default(), random).map(|restored| (restored.generation, restored.head))
 }
 
-/// The first snapshot of a new cluster, from the state that another cluster had at `time`.
+/// Builds the first snapshot of a new cluster from the old cluster's state. `time` is when that state was backed up.
 pub(crate) fn first_snapshot(mut state: Services, time: Timestamp, highest: Option<u64>) -> Result<Snapshot, String> {
     let (known, most, now) = (state.highest_number(), Services::MAX_FIRST_NUMBER - 1, crate::timestamp());
     let since = |time| u64::try_from(now.duration_since(time).as_millis()).unwrap_or(0);
@@ -133,7 +133,8 @@ pub fn restore_with(
     let snapshot = first_snapshot(state, head.time, options.highest).map_err(BackupError::Directories)?;
     let leaderless = leaderless::records(leaderless, first)
         .ok_or_else(|| BackupError::Damaged { file: path.to_owned(), what: "invalid instance name".to_owned() })?;
-    // The generation is short enough to type, and differs from that of a fresh cluster and from the old cluster's.
+    // Choose a generation that is short enough to type. It must differ from 1, which fresh clusters use, and from the
+    // old cluster's generation.
     let mut generation = 2 + random % 1_000_000;
     if generation == head.generation {
         generation = if generation == 2 { 3 } else { generation - 1 };
@@ -175,8 +176,8 @@ pub fn restore_with(
     filled.map(|()| restored)
 }
 
-/// Writes a node's files, and adds each new path to `created`. They are prepared inside the directory, because that may be
-/// a mount point or a symbolic link, which a rename cannot replace.
+/// Writes one node's files into `dir`, and adds each new path to `created`. The files are staged inside `dir` instead
+/// of beside it, because `dir` may be a mount point or a symbolic link, which a rename cannot replace.
 fn fill(
     dir: &Path,
     id: NodeId,
@@ -184,7 +185,7 @@ fn fill(
     decisions: &Decisions,
     created: &mut Vec<PathBuf>,
 ) -> Result<(), BackupError> {
-    // Checked again, because two paths may name one directory.
+    // Check again that the directory is empty, because two of the given paths may name the same directory.
     check_empty(dir)?;
     let first_created = created.len();
     created.extend(missing_ancestors(dir).into_iter().rev().map(Path::to_owned));
@@ -199,7 +200,7 @@ fn fill(
     drop(store);
     let mut move_up = || -> io::Result<()> {
         let mut entries = fs::read_dir(staged.path())?.collect::<io::Result<Vec<_>>>()?;
-        // The database comes last, so that it never lacks a file that it refers to.
+        // Move the database into place last, so that every file that it references already exists.
         entries.sort_by_key(|entry| entry.file_name() == DATABASE);
 
         for entry in entries {
@@ -214,7 +215,8 @@ fn fill(
     Ok(sync_directory(dir)?)
 }
 
-/// When run as root, gives a path to the owner of its parent directory, the user that runs the node.
+/// If this process runs as root, changes the owner of `path` to the owner of its parent directory, who is assumed to
+/// run the node.
 fn chown_like_parent(path: &Path) -> io::Result<()> {
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
     let owner = fs::metadata(parent.unwrap_or_else(|| Path::new(".")))?;

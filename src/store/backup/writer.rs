@@ -20,7 +20,7 @@ use crate::files::{parent_dir, sync_directory};
 pub struct Writer {
     path: PathBuf,
     file: File,
-    /// Writes to `file`, if its name ends in `.gz`.
+    /// The compressor that writes to `file`. Present only if the file name ends in `.gz`.
     gzip: Option<GzEncoder<File>>,
     /// The temporary and the final name of a regular file.
     rename: Option<(TempPath, PathBuf)>,
@@ -41,7 +41,7 @@ impl Writer {
         let gzip =
             compressed.transpose().map_err(io_error(path))?.map(|file| GzEncoder::new(file, Compression::fast()));
         let now = crate::timestamp();
-        // In whole seconds, the precision of the head.
+        // Truncate the time to whole seconds, because the backup's metadata stores only seconds.
         let time = Timestamp::from_second(now.as_second()).unwrap_or(now);
         let (path, end) = (path.to_owned(), FilePosition::default());
         Ok(Self { path, file, gzip, rename, time, end, has_leaderless: false, may_be_stale: false })
@@ -86,7 +86,8 @@ impl Writer {
 
     fn write_chunk(&mut self, kind: u8, content: &[u8]) -> Result<(), BackupError> {
         let out: &mut dyn Write = if let Some(gzip) = &mut self.gzip { gzip } else { &mut self.file };
-        // The magic is deferred to the first chunk, so that a backup that cannot start writes nothing to a pipe.
+        // Write the magic bytes together with the first chunk, so that a backup that fails to start sends nothing into
+        // a pipe.
         if self.end.end == 0 {
             let start = [&MAGIC[..], &[VERSION]].concat();
             out.write_all(&start).map_err(io_error(&self.path))?;
@@ -97,14 +98,15 @@ impl Writer {
     }
 }
 
-/// Opens a stream directly, and a regular file under a temporary name beside it.
+/// Opens the backup's destination. Stdout, pipes and devices are opened directly. A regular file is written under a
+/// temporary name in the same directory.
 fn open(path: &Path) -> io::Result<(File, Option<(TempPath, PathBuf)>)> {
     if path == Path::new(STDIO) {
         return Ok((io::stdout().as_fd().try_clone_to_owned()?.into(), None));
     }
     match fs::metadata(path) {
         Ok(found) if !found.is_file() => return Ok((File::options().write(true).open(path)?, None)),
-        // This includes a cycle of links.
+        // A cycle of symbolic links fails here, so the loop below terminates.
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
@@ -112,7 +114,8 @@ fn open(path: &Path) -> io::Result<(File, Option<(TempPath, PathBuf)>)> {
     while let Ok(next) = fs::read_link(&target) {
         target = parent_dir(&target).join(next);
     }
-    // The error below would name the temporary file.
+    // Check the parent directory first. Otherwise a missing directory would cause an error that names the temporary
+    // file.
     fs::metadata(parent_dir(&target))?;
     let (file, temporary) = NamedTempFile::with_prefix_in(".synod-backup", parent_dir(&target))?.into_parts();
     Ok((file, Some((temporary, target))))

@@ -67,7 +67,8 @@ pub(super) fn mismatch(source: &Connection, copy: &Connection, of: &Migration<'_
     }))
 }
 
-/// The slot of the first entry after the snapshot with which the key-value store exceeds the limits `most`.
+/// Replays the log after the snapshot, and returns the first slot at which the key-value store exceeds the limits
+/// `most`.
 fn refused_write(log: &DurableState, most: KvUsed) -> Option<u64> {
     let (mut services, after) =
         log.snapshot.as_ref().map_or_else(|| (Services::default(), 0), |it| (it.state.clone(), it.slot));
@@ -90,7 +91,8 @@ fn loss(source: &Connection, copy: &Connection, loaded: &Inspection) -> rusqlite
         return Ok(Some(format!("{}: {}", note.table, note.what)));
     }
     let (log, decided) = (&loaded.durable.log, loaded.durable.decided.len());
-    // The rows of the copy equal the source's. The hash at the end of the chain covers every entry.
+    // The copy's rows are already known to equal the source's. So comparing the final chain hash, which covers every
+    // entry, shows whether the whole log was loaded.
     let end = log_tables::end(copy)?;
     if log.end() != end {
         return Ok(Some(format!("the log has {} entries, but the copy loads {}", end.0, log.end().0)));
@@ -104,7 +106,7 @@ fn loss(source: &Connection, copy: &Connection, loaded: &Inspection) -> rusqlite
 
 /// Whether the loaded log has the source's snapshot.
 fn has_snapshot(source: &Connection, log: &DurableState) -> rusqlite::Result<bool> {
-    // 64 bytes are more than an encoded location.
+    // Read only the first 64 bytes of the state, which is enough to hold an encoded location.
     let head: Option<Vec<u8>> =
         source.query_row("SELECT substr(state, 1, 64) FROM snapshot", [], |row| row.get(0)).optional()?;
     Ok(match (head, &log.snapshot) {

@@ -35,7 +35,7 @@ pub struct NewCluster {
     pub last: Position,
     /// How many Paxos instances have a value.
     pub instances: u64,
-    /// The number after which revisions, tokens and IDs continue.
+    /// The new cluster issues revisions, fencing tokens and IDs above this number.
     pub revision: u64,
     /// The data that the node itself has lost, one sentence each.
     pub losses: Vec<String>,
@@ -144,7 +144,7 @@ fn plan(
         Record::Recovery(RecoveryRecord::Cluster(Box::new(stored))),
         Record::Log(LogRecord::Install { epoch, snapshot, entries: Vec::new() }),
     ];
-    // An accepted value may have been chosen.
+    // Treat every accepted value as decided, because the old cluster may have chosen it.
     records.extend(durable.instances.iter().filter(|(_, state)| state.decided.is_none()).filter_map(
         |(instance, state)| {
             state.accepted.clone().map(|(ballot, value)| Record::Decide { instance: instance.clone(), ballot, value })

@@ -8,7 +8,7 @@ use synod_protocol::paxos::learner::Known;
 
 use super::*;
 
-/// The learned value with this number. Instance names sort in another order than the numbers.
+/// A test value for this number. The instance names deliberately sort in a different order than the numbers.
 fn known(number: u64) -> Known {
     let instance = format!("i{}", number * 7919 % 10_007).parse().unwrap();
     Known {
@@ -66,7 +66,7 @@ fn summary(rows: &[(u64, Known)]) -> Summary {
     summary
 }
 
-/// A page is a prefix of the remaining rows, and empty only at the end.
+/// Asserts that a page is a prefix of the remaining rows, and is empty only if no rows remain.
 #[track_caller]
 fn assert_page<T: PartialEq + std::fmt::Debug>(page: &[T], rest: &[T]) {
     assert_eq!(Some(page), rest.get(..page.len()));
@@ -105,7 +105,8 @@ fn archive_reader_agrees_with_an_in_memory_model() {
     let dir = TempDir::new().unwrap();
     let mut store = open(&dir);
     assert_reads(&store, &[]);
-    // Batches that end before, at and after a stored digest. Each repeats a value of the previous one.
+    // Write batches that end before, at and after the row for which the catalog keeps a digest. Each batch repeats a
+    // value from the previous batch.
     for (numbers, sync) in [(1..2, true), (1..256, false), (255..257, false), (256..600, true)] {
         store.write(&archive_all(numbers.clone()), "now", sync).unwrap();
         assert_reads(&store, &model(1..numbers.end));
@@ -244,7 +245,7 @@ fn corruption_in_an_open_store_fails_the_read() {
     ];
     for (change, reads) in [
         ("UPDATE archive SET value = '<int>5</int>' WHERE seq = 4", &reads[..]),
-        // Only the reads by name pass through the names.
+        // Only the first two reads look up by name, so only they use `archive_names` and notice these changes.
         ("UPDATE archive_names SET seq = 5 WHERE seq = 4", &reads[..2]),
         ("DELETE FROM archive WHERE seq = 4", &reads[..2]),
     ] {
@@ -306,7 +307,8 @@ fn corrupt_decided_rows_do_not_move_to_the_archive() {
     }
 }
 
-/// A lab node that runs on a production node's directory writes records for archived instances.
+/// This case arises when a lab node runs on a production node's directory, and writes records for instances that are
+/// already archived.
 #[test]
 fn an_archived_value_supersedes_later_records_of_its_instance() {
     let dir = directory(1..3);

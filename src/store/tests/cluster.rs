@@ -26,7 +26,7 @@ use super::super::sqlite::Sqlite;
 use super::*;
 
 pub(super) const NODES: usize = 3;
-/// Longer than an election and a recovery together.
+/// The ticks to wait for the cluster to recover: more than an election and a recovery take together.
 const SETTLE_TICKS: usize = 700;
 /// How many ticks a client waits.
 const TIMEOUT_TICKS: u64 = 100;
@@ -166,7 +166,7 @@ impl Cluster {
             }
             self.tick();
         }
-        // Time for state that spreads in the background.
+        // Run some more ticks, so that state that is replicated in the background reaches all nodes.
         (0..120).for_each(|_| self.tick());
         self.missing_parts()
     }
@@ -330,7 +330,8 @@ impl ClusterFixture {
             write(&mut cluster, &mut written, time);
             // Waits until every replica in the hash table has reached its owner.
             (0..1500).for_each(|_| cluster.tick());
-            // An idle store indexes its archive; the names of the last period stay in memory.
+            // Let the stores go idle, so that they index their archives. Skip this in the last period, so that some
+            // names stay unindexed.
             cluster.nodes.iter_mut().filter(|_| time < 3).for_each(|node| node.store.idle().unwrap());
             drop(cluster);
             match time {
@@ -448,7 +449,7 @@ fn read_and_write(cluster: &mut Cluster, fixture: &ClusterFixture) -> Result<Vec
         if missing.is_empty() {
             continue;
         }
-        // A board serves the posts that it has; the node's status must report that some may be lost.
+        // A node may serve an incomplete eventual board, but then its status must report that posts may be lost.
         let is_reported = cluster.nodes[at].host.recovery_status().waits.contains_key(&Part::Board);
         if !is_reported {
             return Err(format!("{}'s board has no {missing:?}", node_id(at)));

@@ -167,8 +167,8 @@ impl Fixture {
         assert_eq!(report.is_whole(), found.recovery.damages.is_empty(), "{what}: {report} {:?}", found.recovery);
         let again = start();
         self.assert_intact_or_lost(&again, &format!("{what}, at the second start"));
-        // At the second start, corruption that was reported once may be gone; the rest is the same, and nothing new
-        // appears.
+        // The second start must find the same state and no new corruption. Reports of corruption that the first start
+        // repaired may be gone.
         assert_eq!(again.recovery.forgotten, found.recovery.forgotten, "{what}");
         assert!(again.recovery.damages.iter().all(|damage| found.recovery.damages.contains(damage)), "{what}");
         let (mut first, mut second) = (found.clone(), again);
@@ -177,7 +177,7 @@ impl Fixture {
         found
     }
 
-    /// All parts that are not marked as lost are intact.
+    /// Asserts that every part of the state is either intact or marked as lost.
     fn assert_intact_or_lost(&self, found: &Durable, what: &str) {
         let expected = &self.expected;
         let recovery = &found.recovery;
@@ -186,7 +186,8 @@ impl Fixture {
         if knows(Part::Single) {
             assert_eq!((&found.instances, &found.decided), (&expected.instances, &expected.decided), "{what}");
         }
-        // A cursor claims that the node has all values up to it.
+        // A cursor asserts that the node has all of a peer's values up to that position, so cursors may survive only if
+        // those values do.
         assert!(found.cursors.is_empty() || (knows(Part::Single) && found.cursors == expected.cursors), "{what}");
         for instance in &found.decided {
             assert_eq!(found.instances[instance].decided, expected.instances[instance].decided, "{what}");
@@ -209,7 +210,7 @@ impl Fixture {
             }
         }
         let (mine, theirs) = (&found.log, &expected.log);
-        // A leader sends the commit index again, so it may be lost.
+        // The commit index may fall back, because the leader sends it again.
         assert!(mine.committed <= theirs.committed, "{what}");
         if knows(Part::Log) && mine.proven {
             assert_eq!((mine.promised, mine.accepted), (theirs.promised, theirs.accepted), "{what}");
@@ -236,7 +237,7 @@ impl Fixture {
         assert!(recovery.is_founded, "{what}");
     }
 
-    /// The first start reports all corruption.
+    /// Asserts that the first start has reported any difference from the expected state as corruption.
     fn assert_reported(&self, found: &Durable, what: &str) {
         let (expected, recovery) = (&self.expected, &found.recovery);
         let (mine, theirs) = (&found.log, &expected.log);
@@ -301,7 +302,8 @@ fn changed_row_is_detected() {
             let what = format!("UPDATE {table} SET {field}");
             assert!(change(dir.path(), &what) > 0, "{what}");
             let found = fixture.load(dir.path(), &what);
-            // The digest shows that some checksum is wrong, but not whose.
+            // A changed checksum also breaks the table digest. The store then cannot rule out missing rows, so it marks
+            // the overlay state as lost.
             let is_copy = table == "overlay" && field.starts_with("crc");
             let expected = if is_copy { &[Part::Overlay] } else { parts };
             assert_eq!(found.recovery.forgotten, expected.iter().copied().collect(), "{what}: {:?}", found.recovery);
@@ -393,7 +395,7 @@ fn stale_row_is_detected() {
         let found = fixture.load(dir.path(), &format!("{table} as it was"));
         let parts = if table == "overlay" { &[Part::Overlay] } else { parts };
         assert_eq!(found.recovery.forgotten, parts.iter().copied().collect(), "{table}: {:?}", found.recovery);
-        // An earlier commit index is correct, too.
+        // A stale commit index is merely lower and still correct, so it need not be reported.
         assert!(table == "log_committed" || !found.recovery.damages.is_empty(), "{table}");
     }
 }
@@ -447,10 +449,10 @@ fn corrupt_entries_become_gaps_that_can_be_filled() {
             assert_eq!(filled.log.end(), fixture.expected.log.end(), "{what}");
         }
     }
-    // If only a row's checksum or hashes are wrong, they follow from its entries.
+    // If only a row's checksum or hashes are corrupt, the store recomputes them from the row's entries.
     for field in ["crc = crc + 1", "hash = hash + 1", "before = 0", "batch = 0"] {
         let dir = fixture.fresh_copy();
-        // The first row is exempt: no other row stores the hash before it.
+        // Leave the first row intact, because no other row stores the hash that precedes it.
         let what = format!("UPDATE log SET {field} WHERE first > {first}");
         assert!(change(dir.path(), &what) > 10);
         let found = fixture.load(dir.path(), &what);

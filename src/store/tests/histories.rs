@@ -10,7 +10,7 @@ use super::super::memory::MemoryStore;
 use super::super::sqlite::Sqlite;
 use super::*;
 
-/// The next record that a node in this state may write; `kind` and `size` select it.
+/// Generates a record that is valid for a node in this state. The random `kind` and `size` select the record.
 fn next_record(durable: &Durable, kind: u8, size: u8) -> Option<Record> {
     let log = &durable.log;
     let round = log.promised.map_or(1, |epoch| epoch.round + u64::from(size % 3));
@@ -92,7 +92,8 @@ fn next_record(durable: &Durable, kind: u8, size: u8) -> Option<Record> {
     Some(Record::Log(record))
 }
 
-/// A store may keep more entries than required, because it deletes only whole rows.
+/// Normalises a loaded state for comparison with `expected`. The store may keep extra compacted entries, because it
+/// deletes only whole rows.
 fn as_kept(mut found: Durable, expected: &Durable) -> Durable {
     let base = expected.log.entries.base();
     assert!(found.log.entries.base() <= base);
@@ -128,7 +129,7 @@ proptest! {
                 let expected = memory.load().unwrap();
                 prop_assert_eq!(as_kept(load_all(&mut store), &expected), expected);
             } else if restarts >> (at % 16) & 3 == 2 {
-                // The files as SIGKILL leaves them.
+                // Copy the files as they would be after a SIGKILL.
                 let killed = crash_copy(dir.path());
                 let expected = memory.load().unwrap();
                 let found = load_dir(killed.path());
@@ -177,7 +178,8 @@ fn any_wal_truncation_recovers_consistent_state() {
     assert!(ends.len() > 20, "{}", ends.len());
     for end in ends {
         std::fs::write(files.path().join("node.db-wal"), &wal[..end]).unwrap();
-        // Without the seal, which would be no newer than the truncated WAL.
+        // Do not copy the seal: it counts later batches, whereas after a real power failure it would be no newer than
+        // the WAL.
         let cut = TempDir::new().unwrap();
         copy(files.path(), cut.path(), &["node.db", "node.db-wal"]);
         let durable = load_dir(cut.path());

@@ -12,7 +12,8 @@ use super::cluster::{ClusterFixture, End, NODES, run_with_fault};
 
 const PAGE: usize = 4096;
 
-/// The corruption patterns: a name, and for each node to corrupt its index and an offset to the page or row number.
+/// The corruption patterns. Each has a name and a list of nodes to corrupt. A node is given by its index, and by an
+/// offset that is added to the page or row number.
 const PATTERNS: [(&str, &[(usize, usize)]); 3] =
     [("one node", &[(0, 0)]), ("two nodes", &[(0, 0), (1, 0)]), ("another on each", &[(0, 0), (1, 1), (2, 2)])];
 
@@ -55,7 +56,8 @@ impl Tally {
     }
 }
 
-/// The control: a cluster that refuses everything would also give no wrong result.
+/// The control case. Without it, a cluster that refused every call would pass the other tests, since it never gives a
+/// wrong result.
 #[test]
 fn intact_directories_serve_everything() {
     for fixture in [ClusterFixture::new(), ClusterFixture::archiving()] {
@@ -82,7 +84,7 @@ impl Fault {
         let mut bytes = before.clone();
         let at = page * PAGE;
         match self {
-            // At a different offset in each page.
+            // Flip a bit at a different offset in each page.
             Self::Flipped => bytes[at + page * 1237 % PAGE] ^= 1 << (page % 8),
             Self::Zeroed => bytes[at..at + PAGE].fill(0),
             Self::Truncated => bytes.truncate(at),
@@ -183,7 +185,7 @@ fn tables(database: &Path) -> Vec<Table> {
 }
 
 impl Table {
-    /// The keys of all rows, as conditions.
+    /// Returns one SQL condition per row, which selects that row by its key.
     fn rows(&self, database: &Path) -> Vec<String> {
         let connection = Connection::open(database).unwrap();
         let key: Vec<String> = self.key.iter().map(|column| format!("'{column} = ' || quote({column})")).collect();

@@ -18,7 +18,7 @@ use super::*;
 
 const AT: &str = "2026-11-20 09:44:00";
 const SEAL: &str = "-- seal: ";
-/// The file with the state of the snapshot, in hexadecimal digits; up to format 6 there was none.
+/// The prefix of the dump line that holds the snapshot's state file in hexadecimal. Formats up to 6 had no state file.
 const STATE: &str = "-- state-1: ";
 
 fn overlay_records() -> Vec<Record> {
@@ -139,7 +139,8 @@ fn rows(connection: &Connection, table: &str) -> String {
     iter::from_fn(next).collect()
 }
 
-/// A database as SQL statements after its seal, and the names of the empty tables.
+/// Dumps a directory as text: the seal, followed by the database as SQL statements. Also returns the names of the empty
+/// tables.
 fn dump(dir: &Path) -> (String, Vec<String>) {
     let connection = Connection::open(dir.join("node.db")).unwrap();
     let seal = fs::read_to_string(dir.join("seal")).unwrap();
@@ -159,7 +160,7 @@ fn dump(dir: &Path) -> (String, Vec<String>) {
     (sql, empty)
 }
 
-/// Restores the files from such a dump.
+/// Recreates a directory's files from the text that [`dump`] produced.
 fn restore(dir: &Path, sql: &str) {
     Connection::open(dir.join("node.db")).unwrap().execute_batch(sql).unwrap();
     let seal = sql.lines().next().unwrap().strip_prefix(SEAL).unwrap();
@@ -201,7 +202,7 @@ fn the_seal_of_format_7_still_matches_after_the_migration() {
     let dir = restore_format(7);
     let seal = fs::read(dir.path().join("seal")).unwrap();
     let expected = load_dir(dir.path()).recovery.forgotten;
-    // The present format has two more numbers before the checksum.
+    // The migrated seal begins like the old one. The current format only adds two numbers before the checksum.
     assert!(fs::read(dir.path().join("seal")).unwrap().starts_with(&seal[..seal.len() - "0123456789\n".len()]));
     // Without the row of digests, only the seal shows that the tables are intact.
     Connection::open(dir.path().join("node.db")).unwrap().execute("DELETE FROM batches", []).unwrap();

@@ -71,7 +71,8 @@ impl Row {
         bytes
     }
 
-    /// The slots that are lost from these bytes. Every surviving entry must be the original of its slot.
+    /// Salvages these bytes, and returns the slots that are lost. Asserts that every surviving entry equals the
+    /// original in its slot.
     #[track_caller]
     fn lost_slots(&self, bytes: &[u8], accepted: Option<Ballot>) -> Vec<u64> {
         let link = |slot| (slot, self.log.hash_at(slot).unwrap());
@@ -157,7 +158,8 @@ fn a_stale_page_does_not_revive_replaced_entries() {
 
 #[test]
 fn salvage_work_is_bounded_for_a_command_full_of_fake_headers() {
-    // At every fourth offset, a header with a length of 256 KiB: 16 GiB to hash without a budget.
+    // Fake headers at every fourth offset each claim a length of 256 KiB. Without a work budget the scan would hash 16
+    // GiB.
     let headers = (1_u32 << 18).to_le_bytes().repeat(1 << 17);
     let row =
         Row::of([service(b"a"), service(&headers), service(b"b"), service(b"c"), service(b"d")].map(|it| (1, it)));
@@ -198,7 +200,8 @@ fn missing_slots(log: &Log) -> Vec<u64> {
     missing
 }
 
-/// Stores the row, with `later` entries in a row after it, and replaces its entries by `bytes`. Then repairs the store.
+/// Stores the row, followed by a second row with `later` entries. Then overwrites the first row's entries with `bytes`,
+/// and checks the repair.
 #[track_caller]
 fn check_repair(row: &Row, bytes: &[u8], later: usize, lost: &[u64]) {
     let dir = TempDir::new().unwrap();
@@ -225,7 +228,7 @@ fn check_repair(row: &Row, bytes: &[u8], later: usize, lost: &[u64]) {
     let quarantined: Vec<u8> = connect("quarantine-1.db").query_row(query, [first], |row| row.get(0)).unwrap();
     assert_eq!(quarantined, bytes);
 
-    // One entry at a time, with a restart before each.
+    // Fill the gaps one entry at a time, and restart the store before each entry.
     for &slot in lost {
         let (mut store, loaded) = open(dir.path());
         assert_eq!(loaded.log, expected.log, "before slot {slot} is filled");
@@ -275,7 +278,8 @@ fn the_seal_reveals_missing_entries_although_an_unsynced_batch_followed_it() {
     let (mut store, _) = open(dir.path());
     let begin = LogRecord::Sync { epoch: epoch(1), after: 0, entries: page(0, BASE as usize) };
     let append = LogRecord::Append { after: BASE, entries: page(BASE, usize::MAX) };
-    // After the promise, the count of the log's batches does not depend on its last row.
+    // End with a promise, so that `log_epoch` stores the log's batch count. The count then survives corruption of the
+    // last log row.
     for record in [LogRecord::Prove, begin, append, LogRecord::Promise { epoch: epoch(2) }] {
         store.write(&[Record::Log(record)], "now", true).unwrap();
     }

@@ -10,7 +10,8 @@ use super::*;
 
 const LEVELS: usize = 100_000;
 
-/// Runs on a stack too small for 100,000 levels; without optimization, 64 levels use most of it.
+/// Runs `run` on a stack that is too small to recurse through 100,000 levels. In a debug build, the allowed 64 levels
+/// use most of that stack.
 fn on_a_small_stack(run: impl FnOnce() + Send + 'static) {
     let kilobytes = if cfg!(debug_assertions) { 256 } else { 64 };
     thread::Builder::new().stack_size(kilobytes << 10).spawn(run).unwrap().join().unwrap();

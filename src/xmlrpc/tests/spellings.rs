@@ -11,7 +11,7 @@ use serde::Deserialize;
 use super::roundtrip::any_value;
 use super::*;
 
-/// Writes values in spellings that a list of choices selects.
+/// Writes values as XML, using a list of random choices to pick among the equivalent spellings.
 struct Speller<'a> {
     choices: std::iter::Cycle<std::slice::Iter<'a, u8>>,
 }
@@ -277,7 +277,7 @@ fn agree_on_all_types(document: &str) {
     read_both_ways::<Box<Either>>(document);
 }
 
-/// Values that fit the types above, which random values would seldom do.
+/// Generates values that are likely to match the test types in this file. Fully random values would seldom match.
 fn likely_value() -> impl Strategy<Value = Value> {
     let word = prop::sample::select(vec!["", "A", "B", "7", "-7", "300", "+5", "x", "ü"]).prop_map(Value::from);
     let number = prop::sample::select(vec![0, 1, -1, 127, 128, 255, 256, i64::from(i32::MAX), i64::MAX, i64::MIN]);

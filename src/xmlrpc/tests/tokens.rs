@@ -1,4 +1,4 @@
-//! The tokens are those of quick-xml: `pull.rs` splits plain markup in the same way.
+//! Tests that the tokenizer in `pull.rs` produces the same tokens as quick-xml.
 
 use std::iter;
 
@@ -99,7 +99,8 @@ proptest! {
     }
 }
 
-/// Runs one step of the grammar, by its fast path for plain markup or from the tokens alone, and returns its result.
+/// Runs one parsing operation, selected by `step`, and returns its result as text. With `has_shortcuts` it uses the
+/// fast path; otherwise it uses only the general tokenizer.
 fn step(pull: &mut Pull<'_>, step: u8, has_shortcuts: bool) -> Result<String, DecodeError> {
     let is_value = |pull: &mut Pull<'_>| match pull.tag()? {
         Some(tag) if tag != Tag::Value => Err(pull.unexpected("<value>")),
@@ -124,7 +125,8 @@ fn step(pull: &mut Pull<'_>, step: u8, has_shortcuts: bool) -> Result<String, De
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(3000))]
 
-    /// Before each token, every step is tried; the remaining tokens must be equal, too.
+    /// Tries every parsing operation at every token position, with and without its fast path. Both the result and the
+    /// remaining tokens must be equal.
     #[test]
     fn fast_paths_match_the_tokenizer(items in vec(prop::sample::select(vec![
         "<value>", "</value>", "<value>", "</value>", "<value/>", "<value >", "</value >", "<values>", "<name>", "</name>", "<name/>",

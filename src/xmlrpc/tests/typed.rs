@@ -40,9 +40,9 @@ enum Color {
 #[serde(untagged)]
 enum Either {
     Number(i32),
-    // Before `Text`, because serde reads buffered UTF-8 bytes as a string.
+    // Must precede `Text`. Otherwise serde would decode bytes that happen to be UTF-8 as a string.
     Data(Bytes),
-    // After `Text`, because a date is also read from a buffered string.
+    // Must precede the date variant. Otherwise serde would decode a string that looks like a date as a date.
     Text(String),
     Date(DateTime),
     Pair(i32, bool),

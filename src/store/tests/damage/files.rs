@@ -170,7 +170,7 @@ fn interrupted_database_replacement_is_completed_or_undone() {
     let fixture = Fixture::new();
     let dir = fixture.fresh_copy();
     let at = |name: &str| -> PathBuf { dir.path().join(name) };
-    // The new database is not complete while the old one exists.
+    // While `node.db` still exists, `node.db.new` may be incomplete, so the store must discard it.
     fs::write(at("node.db.new"), "half").unwrap();
     assert_eq!(fixture.load(dir.path(), "half a database"), fixture.expected);
     assert!(!at("node.db.new").exists());
@@ -183,7 +183,7 @@ fn interrupted_database_replacement_is_completed_or_undone() {
 fn verify_distinguishes_non_node_busy_intact_and_corrupt_directories() {
     let dir = TempDir::new().unwrap();
     assert!(matches!(verify::verify(dir.path(), None), Err(verify::VerifyError::NotANode(_))));
-    // A directory that cannot be read may belong to any node.
+    // An unreadable path gives an I/O error instead of `NotANode`, because it might still hold a node's data.
     fs::write(dir.path().join("file"), "").unwrap();
     for path in ["none", "file", "file/below"] {
         let answer = verify::verify(&dir.path().join(path), None);
