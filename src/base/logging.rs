@@ -67,7 +67,7 @@ macro_rules! trace {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn targets_are_paths_in_the_facade() {
+    fn log_targets_use_the_module_paths_of_the_synod_crate() {
         for (module, target) in [
             ("synod_protocol", "synod::protocol"),
             ("synod_protocol::log::repair", "synod::protocol::log::repair"),

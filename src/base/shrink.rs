@@ -41,7 +41,7 @@ mod tests {
     use super::shrink;
 
     #[test]
-    fn an_item_is_removed_after_the_item_that_needed_it() {
+    fn shrinking_retries_an_item_after_removing_its_dependent() {
         let fails = |items: &Vec<u8>| items.contains(&2) && (items.contains(&1) || !items.contains(&3));
         assert_eq!(shrink(vec![1, 2, 3, 4], 1, &mut |items| Some(items).filter(fails)), [2]);
     }

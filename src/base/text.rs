@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_names_its_line() {
+    fn encoding_error_reports_the_line_number() {
         for bytes in [&b"a\r\ncaf\xe9"[..], b"a\0\n\0\x00\xd8a\0", b"a\0\n\0b"] {
             assert!(read_from(bytes).unwrap_err().to_string().starts_with("line 2 is not valid"), "{bytes:?}");
         }

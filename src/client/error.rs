@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_is_definite_exactly_if_its_fault_is() {
+    fn error_is_definite_only_if_the_server_fault_is_definite() {
         for kind in FAULTS {
             let error = Error::from_failure(Failure::Final(attempt(kind)));
             assert_eq!((error.is_definite(), error.fault_code()), (kind.definite, Some(kind.code)), "{}", kind.name);

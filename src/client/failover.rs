@@ -384,7 +384,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fault_verdict_accounts_for_earlier_indefinite_attempts() {
+    fn fault_classification_depends_on_earlier_attempts_with_unknown_outcome() {
         for (kind, effect, at_first, after_doubt) in [
             (UNAVAILABLE, Write, NoEffect, NoEffect),
             (UNKNOWN, Write, InDoubt, InDoubt),

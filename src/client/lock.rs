@@ -53,7 +53,7 @@ impl Client {
         let grant = Grant { name: name.to_owned(), owner: caller.failover().name().to_owned(), token: 0, ttl };
         let mut pending = Pending { caller, grant };
         let granted = lock_wait::acquire(&mut pending, ttl, wait)?;
-        granted.map(|(_, lease)| Lock::hold(self, pending.caller, pending.grant, lease)).transpose()
+        granted.map(|(_, lease)| Lock::start_renewing(self, pending.caller, pending.grant, lease)).transpose()
     }
 }
 
@@ -84,7 +84,7 @@ impl Waiter for Pending {
 }
 
 impl Lock {
-    fn hold(client: &Client, mut caller: Caller, grant: Grant, lease: Lease) -> Result<Self> {
+    fn start_renewing(client: &Client, mut caller: Caller, grant: Grant, lease: Lease) -> Result<Self> {
         let (mut fenced, renewed) = (client.clone(), grant.clone());
         fenced.fence = Some(Fence { token: grant.token, lock: Some(grant.name.clone()) });
         let renewer =

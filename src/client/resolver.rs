@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_good_addresses_outlast_failing_and_hanging_lookups() {
+    fn cached_addresses_are_used_while_dns_lookups_fail_or_hang() {
         static SILENCE: Mutex<()> = Mutex::new(());
         let cache = AddressCache::with_lookup("node:1", |_| {
             drop(SILENCE.lock());

@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn lengths_are_digits_within_the_limit() {
+    fn content_length_must_be_digits_and_within_the_limit() {
         for (value, expected) in [
             ("0", Ok(0)),
             ("100", Ok(100)),

@@ -84,7 +84,7 @@ pub(super) struct Connection {
     /// The time at which the current phase began. `io_bytes` counts the bytes transferred since then.
     began: Instant,
     io_bytes: u64,
-    /// The deadline for a slow client. Each byte extends it: see [`Connection::is_late`].
+    /// The deadline for a slow client. Each byte extends it: see [`Connection::has_timed_out`].
     slow_deadline: Instant,
     /// The bytes of the phase that have already extended `slow_deadline`.
     credited: u64,
@@ -273,7 +273,7 @@ impl Connection {
     /// Whether the current phase has timed out. Each transferred byte extends the slow-client deadline by one
     /// millisecond. That deadline is capped at `slow_grace` from now, so a client cannot send a burst and then pause
     /// for long.
-    fn is_late(&mut self) -> bool {
+    fn has_timed_out(&mut self) -> bool {
         let now = Instant::now();
         let earned = Duration::from_millis(self.io_bytes - self.credited);
         self.credited = self.io_bytes;
@@ -355,7 +355,7 @@ impl Connection {
         self.flush()?;
         // Check the deadline before every read, so that a client cannot avoid the timeout by sending one byte at a
         // time.
-        if self.io_bytes > 0 && self.is_late() {
+        if self.io_bytes > 0 && self.has_timed_out() {
             return Err(self.on_timeout());
         }
         match self.socket.fill(self.timeout()) {
@@ -374,7 +374,7 @@ impl Connection {
     /// Sends all queued bytes.
     fn flush(&mut self) -> Result<(), Halt> {
         while self.socket.has_unsent() {
-            if self.io_bytes > 0 && self.is_late() {
+            if self.io_bytes > 0 && self.has_timed_out() {
                 return Err(self.on_timeout());
             }
             match self.socket.flush(self.timeout()) {
@@ -392,7 +392,7 @@ impl Connection {
     /// Handles a socket that would block: the connection is parked, unless the phase has timed out.
     fn wait(&mut self) -> Halt {
         self.dedicated_thread = None;
-        if self.is_late() { self.on_timeout() } else { Halt::Wait }
+        if self.has_timed_out() { self.on_timeout() } else { Halt::Wait }
     }
 
     /// Continues the TLS handshake.

@@ -149,7 +149,7 @@ impl ReplySender {
         let if_gone = deferral.if_gone.take();
         drop(state);
         if let Some(if_gone) = if_gone {
-            self.abandon(if_gone);
+            self.cancel_call(if_gone);
         }
     }
 
@@ -157,7 +157,7 @@ impl ReplySender {
         self.can_hurry.load(Ordering::SeqCst)
     }
 
-    /// Asks the service to produce the deferred reply now. Disables direct sending, because the connection has to add
+    /// Requests the deferred reply from the service now. Disables direct sending, because the connection has to add
     /// `Connection: close` to the reply.
     pub(super) fn hurry(&self) {
         let mut state = self.state.lock();
@@ -168,7 +168,7 @@ impl ReplySender {
         hurry.into_iter().for_each(|hurry| self.poller.spawn_blocking(hurry));
     }
 
-    fn abandon(self: &Arc<Self>, if_gone: IfGone) {
+    fn cancel_call(self: &Arc<Self>, if_gone: IfGone) {
         let reply_sender = Arc::clone(self);
         self.poller.spawn_blocking(move || {
             if_gone();
@@ -188,7 +188,7 @@ impl ReplySender {
         drop(state);
         match (is_parked, has_replied) {
             (true, true) => self.poller.has_replied(self.id),
-            (true, false) => self.poller.continue_with(self.id),
+            (true, false) => self.poller.resume_by_id(self.id),
             (false, _) => {
                 self.finished.notify_one();
             }
@@ -305,7 +305,7 @@ impl DeferredReply {
         let ReplyState::Deferred(deferral) = &mut *state else { return };
         if deferral.is_gone {
             drop(state);
-            reply_sender.abandon(if_gone);
+            reply_sender.cancel_call(if_gone);
         } else {
             deferral.if_gone = Some(if_gone);
         }

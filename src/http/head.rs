@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn only_xml_rpc_calls_need_a_length() {
+    fn post_needs_a_content_length_only_on_xml_rpc_paths() {
         let framing =
             |path: &str| plan(&format!("POST {path} HTTP/1.1\r\nHost: localhost\r\n\r\n")).map(|plan| plan.framing);
         assert_eq!((framing("/v1/status"), framing("/")), (Ok(Framing::Absent), Err(411)));
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn loopback_server_refuses_other_ip_hosts() {
+    fn loopback_server_refuses_non_loopback_ip_in_host_header() {
         let options = Options { loopback_only: true, ..Options::default() };
         for (name, is_own) in [
             ("localhost", true),
@@ -472,7 +472,7 @@ mod tests {
     }
 
     #[test]
-    fn loopback_server_refuses_other_ip_targets() {
+    fn loopback_server_refuses_non_loopback_ip_in_request_target() {
         let options = Options { loopback_only: true, ..Options::default() };
         for (target, is_own) in [("127.0.0.1", true), ("localhost", true), ("192.168.0.7", false), ("8.8.8.8", false)] {
             let head = format!("GET http://{target}/ HTTP/1.1\r\nHost: localhost\r\n\r\n");

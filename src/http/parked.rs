@@ -100,7 +100,7 @@ mod tests {
 
     /// Parks the connections, and returns their IDs in eviction order. Each connection is given as the last byte of its
     /// address (0 for loopback) and its rank.
-    fn order(connections: &[(u8, EvictionRank)]) -> Vec<u64> {
+    fn eviction_order(connections: &[(u8, EvictionRank)]) -> Vec<u64> {
         let mut parked = Parked::default();
         for (id, (address, rank)) in (0..).zip(connections) {
             let address = (*address > 0).then(|| IpAddr::from([10, 0, 0, *address]));
@@ -125,7 +125,7 @@ mod tests {
             EvictionRank::Ended(at(10)),
             EvictionRank::Idle(at(5)),
         ];
-        assert_eq!(order(&ranks.map(|rank| (0, rank))), [2, 1, 3, 0]);
+        assert_eq!(eviction_order(&ranks.map(|rank| (0, rank))), [2, 1, 3, 0]);
     }
 
     #[test]
@@ -134,7 +134,7 @@ mod tests {
         let idle = |s| EvictionRank::Idle(start + Duration::from_secs(s));
         let of_one = [(1, idle(5)), (1, idle(6)), (1, idle(7))];
         let others = [(2, idle(1)), (0, idle(2)), (0, idle(3))];
-        assert_eq!(order(&[of_one, others].concat()), [0, 1, 3, 4, 5, 2]);
+        assert_eq!(eviction_order(&[of_one, others].concat()), [0, 1, 3, 4, 5, 2]);
     }
 
     #[test]

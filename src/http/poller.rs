@@ -89,14 +89,14 @@ impl Poller {
 
     /// Serves a connection in a thread of the pool until it has to wait.
     pub(super) fn serve(self: &Arc<Self>, connection: Box<Connection>) {
-        if self.hand_over(connection) {
+        if self.submit_to_pool(connection) {
             self.wake();
         }
     }
 
     /// Submits a connection to the thread pool. Returns `true` if the job was queued because all workers are busy. The
     /// poller must then check soon whether the pool has stalled.
-    fn hand_over(self: &Arc<Self>, mut connection: Box<Connection>) -> bool {
+    fn submit_to_pool(self: &Arc<Self>, mut connection: Box<Connection>) -> bool {
         let id = connection.id();
         let has_own_thread = connection.resume(&self.dedicated_threads);
         if has_own_thread && self.state.lock().watched.remove(&id).is_some() {
@@ -161,7 +161,7 @@ impl Poller {
     }
 
     /// Resumes a parked connection so that it can send its deferred reply, or the unsent part of that reply.
-    pub(super) fn continue_with(self: &Arc<Self>, id: u64) {
+    pub(super) fn resume_by_id(self: &Arc<Self>, id: u64) {
         let connection = self.state.lock().take(id);
         if let Some(connection) = connection {
             self.serve(connection);
@@ -292,7 +292,7 @@ impl Poller {
         let connection = if state.can_continue(connection) { state.take(event.id) } else { None };
         drop(state);
         if let Some(connection) = connection {
-            self.hand_over(connection);
+            self.submit_to_pool(connection);
         }
     }
 
@@ -304,7 +304,7 @@ impl Poller {
             let connection = due.and_then(|(_, id)| state.take(id));
             drop(state);
             let Some(connection) = connection else { return };
-            self.hand_over(connection);
+            self.submit_to_pool(connection);
         }
     }
 

@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reply_has_its_length_however_large() {
+    fn large_reply_has_a_content_length() {
         let (head, body) = serialize(Reply::xml("x".repeat(100_000)), Some("close"), true);
         let server = format!("Server: {SERVER}");
         let expected = [
@@ -257,14 +257,14 @@ mod tests {
     }
 
     #[test]
-    fn a_204_has_neither_length_nor_body() {
+    fn status_204_reply_has_no_content_length_or_body() {
         let (head, body) = serialize(Reply::new(204_u16, "", "ignored"), None, true);
         assert_eq!(head.len(), 2, "{head:?}");
         assert_eq!(body, "");
     }
 
     #[test]
-    fn no_header_value_can_end_its_line_or_change_the_framing() {
+    fn added_headers_cannot_inject_lines_or_change_the_framing() {
         let reply = Reply::xml("four").with_header("X-A", "a\r\nSet-Cookie: é").with_header("content-length", "1");
         let (head, _) = serialize(reply, None, true);
         assert!(head.contains(&"X-A: a??Set-Cookie: ?".to_owned()), "{head:?}");

@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_receive_returns_a_timeout_bytes_or_the_end() {
+    fn receive_reports_timeout_data_and_end_of_stream() {
         let (server, mut client) = socket_pair();
         let mut buffer = [0; 8];
         assert!(!is_readable(&server));

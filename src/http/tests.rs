@@ -298,7 +298,7 @@ fn the_reply_to_a_head_request_has_a_length_and_no_body() {
 }
 
 #[test]
-fn a_request_may_come_byte_by_byte() {
+fn request_sent_byte_by_byte_is_served() {
     let fixture = open(long_deadlines());
     let mut client = fixture.connect();
     client.stream.set_nodelay(true).unwrap();
@@ -377,7 +377,7 @@ fn stalled_body_is_408_at_the_deadline() {
 }
 
 #[test]
-fn a_trickled_head_is_408_at_the_deadline() {
+fn slowly_sent_headers_get_408_at_the_deadline() {
     let fixture = open(Options { head_deadline: SHORT, ..long_deadlines() });
     let mut client = fixture.connect();
     client.stream.set_read_timeout(Some(Duration::from_millis(5))).unwrap();
@@ -407,7 +407,7 @@ fn a_client_that_never_reads_is_dropped() {
 }
 
 #[test]
-fn a_client_that_reads_a_little_now_and_then_is_dropped() {
+fn client_that_reads_the_reply_in_small_bursts_is_dropped() {
     let fixture = open(Options { write_deadline: SHORT, ..long_deadlines() });
     let mut client = fixture.connect_and_call();
     client.send(post("large"));
@@ -434,7 +434,7 @@ fn pipelined_calls_are_answered_in_order() {
 }
 
 #[test]
-fn eight_connects_at_once_are_all_answered() {
+fn eight_concurrent_connections_are_all_served() {
     let fixture = open(long_deadlines());
     for _ in 0..20 {
         let mut clients: Vec<Client> = (0..8).map(|_| fixture.connect()).collect();

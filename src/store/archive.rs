@@ -149,7 +149,7 @@ pub(super) fn read_names(connection: &Connection) -> rusqlite::Result<Catalog> {
             // Lookups by name need the rows in ascending order.
             (ValueRef::Text(name), Some(number)) if name > &previous[..] => {
                 name.clone_into(&mut previous);
-                catalog.expect(number, name);
+                catalog.add_index_row(number, name);
             }
             _ => catalog.has_bad_name = true,
         }

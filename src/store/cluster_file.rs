@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_flipped_bit_is_detected() {
+    fn every_flipped_bit_in_the_cluster_file_is_detected() {
         let (cluster, addresses) =
             ("00c0ffee00c0ffee 1,2 17 1,4 1,2".parse().unwrap(), [("1".parse().unwrap(), "a:1".into())]);
         let stored = Stored { cluster, generation: 3, addresses: addresses.into(), is_used: true };

@@ -246,7 +246,7 @@ impl Rebuild {
                 Ok(())
             }
             None if self.files.case.instance(name).is_some_and(|instance| self.is_archived(&instance)) => Ok(()),
-            None if is_ours(name) && !self.settled.contains(name) => remove_if_present(&self.files.dir.join(name)),
+            None if is_managed(name) && !self.settled.contains(name) => remove_if_present(&self.files.dir.join(name)),
             None => Ok(()),
         }
     }
@@ -268,7 +268,7 @@ pub fn file_name(instance: &Instance) -> String {
 }
 
 /// Whether this module creates files of this name; `rebuild` leaves all others alone.
-fn is_ours(name: &str) -> bool {
+fn is_managed(name: &str) -> bool {
     name.ends_with(".txt") || (name.starts_with('.') && name.ends_with(".txt.new"))
 }
 

@@ -145,7 +145,7 @@ impl<'a> Scanner<'a> {
                 Some((at, entry))
                     if header.end == at
                         && run.start.0 > start.0
-                        && self.spend(HEADER_BYTES + entry.command.weight()).is_some()
+                        && self.charge_budget(HEADER_BYTES + entry.command.weight()).is_some()
                         && entry.follows(header.hash) =>
                 {
                     run.start = (run.start.0 - 1, header.hash);
@@ -207,7 +207,7 @@ impl<'a> Scanner<'a> {
         };
         let lengths = [length, length | MEMBERS_FLAG, NOOP_LENGTH].map(with_length);
         lengths.into_iter().chain((0..8 * HASH_OFFSET).map(with_flipped)).find_map(|header| {
-            self.spend(bytes.len())?;
+            self.charge_budget(bytes.len())?;
             bytes[..HEADER_BYTES].copy_from_slice(&header);
             let [entry]: [Entry; 1] = decode(&bytes)?.try_into().ok()?;
             entry.follows(previous).then_some(entry)
@@ -218,7 +218,7 @@ impl<'a> Scanner<'a> {
     fn entry(&mut self, offset: usize) -> Option<(Entry, usize)> {
         let header = self.header(offset).filter(|header| header.epoch.is_some())?;
         let bytes = self.bytes.get(offset..header.end)?;
-        self.spend(bytes.len())?;
+        self.charge_budget(bytes.len())?;
         Some((decode(bytes)?.pop()?, header.end))
     }
 
@@ -238,7 +238,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Charges these bytes to the budget; `None` if it does not cover them.
-    fn spend(&mut self, bytes: usize) -> Option<()> {
+    fn charge_budget(&mut self, bytes: usize) -> Option<()> {
         self.budget_bytes = self.budget_bytes.checked_sub(bytes)?;
         Some(())
     }

@@ -24,7 +24,7 @@ use synod_protocol::types::{Ballot, Instance, NodeId, Value};
 use super::archive::{self, Catalog};
 use super::digest::{Counts, Digests, Scan, Writer, scan};
 use super::log_scan::{self, Evidence};
-use super::log_tables::{self, Epochs, gap_report, slots_of};
+use super::log_tables::{self, Epochs, gap_report, parse_gap_report};
 use super::recovery_tables::{self, DATABASE};
 use super::schema::{Cell, INHERITED, Table, as_bits, as_blob, as_fields, as_flag, as_int, as_text, int, shown, text};
 use super::seal::SealRecord;
@@ -379,9 +379,9 @@ impl Inspection {
 
     /// Whether earlier corruption reports, one or several together, already cover these missing entries.
     fn is_reported(&self, what: &str) -> bool {
-        let Some((first, last)) = slots_of(what) else { return false };
+        let Some((first, last)) = parse_gap_report(what) else { return false };
         let earlier = self.durable.recovery.damages.iter().filter(|damage| damage.table == "log");
-        let mut earlier: Vec<(u64, u64)> = earlier.filter_map(|damage| slots_of(&damage.what)).collect();
+        let mut earlier: Vec<(u64, u64)> = earlier.filter_map(|damage| parse_gap_report(&damage.what)).collect();
         earlier.sort_unstable();
         let reach = |reached: u64, (from, to): (u64, u64)| {
             if from <= reached.saturating_add(1) { reached.max(to) } else { reached }
@@ -497,7 +497,7 @@ impl Inspection {
         for (first, last) in rows {
             let run = runs.iter().find(|(start, end)| *start < first.cast_unsigned() && first.cast_unsigned() <= *end);
             match run {
-                Some((_, end)) if last.cast_unsigned() > *end => _ = log_tables::cut(connection, *end)?,
+                Some((_, end)) if last.cast_unsigned() > *end => _ = log_tables::truncate_row(connection, *end)?,
                 Some(_) => {}
                 None => _ = connection.execute("DELETE FROM log WHERE first = ?1", [first])?,
             }

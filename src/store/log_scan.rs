@@ -16,7 +16,7 @@ use synod_protocol::mutant;
 use synod_protocol::types::Ballot;
 
 use super::entry_salvage::{self, Link, Run};
-use super::log_tables::{Epochs, gap_report, row_checksum, slots_of};
+use super::log_tables::{Epochs, gap_report, parse_gap_report, row_checksum};
 use super::schema::{as_bits, as_blob, as_int};
 
 /// The facts about the log that are stored outside its rows, against which the rows are checked.
@@ -224,7 +224,7 @@ pub(super) fn read(connection: &Connection, evidence: &Evidence<'_>) -> rusqlite
     }
     found.check_end(evidence);
     found.skip_covered(covered);
-    let is_covered = |note: &String| slots_of(note).is_some_and(|(_, last)| last <= covered.0);
+    let is_covered = |note: &String| parse_gap_report(note).is_some_and(|(_, last)| last <= covered.0);
     let (repaired, notes) = std::mem::take(&mut found.notes).into_iter().partition(is_covered);
     found.notes = notes;
     found.repaired.extend::<Vec<String>>(repaired);
@@ -326,11 +326,11 @@ impl LogScan {
         let Some(first) = in_entries.or_else(in_rest) else { return };
         self.notes.push(format!("stale entries from {first} on"));
         self.is_in_doubt = true;
-        self.cut(first - 1);
+        self.drop_after(first - 1);
     }
 
     /// Drops everything after a slot.
-    fn cut(&mut self, slot: u64) {
+    fn drop_after(&mut self, slot: u64) {
         while self.gaps.back().is_some_and(|gap| gap.through >= slot) {
             self.gaps.pop_back();
         }
@@ -345,7 +345,7 @@ impl LogScan {
         {
             // The entries up to `slot` are stale, or belong to another log.
             self.notes.push(format!("stale entries up to {slot}"));
-            self.cut(evidence.committed.min(slot));
+            self.drop_after(evidence.committed.min(slot));
             self.is_in_doubt = true;
         }
         for (link, is_new_gap) in [(evidence.lost, false), (floor, true), (evidence.sealed, true)] {

@@ -225,7 +225,7 @@ fn delete_gap_reports(connection: &Connection, through: u64) -> rusqlite::Result
     let notes = statement.query_map([], |row| Ok((row.get(0)?, row.get(1)?)))?;
     let notes: Vec<(i64, String)> = notes.collect::<Result<_, _>>()?;
     for (seq, what) in notes {
-        if slots_of(&what).is_some_and(|(_, last)| last <= through) {
+        if parse_gap_report(&what).is_some_and(|(_, last)| last <= through) {
             connection.execute("DELETE FROM damage WHERE seq = ?1", [seq])?;
         }
     }
@@ -238,7 +238,7 @@ pub(super) fn gap_report(first: u64, last: u64) -> String {
 }
 
 /// The first and the last slot that a [`gap_report`] names.
-pub(super) fn slots_of(note: &str) -> Option<(u64, u64)> {
+pub(super) fn parse_gap_report(note: &str) -> Option<(u64, u64)> {
     let (first, last) = note.strip_prefix("entries ")?.split_once(" to ")?;
     Some((first.parse().ok()?, last.parse().ok()?))
 }
@@ -256,7 +256,7 @@ fn splice(connection: &Connection, after: u64, entries: &[Entry], batch: u64) ->
     while let Some(last) = last(following, end + 1)? {
         end = last.max(end + 1);
     }
-    let before = cut(connection, after)?;
+    let before = truncate_row(connection, after)?;
     let end = end.max(after + entries.len() as u64);
     connection
         .prepare_cached("DELETE FROM log WHERE first > ?1 AND first <= ?2")?
@@ -271,7 +271,7 @@ fn replace(writer: &mut Writer<'_>, after: u64, entries: &[Entry], batch: u64) -
     clear_gaps(writer)?;
     let connection = writer.connection;
     connection.prepare_cached("DELETE FROM log WHERE first > ?1")?.execute([signed(after)])?;
-    let before = cut(connection, after)?;
+    let before = truncate_row(connection, after)?;
     insert(connection, (after, before), entries, batch)?;
     Ok((after + entries.len() as u64, entries.last().map_or(before, |entry| entry.hash)))
 }
@@ -297,7 +297,7 @@ fn clear_gaps(writer: &mut Writer<'_>) -> rusqlite::Result<()> {
 }
 
 /// Shortens the row that extends beyond a slot, if there is one; returns the hash of the chain up to the slot.
-pub(super) fn cut(connection: &Connection, after: u64) -> rusqlite::Result<u64> {
+pub(super) fn truncate_row(connection: &Connection, after: u64) -> rusqlite::Result<u64> {
     let row: Option<(i64, i64, i64, i64, i64, Vec<u8>)> = connection
         .prepare_cached(
             "SELECT first, last, before, hash, batch, entries FROM log WHERE first <= ?1 ORDER BY first DESC LIMIT 1",

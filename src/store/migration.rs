@@ -129,7 +129,7 @@ pub(super) fn refusal(dir: &Path, found: i64, why: String) -> StoreError {
 }
 
 /// The reason for refusing a corrupt source, with what to do about it.
-pub(super) fn corrupt(what: &str) -> String {
+pub(super) fn corruption_message(what: &str) -> String {
     format!(
         "it is corrupt ({what}). Start the previous release so that its peers repair it, or move the directory away and \
          let the node recover from its peers; without peers, 'synod recover' keeps what is intact"
@@ -141,7 +141,7 @@ pub(super) fn has_original(dir: &Path) -> bool {
     dir.join(ORIGINAL).exists()
 }
 
-/// Deletes the pre-migration database. Once the node has voted, restoring that database would make it forget a promise.
+/// Deletes the pre-migration database. Once the node has voted, restoring that database would make it break a promise.
 pub(super) fn discard_original(dir: &Path) {
     let original = dir.join(ORIGINAL);
     if let Err(error) = remove_directory(&original) {

@@ -165,7 +165,7 @@ fn salvage_from(dir: &Path, id: NodeId, why: &str, if_corrupt: IfCorrupt) -> Res
     }
     let is_old = found.format != FORMAT;
     if is_old && if_corrupt == IfCorrupt::Refuse {
-        return Err(migration::refusal(dir, found.format, migration::corrupt(why)));
+        return Err(migration::refusal(dir, found.format, migration::corruption_message(why)));
     }
     let mut is_read = false;
     build_database(&dir.join("node.db.new"), |new| {
@@ -294,7 +294,7 @@ fn set_aside_count(dir: &Path) -> usize {
 }
 
 /// Completes or undoes an interrupted salvage. If the corrupt database has already been moved aside, the salvaged
-/// database takes its place. Otherwise the salvaged database may be incomplete, and is deleted.
+/// database replaces it. Otherwise the salvaged database may be incomplete, and is deleted.
 fn finish_replacement(dir: &Path) -> Result<(), StoreError> {
     let new = dir.join("node.db.new");
     if !new.exists() {

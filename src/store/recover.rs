@@ -54,7 +54,7 @@ pub struct Preview {
 /// The directory belongs to no node, is in use, or cannot be read or copied.
 pub fn look(dir: &Path, seal_dir: Option<&Path>) -> Result<Preview, RecoverError> {
     let id = owner(dir, seal_dir)?;
-    let (copy, seals) = copy_of(dir, id, seal_dir)?;
+    let (copy, seals) = copy_to_temp_dir(dir, id, seal_dir)?;
     let plan = Plan::open(copy.path(), id, seals.as_deref())?;
     Ok(Preview { id, losses: plan.losses().to_vec() })
 }
@@ -64,7 +64,7 @@ pub fn look(dir: &Path, seal_dir: Option<&Path>) -> Result<Preview, RecoverError
 const SEALS: &str = "seals";
 
 /// Copies all files that hold the node's persistent state. Returns the copy, and its seal directory.
-pub(super) fn copy_of(
+pub(super) fn copy_to_temp_dir(
     dir: &Path,
     id: NodeId,
     seal_dir: Option<&Path>,

@@ -373,7 +373,7 @@ pub(super) const fn as_blob(value: ValueRef<'_>) -> Option<&[u8]> {
 }
 
 /// Passes the encoding of a field to `take` in chunks; no two fields have the same encoding.
-fn feed(value: ValueRef<'_>, mut take: impl FnMut(&[u8])) {
+fn encode_field(value: ValueRef<'_>, mut take: impl FnMut(&[u8])) {
     match value {
         ValueRef::Null => take(&[0xfb]),
         ValueRef::Integer(number) => {
@@ -408,8 +408,8 @@ pub(super) fn hash_row<'a, 'b: 'a, T>(
 ) -> T {
     thread_local!(static BUFFER: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) });
     BUFFER.with_borrow_mut(|buffer| {
-        feed(text(table), |bytes| buffer.extend_from_slice(bytes));
-        fields.into_iter().for_each(|field| feed(*field, |bytes| buffer.extend_from_slice(bytes)));
+        encode_field(text(table), |bytes| buffer.extend_from_slice(bytes));
+        fields.into_iter().for_each(|field| encode_field(*field, |bytes| buffer.extend_from_slice(bytes)));
         let hash = hash(buffer);
         buffer.clear();
         buffer.shrink_to(4096);

@@ -157,7 +157,7 @@ pub fn verify(dir: &Path, seal_dir: Option<&Path>) -> Result<Report, VerifyError
     // If the owner is unknown, inspect with a placeholder ID. The report then shows the `node` row as not matching.
     let id = report.id.or_else(|| NodeId::new(1)).ok_or_else(|| VerifyError::NotANode(dir.to_owned()))?;
     let inspection = Inspection::of(&connection, dir, id, found.record().as_ref()).map_err(failed)?;
-    fill(&mut report, &inspection);
+    fill_report(&mut report, &inspection);
     if super::cluster_file::is_lost(dir, &inspection.durable) {
         report.damages.push("cluster: the file is missing".to_owned());
     }
@@ -183,7 +183,7 @@ fn seal_in_words(found: &SealContent) -> String {
     }
 }
 
-fn fill(report: &mut Report, inspection: &Inspection) {
+fn fill_report(report: &mut Report, inspection: &Inspection) {
     for found in &inspection.tables {
         report.tables.push(Table {
             name: found.table.name(),

@@ -12,11 +12,11 @@ use serde::de::{Deserializer, IntoDeserializer, Visitor};
 use super::containers::{Elements, Members};
 use super::datetime::{DATE_TIME, DateTime};
 use super::error::DecodeError;
-use super::escape::is_white;
+use super::escape::is_whitespace;
 use super::pull::{Pull, TYPES, Tag, Type};
 use super::scalar::{parse_base64, parse_boolean, parse_double, parse_int};
 use super::value::Value;
-use super::wide::whole;
+use super::wide::exact_i64;
 
 /// A value whose type is known. Every method that deserializes it consumes it, including its end tag.
 pub(super) enum Opened<'a, 'de> {
@@ -37,7 +37,7 @@ impl<'a, 'de> Opened<'a, 'de> {
         }
         match pull.text_to_tag()? {
             (text, None) => Ok(Self::Untyped(text)),
-            (text, Some(Tag::Type(kind))) if is_white(&text) => Ok(Self::Typed(pull, kind)),
+            (text, Some(Tag::Type(kind))) if is_whitespace(&text) => Ok(Self::Typed(pull, kind)),
             (_, Some(Tag::Type(_))) => Err(DecodeError::request("unexpected text next to a type tag")),
             (_, Some(_)) => Err(pull.unexpected(TYPES)),
         }
@@ -78,7 +78,7 @@ impl<'a, 'de> Opened<'a, 'de> {
     fn long(self) -> Result<i64, DecodeError> {
         match self.kind() {
             Type::String => parse_int(&self.string()?),
-            Type::Double => whole(self.double()?),
+            Type::Double => exact_i64(self.double()?),
             _ => self.int(),
         }
     }
@@ -122,7 +122,7 @@ impl<'a, 'de> Opened<'a, 'de> {
     fn nil(self) -> Result<(), DecodeError> {
         match self {
             Self::Typed(pull, Type::Nil) => {
-                if is_white(&content(pull)?) {
+                if is_whitespace(&content(pull)?) {
                     Ok(())
                 } else {
                     Err(DecodeError::request("unexpected text in <nil>"))

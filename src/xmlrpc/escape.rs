@@ -14,7 +14,7 @@ pub(super) fn is_xml_char(c: char) -> bool {
 }
 
 /// The white space of XML, section 2.3; Rust's definition includes more characters.
-pub(super) fn is_white(text: &str) -> bool {
+pub(super) fn is_whitespace(text: &str) -> bool {
     text.bytes().all(|byte| matches!(byte, b' ' | b'\t' | b'\n' | b'\r'))
 }
 

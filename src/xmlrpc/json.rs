@@ -16,7 +16,7 @@ use super::error::DecodeError;
 use super::escape::illegal_char;
 use super::text::text;
 use super::value::Value;
-use super::wide::whole;
+use super::wide::exact_i64;
 
 /// The member names that tag the types that JSON lacks. A base64 or date value is written as an object with only that
 /// member.
@@ -91,7 +91,7 @@ impl Serialize for JsonView<'_> {
         match self.value {
             // Write a whole double beyond 32 bits as a JSON integer, because nodes encode large integers as doubles
             // (see `WithI8`).
-            Value::Double(number) if !self.is_exact && number.abs() > f64::from(i32::MAX) => match whole(*number) {
+            Value::Double(number) if !self.is_exact && number.abs() > f64::from(i32::MAX) => match exact_i64(*number) {
                 Ok(number) => serializer.serialize_i64(number),
                 Err(_) => serializer.serialize_f64(*number),
             },

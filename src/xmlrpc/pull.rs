@@ -14,7 +14,7 @@ use quick_xml::events::Event;
 
 use super::Limits;
 use super::error::DecodeError;
-use super::escape::{is_white, is_xml_char};
+use super::escape::{is_whitespace, is_xml_char};
 
 /// The tags of XML-RPC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -193,7 +193,7 @@ impl<'de> Pull<'de> {
             let rest = &self.text[self.at..];
             match rest.as_bytes() {
                 [] => return self.end_of_input(),
-                [b'<', b'/', ..] if self.closes(&rest[2..]) => return Ok(self.close_element()),
+                [b'<', b'/', ..] if self.consume_end_tag(&rest[2..]) => return Ok(self.close_element()),
                 [b'<', ..] => {
                     if let Some((name, empty)) = plain_tag(&rest[1..]) {
                         self.next = self.at + name.len() + if empty { 3 } else { 2 };
@@ -215,7 +215,7 @@ impl<'de> Pull<'de> {
                     if !self.open.is_empty() {
                         return Ok(Token::Text(text));
                     }
-                    if !is_white(text) {
+                    if !is_whitespace(text) {
                         return Err(self.stray_text());
                     }
                 }
@@ -225,7 +225,7 @@ impl<'de> Pull<'de> {
 
     /// Consumes the end tag of the innermost element, and returns whether it did. `rest` is the text after `</`. An end
     /// tag that contains white space is not matched here.
-    fn closes(&mut self, rest: &str) -> bool {
+    fn consume_end_tag(&mut self, rest: &str) -> bool {
         let Some(Element { name, .. }) = self.open.last() else { return false };
         // A start tag's name can contain a quoted `>`, as in `<a'>'>`. No end tag matches such a name, because
         // quick-xml ends every end tag at the first `>`.
@@ -252,7 +252,7 @@ impl<'de> Pull<'de> {
         }
         self.open.push(Element { name: name.as_bytes(), word: 0 });
         self.empty = empty;
-        Ok(Token::Open(tag(name.as_bytes()).unwrap_or_else(|| extension(name))))
+        Ok(Token::Open(tag(name.as_bytes()).unwrap_or_else(|| extension_tag(name))))
     }
 
     /// Lets quick-xml read the markup or reference that begins here. `None` if it produces no token.
@@ -365,7 +365,7 @@ impl<'de> Pull<'de> {
             match self.token()? {
                 Token::Open(tag) => return Ok(Some(tag)),
                 Token::Close | Token::End => return Ok(None),
-                Token::Text(text) if is_white(text) => {}
+                Token::Text(text) if is_whitespace(text) => {}
                 Token::Char(' ' | '\t' | '\n' | '\r') => {}
                 Token::Text(_) | Token::Char(_) => {
                     return Err(DecodeError::request("text between tags"));
@@ -518,7 +518,7 @@ fn tag(name: &[u8]) -> Option<Tag> {
 
 /// Looks up the tag of an extension type, such as `ex:i8`. Only these types may have a namespace prefix. Any prefix is
 /// accepted, because the sender chooses it.
-fn extension(name: &str) -> Tag {
+fn extension_tag(name: &str) -> Tag {
     match name.split_once(':') {
         Some((_, "i1" | "i2" | "i8" | "biginteger")) => Tag::Type(Type::Int),
         Some((_, "float")) => Tag::Type(Type::Double),

@@ -27,7 +27,7 @@ pub(super) fn parse_int(text: &str) -> Result<i64, DecodeError> {
         if !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit()) {
             DecodeError::params("an integer does not fit in 64 bits")
         } else {
-            DecodeError::mismatch("an integer", clip(text))
+            DecodeError::mismatch("an integer", quote_prefix(text))
         }
     })
 }
@@ -40,7 +40,7 @@ pub(super) fn parse_double(text: &str) -> Result<f64, DecodeError> {
     match trimmed.parse::<f64>() {
         Ok(number) if plain && number.is_finite() => Ok(number),
         Ok(_) if plain => Err(DecodeError::params("a double is out of range")),
-        _ => Err(DecodeError::mismatch("a double", clip(text))),
+        _ => Err(DecodeError::mismatch("a double", quote_prefix(text))),
     }
 }
 
@@ -49,7 +49,7 @@ pub(super) fn parse_boolean(text: &str) -> Result<bool, DecodeError> {
     match text.trim_matches(WHITE) {
         "0" | "false" => Ok(false),
         "1" | "true" => Ok(true),
-        _ => Err(DecodeError::mismatch("a boolean (0, 1, false or true)", clip(text))),
+        _ => Err(DecodeError::mismatch("a boolean (0, 1, false or true)", quote_prefix(text))),
     }
 }
 
@@ -65,7 +65,7 @@ pub(super) fn parse_base64(text: &str) -> Result<Vec<u8>, DecodeError> {
 }
 
 /// The beginning of a string in quotes, for messages.
-fn clip(text: &str) -> String {
+fn quote_prefix(text: &str) -> String {
     const LENGTH: usize = 40;
     let mut clipped: String = text.chars().take(LENGTH).collect();
     if clipped.len() < text.len() {

@@ -13,7 +13,7 @@ use super::error::EncodeError;
 use super::escape::{push_f32, push_f64, push_int, push_text};
 use super::scalar::BASE64;
 use super::value::FRAGMENT;
-use super::wide::{I8, push_narrow, rewrite};
+use super::wide::{I8, push_without_i8, rewrite};
 
 type Written = Result<(), EncodeError>;
 
@@ -159,7 +159,7 @@ impl<'e, 'o> Serializer for Inner<'e, 'o> {
         if i32::try_from(number).is_ok() {
             self.encoder.tagged("<int>", |out| push_int(out, number), "</int>")
         } else if self.encoder.i8 != I8::Everywhere {
-            push_narrow(self.encoder.out, number);
+            push_without_i8(self.encoder.out, number);
             Ok(())
         } else {
             self.encoder.tagged("<i8>", |out| push_int(out, number), "</i8>")
@@ -250,7 +250,7 @@ impl<'e, 'o> Serializer for Inner<'e, 'o> {
                 Ok(())
             }
             FRAGMENT => self.encoder.fragment(value),
-            _ => match I8::named(name) {
+            _ => match I8::from_newtype_name(name) {
                 Some(within) => {
                     let before = std::mem::replace(&mut self.encoder.i8, within);
                     value.serialize(Inner { encoder: &mut *self.encoder, member: self.member })?;

@@ -39,7 +39,7 @@ const NOWHERE: &str = "$synod::xmlrpc::I8::Nowhere";
 
 impl I8 {
     /// Recognizes the newtype names that carry this setting to the encoder.
-    pub(super) fn named(name: &str) -> Option<Self> {
+    pub(super) fn from_newtype_name(name: &str) -> Option<Self> {
         match name {
             IN_FRAGMENTS => Some(Self::InFragments),
             NOWHERE => Some(Self::Nowhere),
@@ -68,7 +68,7 @@ impl<T: Serialize> Serialize for WithI8<T> {
 }
 
 /// Writes an integer beyond 32 bits without `<i8>`.
-pub(super) fn push_narrow(out: &mut Vec<u8>, number: i64) {
+pub(super) fn push_without_i8(out: &mut Vec<u8>, number: i64) {
     if number.unsigned_abs() <= EXACT.unsigned_abs() {
         out.extend_from_slice(b"<double>");
         push_f64(out, number as f64);
@@ -90,7 +90,7 @@ pub(super) fn rewrite(out: &mut Vec<u8>, start: usize) {
     for part in parts {
         let number = part.split_once("</i8>").and_then(|(digits, rest)| Some((digits.parse().ok()?, rest)));
         if let Some((number, rest)) = number {
-            push_narrow(out, number);
+            push_without_i8(out, number);
             out.extend_from_slice(rest.as_bytes());
         } else {
             out.extend_from_slice(b"<i8>");
@@ -100,7 +100,7 @@ pub(super) fn rewrite(out: &mut Vec<u8>, start: usize) {
 }
 
 /// The integer that a double represents.
-pub(super) fn whole(number: f64) -> Result<i64, DecodeError> {
+pub(super) fn exact_i64(number: f64) -> Result<i64, DecodeError> {
     if number.fract() == 0.0 && number.abs() <= EXACT as f64 {
         Ok(number as i64)
     } else {
@@ -155,7 +155,7 @@ pub fn any_u64<'de, D: Deserializer<'de>, T: AnyU64>(deserializer: D) -> Result<
         }
 
         fn visit_f64<E: de::Error>(self, number: f64) -> Result<T, E> {
-            self.visit_i64(whole(number).map_err(E::custom)?)
+            self.visit_i64(exact_i64(number).map_err(E::custom)?)
         }
 
         fn visit_str<E: de::Error>(self, digits: &str) -> Result<T, E> {

@@ -52,7 +52,7 @@ fn a_dropped_server_is_closed() {
 }
 
 #[test]
-fn a_server_on_every_interface_closes_too() {
+fn server_bound_to_a_wildcard_address_shuts_down() {
     for every in ["0.0.0.0:0", "[::]:0"] {
         // On a machine without IPv6 the second address cannot be tested.
         let Ok(listener) = TcpListener::bind(every.parse::<SocketAddr>().unwrap()) else {
@@ -89,7 +89,7 @@ fn shutdown_serves_pipelined_unread_requests() {
 }
 
 #[test]
-fn a_call_is_in_flight_from_its_first_byte() {
+fn shutdown_waits_for_a_partly_received_request() {
     let fixture = open(long_deadlines());
     let mut client = fixture.connect_and_call();
     let call = post("slow to come");

@@ -10,7 +10,7 @@ impl Fixture {
 }
 
 #[test]
-fn another_thread_sends_the_reply() {
+fn deferred_reply_can_be_sent_from_another_thread() {
     let fixture = open(long_deadlines());
     let mut client = fixture.connect();
     for round in 0..3 {
@@ -71,7 +71,7 @@ fn the_reply_to_any_request_can_be_deferred() {
 }
 
 #[test]
-fn a_call_can_learn_that_its_client_is_gone() {
+fn disconnect_runs_the_callback_of_a_deferred_call() {
     let fixture = open(long_deadlines());
     for leaves_first in [true, false] {
         let mut client = fixture.connect();

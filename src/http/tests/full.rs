@@ -106,7 +106,7 @@ fn an_evicted_watch_gets_an_early_reply() {
 
 /// A server with 32 slots reserves two more for peers.
 #[test]
-fn peers_get_reserved_slots_and_keep_them() {
+fn peers_get_reserved_slots_and_are_not_evicted() {
     let fixture = open(limited_to(32));
     let running: Vec<_> = (0..32).map(|_| fixture.connect_and_wait()).collect();
     let mut node = fixture.connect();

@@ -170,7 +170,7 @@ fn plaintext_client_gets_a_tls_alert_and_eof() {
 }
 
 #[test]
-fn a_handshake_ends_by_its_deadline() {
+fn stalled_tls_handshake_is_closed_at_the_deadline() {
     let fixture = open(Options { head_deadline: SHORT, ..Files::make().options() });
     let mut silent = fixture.connect();
     let mut slow = fixture.connect();
@@ -187,7 +187,7 @@ fn a_handshake_ends_by_its_deadline() {
 }
 
 #[test]
-fn clients_may_show_a_certificate() {
+fn clients_are_served_with_or_without_a_certificate() {
     let files = Files::make();
     let certified = ServerCertificate::read_for_clients_of(
         &files.path("server.pem"),

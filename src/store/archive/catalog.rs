@@ -46,7 +46,7 @@ impl fmt::Debug for Catalog {
 
 impl Catalog {
     /// Records a row of `archive_names`, for the later comparison with the rows of `archive`.
-    pub(super) fn expect(&mut self, number: u64, name: &[u8]) {
+    pub(super) fn add_index_row(&mut self, number: u64, name: &[u8]) {
         self.indexed = self.indexed.max(number);
         self.difference = self.difference.wrapping_add(xxh3_64_with_seed(name, number));
     }
@@ -82,7 +82,7 @@ impl Catalog {
     }
 
     fn count(&mut self, name: &[u8], by: i128) {
-        let (word, shifts) = cells(name);
+        let (word, shifts) = filter_position(name);
         let Some(word) = self.filter.get_mut(word) else { return };
         for shift in shifts {
             if *word >> shift & SATURATED != SATURATED {
@@ -106,7 +106,7 @@ impl Catalog {
 
     /// `false` if the archive certainly lacks this instance.
     pub(super) fn may_contain(&self, name: &[u8]) -> bool {
-        let (word, shifts) = cells(name);
+        let (word, shifts) = filter_position(name);
         self.filter.get(word).is_some_and(|word| shifts.iter().all(|shift| word >> shift & SATURATED != 0))
     }
 
@@ -139,9 +139,9 @@ impl Catalog {
     }
 }
 
-/// Hashes a name to one word of the Bloom filter, and to the bit offsets of four counters in that word. Using a single
+/// Hashes a name to one word of the Bloom filter, and to the bit offsets of four cells in that word. Using a single
 /// word means that a lookup reads only one cache line.
-fn cells(name: &[u8]) -> (usize, [u64; 4]) {
+fn filter_position(name: &[u8]) -> (usize, [u64; 4]) {
     let hash = xxh3_64(name);
     ((hash >> 32) as usize % FILTER_WORDS, [0, 5, 10, 15].map(|shift| 4 * (hash >> shift & 31)))
 }

@@ -10,7 +10,7 @@ use synod_protocol::service::{Services, command};
 
 use super::{BackupError, Head, Writer};
 use crate::Store;
-use crate::recover::copy_of;
+use crate::recover::copy_to_temp_dir;
 use crate::sqlite::Sqlite;
 use crate::verify::verify;
 
@@ -27,7 +27,7 @@ pub fn from_directory(dir: &Path, seal_dir: Option<&Path>, path: &Path) -> Resul
     let report = verify(dir, seal_dir)?;
     let incomplete = || corrupt("'synod verify' shows what is lost, and 'synod recover' accepts the loss");
     let id = report.id.ok_or_else(incomplete)?;
-    let (copy, seals) = copy_of(dir, id, seal_dir)?;
+    let (copy, seals) = copy_to_temp_dir(dir, id, seal_dir)?;
     let mut store = Sqlite::open_with(copy.path(), id, seals.as_deref())?;
     let mut durable = store.load()?;
     if !durable.losses().is_empty() && !durable.recovery.is_forced() {

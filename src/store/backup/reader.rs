@@ -45,9 +45,9 @@ pub fn read_contents(path: &Path) -> Result<Contents, BackupError> {
 pub(super) fn read_all(path: &Path) -> Result<(Contents, Supplement), BackupError> {
     let (mut builder, mut leaderless, mut supplement) = (Builder::default(), Vec::new(), Supplement::default());
     let head = scan(path, &mut |kind, rows| match kind {
-        STATE => builder.add(rows).map_err(invalid),
+        STATE => builder.add(rows).map_err(bad_data),
         _ => {
-            let (rows, Supplement { times, retired }): (Vec<Row>, _) = Supplement::decode(rows).map_err(invalid)?;
+            let (rows, Supplement { times, retired }): (Vec<Row>, _) = Supplement::decode(rows).map_err(bad_data)?;
             leaderless.extend(rows);
             supplement.times.extend(times);
             supplement.retired.extend(retired);
@@ -79,7 +79,7 @@ fn scan(path: &Path, visit: &mut Visitor<'_>) -> Result<Head, BackupError> {
     let head = head.map_err(failed)?;
     match source.read(&mut [0]).map_err(failed)? {
         0 => Ok(head),
-        _ => Err(failed(invalid(format!("unexpected data after its {} bytes", head.bytes)))),
+        _ => Err(failed(bad_data(format!("unexpected data after its {} bytes", head.bytes)))),
     }
 }
 
@@ -97,14 +97,14 @@ fn scan_chunks(mut position: FilePosition, source: &mut impl Read, visit: &mut V
     loop {
         let start = position.end;
         let located = |error: io::Error| match error.kind() {
-            ErrorKind::UnexpectedEof => invalid(format!("truncated after byte {start}")),
+            ErrorKind::UnexpectedEof => bad_data(format!("truncated after byte {start}")),
             kind => io::Error::new(kind, format!("in the chunk at byte {start}: {error}")),
         };
         position = chunks::read_chunk(source, position, &mut chunk).map_err(located)?;
         match chunk.split_first() {
             Some((&kind @ (STATE | LEADERLESS), rows)) => visit(kind, rows).map_err(located)?,
-            Some((&HEAD, stored)) => return head(postcard::from_bytes(stored).map_err(invalid)?, position.end),
-            _ => return Err(located(invalid("unknown content"))),
+            Some((&HEAD, stored)) => return head(postcard::from_bytes(stored).map_err(bad_data)?, position.end),
+            _ => return Err(located(bad_data("unknown content"))),
         }
     }
 }
@@ -119,7 +119,7 @@ fn scan_version_1(mut header: Vec<u8>, source: &mut impl Read, visit: &mut Visit
             chunks::read(source, start, FilePosition { end, hash }, |rows| visit(STATE, rows))?;
             head((generation, Position { epoch, counter }, time.cast_signed(), false, false), end)
         }
-        _ => Err(invalid("checksum mismatch in the header (the first 64 bytes)")),
+        _ => Err(bad_data("checksum mismatch in the header (the first 64 bytes)")),
     }
 }
 
@@ -127,13 +127,13 @@ fn head((generation, at, time, has_leaderless, may_be_stale): StoredHead, bytes:
     Ok(Head {
         generation,
         at,
-        time: Timestamp::from_second(time).map_err(invalid)?,
+        time: Timestamp::from_second(time).map_err(bad_data)?,
         has_leaderless,
         may_be_stale,
         bytes,
     })
 }
 
-fn invalid(what: impl ToString) -> io::Error {
+fn bad_data(what: impl ToString) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, what.to_string())
 }

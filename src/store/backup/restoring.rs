@@ -75,7 +75,7 @@ pub fn restore(path: &Path, dirs: &[PathBuf], random: u64) -> Result<(u64, Vec<N
 pub fn node_of(dir: &Path) -> Result<NodeId, BackupError> {
     let id = dir.file_name().and_then(|name| name.to_str()?.parse().ok());
     id.ok_or_else(|| {
-        unusable(dir, "a data directory must be named after its node ID, as in data/1, or given as ID=DIR")
+        directory_error(dir, "a data directory must be named after its node ID, as in data/1, or given as ID=DIR")
     })
 }
 
@@ -167,7 +167,7 @@ pub fn restore_with(
     }
     records.extend(is_partial.then(|| Record::Recovery(RecoveryRecord::Forget { parts: [Part::Log].into() })));
     let mut created = Vec::new();
-    let filled = nodes.iter().try_for_each(|(id, dir)| fill(dir, *id, &records, &decisions, &mut created));
+    let filled = nodes.iter().try_for_each(|(id, dir)| write_node_files(dir, *id, &records, &decisions, &mut created));
     if filled.is_err() {
         for path in created.iter().rev().filter(|path| !path.is_symlink()) {
             _ = fs::remove_file(path).or_else(|_| fs::remove_dir(path));
@@ -178,7 +178,7 @@ pub fn restore_with(
 
 /// Writes one node's files into `dir`, and adds each new path to `created`. The files are staged inside `dir` instead
 /// of beside it, because `dir` may be a mount point or a symbolic link, which a rename cannot replace.
-fn fill(
+fn write_node_files(
     dir: &Path,
     id: NodeId,
     records: &[Record],
@@ -200,7 +200,7 @@ fn fill(
     drop(store);
     let mut move_up = || -> io::Result<()> {
         let mut entries = fs::read_dir(staged.path())?.collect::<io::Result<Vec<_>>>()?;
-        // Move the database into place last, so that every file that it references already exists.
+        // Move the database into `dir` last, so that every file that it references already exists.
         entries.sort_by_key(|entry| entry.file_name() == DATABASE);
 
         for entry in entries {
@@ -230,12 +230,12 @@ fn chown_like_parent(path: &Path) -> io::Result<()> {
 fn check_empty(dir: &Path) -> Result<(), BackupError> {
     let is_ignored = |entry: io::Result<fs::DirEntry>| entry.is_ok_and(|entry| entry.file_name() == "lost+found");
     match fs::read_dir(dir).map(|mut entries| entries.all(is_ignored)) {
-        Ok(false) => Err(unusable(dir, "the directory is not empty; choose another one")),
+        Ok(false) => Err(directory_error(dir, "the directory is not empty; choose another one")),
         Err(error) if error.kind() != ErrorKind::NotFound => Err(io_error(dir)(error)),
         _ => Ok(()),
     }
 }
 
-fn unusable(dir: &Path, why: &str) -> BackupError {
+fn directory_error(dir: &Path, why: &str) -> BackupError {
     BackupError::Directories(format!("{}: {why}", dir.display()))
 }

@@ -93,7 +93,7 @@ fn restore_creates_identical_directories_of_a_new_cluster() {
 }
 
 #[test]
-fn a_restore_that_fails_leaves_nothing() {
+fn failed_restore_removes_the_files_it_created() {
     let dir = TempDir::new().unwrap();
     let path = backup(dir.path(), &state("text"));
     // Creating the second directory fails, but only after the first is complete.

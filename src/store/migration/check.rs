@@ -55,7 +55,7 @@ fn has_equal_rows(source: &Connection, copy: &Connection, table: &str) -> rusqli
 pub(super) fn mismatch(source: &Connection, copy: &Connection, of: &Migration<'_>) -> rusqlite::Result<Option<String>> {
     let loaded = Inspection::of(copy, of.dir, of.id, of.seal)?;
     if let Some(what) = loss(source, copy, &loaded)? {
-        return Ok(Some(super::corrupt(&what)));
+        return Ok(Some(super::corruption_message(&what)));
     }
     let refused = (of.found <= FIRST_RELEASE).then(|| refused_write(&loaded.durable.log, FIRST_LIMITS)).flatten();
     Ok(refused.map(|slot| {

@@ -15,7 +15,7 @@ use synod_protocol::recovery::state::{Part, Record as RecoveryRecord};
 use synod_protocol::service::reply::Position;
 use synod_protocol::types::{Ballot, NodeId};
 
-use super::{RecoverError, copy_of, copy_state, owner, state_files};
+use super::{RecoverError, copy_state, copy_to_temp_dir, owner, state_files};
 use crate::backup::{first_snapshot, replay};
 use crate::files::{io_error, lock, sync_directory};
 use crate::migration::IfCorrupt;
@@ -51,7 +51,7 @@ pub fn preview_new_cluster(
     highest: Option<u64>,
 ) -> Result<NewCluster, RecoverError> {
     let node = owner(dir, seal_dir)?;
-    let (copy, seals) = copy_of(dir, node, seal_dir)?;
+    let (copy, seals) = copy_to_temp_dir(dir, node, seal_dir)?;
     let durable = Sqlite::open_migrating(copy.path(), node, seals.as_deref(), IfCorrupt::Migrate)?.load()?;
     Ok(plan(node, &durable, highest, 0)?.0)
 }

@@ -157,7 +157,7 @@ fn corrupt_archived_values_are_dropped_and_peer_cursors_reset() {
 }
 
 #[test]
-fn a_stale_row_does_not_archive_an_instance_twice() {
+fn duplicate_archive_row_from_a_stale_page_is_removed() {
     let dir = directory(1..10);
     execute(&dir, "DELETE FROM archive WHERE seq = 4");
     open(&dir).write(&[archive(known(4))], "now", true).unwrap();
@@ -175,7 +175,7 @@ fn a_stale_row_does_not_archive_an_instance_twice() {
 }
 
 #[test]
-fn names_and_cursors_are_repaired_without_a_peer() {
+fn archive_name_index_and_cursors_are_repaired_without_a_peer() {
     for (table, change) in [
         ("archive_names", "DELETE FROM archive_names WHERE seq = 4"),
         ("archive_names", "DELETE FROM archive_names WHERE seq < 9"),

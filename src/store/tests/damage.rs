@@ -401,7 +401,7 @@ fn stale_row_is_detected() {
 }
 
 /// Fills all gaps with the original entries, in two steps each.
-fn fill(fixture: &Fixture, dir: &Path) -> Durable {
+fn fill_gaps(fixture: &Fixture, dir: &Path) -> Durable {
     let mut store = Sqlite::open(dir, id(8000)).unwrap();
     let mut state = store.load().unwrap();
     while let Some(gap) = state.log.gaps.front() {
@@ -443,7 +443,7 @@ fn corrupt_entries_become_gaps_that_can_be_filled() {
             assert!(found.recovery.forgotten.is_empty() && found.log.proven, "{what}: {:?}", found.recovery);
             let is_covered = keys == [first.to_string()] && change_of.starts_with("DELETE");
             assert_eq!(found.recovery.damages.is_empty(), is_covered, "{what}");
-            let filled = fill(&fixture, dir.path());
+            let filled = fill_gaps(&fixture, dir.path());
             assert!(filled.log.votes() && filled.recovery.damages.is_empty(), "{what}: {:?}", filled.recovery);
             fixture.assert_intact_or_lost(&filled, &what);
             assert_eq!(filled.log.end(), fixture.expected.log.end(), "{what}");

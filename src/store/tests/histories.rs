@@ -94,7 +94,7 @@ fn next_record(durable: &Durable, kind: u8, size: u8) -> Option<Record> {
 
 /// Normalises a loaded state for comparison with `expected`. The store may keep extra compacted entries, because it
 /// deletes only whole rows.
-fn as_kept(mut found: Durable, expected: &Durable) -> Durable {
+fn normalize_log(mut found: Durable, expected: &Durable) -> Durable {
     let base = expected.log.entries.base();
     assert!(found.log.entries.base() <= base);
     found.log.entries.forget(base);
@@ -127,24 +127,24 @@ proptest! {
                 drop(store);
                 store = Sqlite::open(dir.path(), id(8000)).unwrap();
                 let expected = memory.load().unwrap();
-                prop_assert_eq!(as_kept(load_all(&mut store), &expected), expected);
+                prop_assert_eq!(normalize_log(load_all(&mut store), &expected), expected);
             } else if restarts >> (at % 16) & 3 == 2 {
                 // Copy the files as they would be after a SIGKILL.
                 let killed = crash_copy(dir.path());
                 let expected = memory.load().unwrap();
                 let found = load_dir(killed.path());
-                prop_assert_eq!(as_kept(found, &expected), expected);
+                prop_assert_eq!(normalize_log(found, &expected), expected);
             }
         }
         let expected = memory.load().unwrap();
         let earlier = store.progress();
         let found = load_all(&mut store);
         prop_assert!(found.recovery.damages.is_empty(), "{:?}", found.recovery.damages);
-        prop_assert_eq!(as_kept(found, &expected), expected.clone());
+        prop_assert_eq!(normalize_log(found, &expected), expected.clone());
         drop(store);
         prop_assert!(verify::verify(dir.path(), None).unwrap().damages.is_empty());
         let mut store = Sqlite::open(dir.path(), id(8000)).unwrap();
-        prop_assert_eq!(as_kept(load_all(&mut store), &expected), expected);
+        prop_assert_eq!(normalize_log(load_all(&mut store), &expected), expected);
         prop_assert_eq!(store.progress(), earlier);
     }
 }
@@ -187,7 +187,7 @@ fn any_wal_truncation_recovers_consistent_state() {
         let mut found = durable;
         found.recovery.damages.clear();
         let is_known = states.iter().any(|state| {
-            found.log.entries.base() <= state.log.entries.base() && as_kept(found.clone(), state) == *state
+            found.log.entries.base() <= state.log.entries.base() && normalize_log(found.clone(), state) == *state
         });
         assert!(is_known, "{found:?}");
     }

@@ -59,7 +59,7 @@ impl Tally {
 /// The control case. Without it, a cluster that refused every call would pass the other tests, since it never gives a
 /// wrong result.
 #[test]
-fn intact_directories_serve_everything() {
+fn cluster_with_intact_directories_serves_all_reads_and_writes() {
     for fixture in [ClusterFixture::new(), ClusterFixture::archiving()] {
         assert_eq!(run_with_fault(&fixture, |_| true), Some(Ok(End::Repaired)));
     }
@@ -279,7 +279,7 @@ fn corrupt_archive_rows_give_no_wrong_result() {
 
 #[test]
 #[ignore = "slow"]
-fn rows_of_names_and_cursors_are_always_repaired() {
+fn corrupt_name_index_and_cursor_rows_are_always_repaired() {
     let tally = rows(&ClusterFixture::archiving(), &FAULTS, |table| ["archive_names", "cursors"].contains(&table));
     tally.end("rows of names and cursors", 110);
     assert!(tally.ends.keys().all(|(_, end)| *end == End::Repaired));

@@ -104,7 +104,7 @@ fn flipped_bit_loses_an_entry_only_if_it_is_in_the_command() {
 }
 
 #[test]
-fn several_corrupt_entries_lose_only_themselves() {
+fn salvage_keeps_intact_entries_between_corrupt_ones() {
     let row = Row::uniform();
     let (command, hash, length) = (LENGTH.end, HASH.start, LENGTH.start);
     let lost = |flips: &[(u64, usize)]| row.lost_slots(&row.flipped(flips), None);
@@ -119,7 +119,7 @@ fn several_corrupt_entries_lose_only_themselves() {
 }
 
 #[test]
-fn a_zeroed_range_keeps_the_prefix_and_the_suffix() {
+fn salvage_keeps_the_entries_before_and_after_a_zeroed_range() {
     let row = Row::uniform();
     let zeroed = |range: Range<usize>| {
         let mut bytes = row.bytes.clone();
@@ -134,7 +134,7 @@ fn a_zeroed_range_keeps_the_prefix_and_the_suffix() {
 }
 
 #[test]
-fn removed_repeated_and_foreign_entries_shift_no_slot() {
+fn salvage_keeps_slots_aligned_despite_removed_repeated_or_foreign_entries() {
     let row = Row::uniform();
     let part = |slots: Range<u64>| &row.bytes[row.offset(slots.start)..row.offset(slots.end)];
     assert_eq!(row.lost_slots(&[part(3..8), part(11..23)].concat(), None), [8, 9, 10, 11]);
@@ -169,7 +169,7 @@ fn salvage_work_is_bounded_for_a_command_full_of_fake_headers() {
 
 proptest! {
     #[test]
-    fn arbitrary_corruption_keeps_no_wrong_entry(
+    fn salvage_never_keeps_a_wrong_entry_after_random_corruption(
         writes in prop::collection::vec((any::<prop::sample::Index>(), prop::collection::vec(any::<u8>(), 1..40)), 1..5),
         cut in any::<Option<prop::sample::Index>>(),
     ) {
@@ -294,7 +294,7 @@ fn the_seal_reveals_missing_entries_although_an_unsynced_batch_followed_it() {
 }
 
 #[test]
-fn a_database_that_ends_within_a_long_row_loses_only_that_entry() {
+fn database_truncated_within_a_large_entry_loses_only_that_entry() {
     let (dir, row) = (TempDir::new().unwrap(), Row::of([(1, service(&[7; 40_000]))]));
     let sync = LogRecord::Sync { epoch: epoch(1), after: 0, entries: row.log.page(0, usize::MAX, usize::MAX) };
     open(dir.path()).0.write(&[LogRecord::Prove, sync].map(Record::Log), "now", true).unwrap();
@@ -306,7 +306,7 @@ fn a_database_that_ends_within_a_long_row_loses_only_that_entry() {
 }
 
 #[test]
-fn replaced_entries_are_not_committed_if_the_epoch_is_stale_too() {
+fn stale_entries_are_not_committed_even_if_the_epoch_row_is_also_stale() {
     let dir = with_replaced_entry();
     open(dir.path()).0.write(&[digest_changing_record()], "now", false).unwrap();
 
@@ -322,7 +322,7 @@ fn replaced_entries_are_not_committed_if_the_epoch_is_stale_too() {
 }
 
 #[test]
-fn batch_count_includes_a_gap_fill_after_its_row_is_compacted() {
+fn batch_count_survives_compaction_of_the_row_that_filled_a_gap() {
     let (dir, row) = (TempDir::new().unwrap(), Row::uniform());
     let entry = |slot: u64| row.log.page(slot - 1, 1, usize::MAX);
     let write = |record| open(dir.path()).0.write(&[Record::Log(record)], "now", true).unwrap();

@@ -45,7 +45,7 @@ fn load_snapshot(dir: &Path) -> Option<Snapshot> {
 
 /// A state file becomes valid only with its snapshot record, even if another thread has written it earlier.
 #[test]
-fn a_crash_leaves_the_old_state_or_the_new_one() {
+fn crash_during_a_snapshot_leaves_the_old_or_the_new_state() {
     let dir = TempDir::new().unwrap();
     let (mut store, entries) = store_with_log(dir.path());
     let mut last = None;

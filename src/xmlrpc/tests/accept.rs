@@ -126,7 +126,7 @@ fn date_forms_are_accepted_and_canonicalized() {
 }
 
 #[test]
-fn date_fault_lists_only_accepted_forms() {
+fn every_date_format_listed_in_the_error_message_is_accepted() {
     let fault = "yesterday".parse::<DateTime>().unwrap_err();
     let mut forms = fault.message().strip_prefix("invalid date: expected ").unwrap().split("; ");
     let mut next = |before: &str| forms.next().unwrap().strip_prefix(before).unwrap().split(", ").collect::<Vec<_>>();
@@ -143,7 +143,7 @@ fn date_fault_lists_only_accepted_forms() {
 }
 
 #[test]
-fn vendor_types_are_accepted_or_named_in_the_fault() {
+fn vendor_types_are_accepted_or_refused_with_a_list_of_supported_types() {
     let date = || Value::DateTime("19980717T14:08:55.5+02:00".parse().unwrap());
     check(&[
         ("<ex:dateTime>1998-07-17T14:08:55.500+02:00</ex:dateTime>", date()),

@@ -51,7 +51,7 @@ fn missing_and_surplus_parameters_are_checked() {
 }
 
 #[test]
-fn nested_tuple_needs_its_exact_length() {
+fn array_decoded_as_a_tuple_must_have_the_exact_length() {
     let short = "<array><data><value><int>1</int></value></data></array>";
     check::<((i32, Option<i32>),)>(&[short], Err("parameter 1: invalid length 1, expected a tuple of size 2"));
     check::<((),)>(&[short], Err("parameter 1: expected nil, found <array>"));
@@ -92,7 +92,7 @@ fn wide_integers_are_accepted_as_strings_and_doubles() {
 }
 
 #[test]
-fn document_is_validated_even_if_the_seed_reads_nothing() {
+fn document_is_validated_even_if_no_parameter_is_deserialized() {
     struct Nothing;
     impl<'de> DeserializeSeed<'de> for Nothing {
         type Value = ();
@@ -107,7 +107,7 @@ fn document_is_validated_even_if_the_seed_reads_nothing() {
 }
 
 #[test]
-fn plain_text_is_borrowed() {
+fn unescaped_string_parameter_is_borrowed_from_the_document() {
     let body = call_with("<value><string>plain</string></value>");
     let (text,): (&str,) = Call::parse(&body, &Limits::default()).unwrap().params().unwrap();
     assert_eq!(text, "plain");

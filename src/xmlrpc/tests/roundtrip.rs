@@ -75,7 +75,7 @@ proptest! {
     }
 
     #[test]
-    fn text_is_byte_exact_or_refused(text in any::<String>()) {
+    fn text_round_trips_exactly_or_is_refused(text in any::<String>()) {
         let legal = text.chars().all(escape::is_xml_char);
         match to_fragment(&Value::String(text.clone())) {
             Ok(fragment) => {
@@ -108,7 +108,7 @@ proptest! {
     }
 
     #[test]
-    fn garbage_never_panics(body in vec(any::<u8>(), 0..200), at in any::<prop::sample::Index>(), cut in any::<prop::sample::Index>()) {
+    fn decoding_garbage_never_panics(body in vec(any::<u8>(), 0..200), at in any::<prop::sample::Index>(), cut in any::<prop::sample::Index>()) {
         let limits = Limits::default();
         let _ = decode_bytes::<Vec<Value>>(&body, &limits);
         // A valid call with garbage in the middle, and a truncated one.

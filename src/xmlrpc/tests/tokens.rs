@@ -54,7 +54,7 @@ fn quick_xml_tokens(document: &str) -> Option<(Vec<Item>, bool)> {
         if open == 0 {
             let stray = match &event {
                 Event::Start(_) | Event::Empty(_) => std::mem::replace(&mut rooted, true),
-                Event::Text(text) => !escape::is_white(text),
+                Event::Text(text) => !escape::is_whitespace(text),
                 Event::CData(_) => true,
                 _ => false,
             };
@@ -85,7 +85,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(3000))]
 
     #[test]
-    fn tokens_are_those_of_quick_xml(items in vec(prop::sample::select(vec![
+    fn tokenizer_agrees_with_quick_xml(items in vec(prop::sample::select(vec![
         "<a>", "</a>", "<a>", "</a>", "<a/>", "<b>", "</b>", "<a >", "</a >", "<a x='>'>", "<a x=\"/>\"/>", "<a\n/>", "<ns:a-b.c_1>",
         "</ns:a-b.c_1>", "<é>", "</é>", "<a", "</a", "</", "<", ">", "/>", "/", "'", "\"", "text", " ", "\r\n", "ü", "<!-- c -->",
         "<!-- -- -->", "<![CDATA[", "]]>", "<![CDATA[x]]>", "<?pi ?>", "<?", "?>", "<!", "<1>", "<>", "</>", "<a<b>", "<a'>", "</a'>",

@@ -7,7 +7,7 @@ use super::*;
 const PAGE: usize = 4096;
 
 /// Corrupts each page of the database in turn, and starts the store.
-fn with_each_page(fixture: &Fixture, what: &str, fault: impl Fn(usize, &mut Vec<u8>)) {
+fn corrupt_each_page(fixture: &Fixture, what: &str, fault: impl Fn(usize, &mut Vec<u8>)) {
     let whole = fs::read(fixture.last.path().join("node.db")).unwrap();
     for page in 0..whole.len() / PAGE {
         let dir = fixture.fresh_copy();
@@ -23,14 +23,14 @@ fn with_each_page(fixture: &Fixture, what: &str, fault: impl Fn(usize, &mut Vec<
 #[test]
 #[ignore = "slow"]
 fn zeroed_page_is_detected() {
-    with_each_page(&Fixture::new(), "zeros", |at, bytes| bytes[at..at + PAGE].fill(0));
+    corrupt_each_page(&Fixture::new(), "zeros", |at, bytes| bytes[at..at + PAGE].fill(0));
 }
 
 #[test]
 fn stale_page_is_detected() {
     let fixture = Fixture::new();
     let earlier = fs::read(fixture.earlier.path().join("node.db")).unwrap();
-    with_each_page(&fixture, "as it was", |at, bytes| {
+    corrupt_each_page(&fixture, "as it was", |at, bytes| {
         if let Some(page) = earlier.get(at..at + PAGE) {
             bytes[at..at + PAGE].copy_from_slice(page);
         }
@@ -44,7 +44,7 @@ fn flipped_bit_in_any_page_is_detected() {
     for (at, bit) in
         [(0, 0), (3, 1), (5, 2), (9, 0), (19, 1), (60, 2), (100, 0), (107, 3), (1500, 4), (2900, 0), (4090, 6)]
     {
-        with_each_page(&fixture, &format!("bit {bit} of byte {at}"), |page, bytes| bytes[page + at] ^= 1 << bit);
+        corrupt_each_page(&fixture, &format!("bit {bit} of byte {at}"), |page, bytes| bytes[page + at] ^= 1 << bit);
     }
 }
 
