@@ -83,8 +83,8 @@ impl Error {
         self.fault_code
     }
 
-    /// The request ID of a write with an unknown outcome, for the shell's `outcome`. A failed lock acquisition may have
-    /// none.
+    /// The request ID of a write whose outcome is unknown. The shell's `outcome` command looks the write up by this ID.
+    /// A failed lock acquisition may have no request ID.
     #[must_use]
     pub fn request_id(&self) -> Option<&str> {
         self.request_id.as_deref()
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_is_definite_exactly_if_its_fault_is() {
+    fn error_is_definite_only_if_the_server_fault_is_definite() {
         for kind in FAULTS {
             let error = Error::from_failure(Failure::Final(attempt(kind)));
             assert_eq!((error.is_definite(), error.fault_code()), (kind.definite, Some(kind.code)), "{}", kind.name);

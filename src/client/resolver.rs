@@ -84,7 +84,8 @@ impl AddressCache {
         }
         let mut state = self.0.state.lock();
         if state.is_due(Instant::now()) {
-            // The system's resolver blocks for many seconds if the name servers are silent.
+            // Look the name up in a separate thread, because the system's resolver blocks for many seconds if the name
+            // servers do not respond.
             let inner = Arc::clone(&self.0);
             let spawned = thread::Builder::new().name("lookup".to_owned()).spawn(move || {
                 let result = (inner.lookup)(&inner.name);
@@ -126,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_good_addresses_outlast_failing_and_hanging_lookups() {
+    fn cached_addresses_are_used_while_dns_lookups_fail_or_hang() {
         static SILENCE: Mutex<()> = Mutex::new(());
         let cache = AddressCache::with_lookup("node:1", |_| {
             drop(SILENCE.lock());

@@ -20,8 +20,8 @@ pub(super) struct Epochs {
     pub(super) promised: Option<Ballot>,
     pub(super) accepted: Option<Ballot>,
     pub(super) proven: bool,
-    /// The last slot that was kept when the epoch was accepted (`start`), and the batch that did this (`since`). A row
-    /// that ends after `start` but belongs to an earlier batch is stale.
+    /// `start` is the last slot that the node kept when it accepted the epoch, and `since` is the number of the batch
+    /// that recorded the acceptance. A log row is stale if it ends after `start` but was written before batch `since`.
     pub(super) start: u64,
     pub(super) since: u64,
     /// The length of the log when the epoch was accepted, and the hash of the chain up to there. The log is at least
@@ -92,11 +92,13 @@ pub(super) fn clear(writer: &mut Writer<'_>, proven: bool, batch: u64) -> rusqli
     Epochs { proven, batch, ..Epochs::default() }.write(writer)
 }
 
-/// The most rows of compacted entries that a transaction deletes. It inserts only one, so deletion keeps up.
+/// The maximum number of compacted log rows that one transaction deletes. A transaction inserts only one log row, so
+/// deletion keeps up with insertion.
 const COMPACTED_ROWS: u8 = 8;
 
-/// Writes one record inside the transaction of the batch with this number; `state` is the encoded location of its
-/// snapshot's state. Returns the new end of the log, if the record changes it.
+/// Writes one log record within the current transaction. `batch` is the number of the batch. `state` is the encoded
+/// location of the snapshot's state, if the record has a snapshot. Returns the new end of the log, if the record
+/// changes it.
 pub(super) fn write(
     writer: &mut Writer<'_>,
     record: &Record,
@@ -177,7 +179,8 @@ pub(super) fn write(
     end(writer.connection).map(Some)
 }
 
-/// Deletes some of the rows up to a slot, but never the last row of the log. Returns whether others are left.
+/// Deletes a limited number of log rows up to slot `through`, but never the log's last row. Returns whether more rows
+/// remain to be deleted.
 pub(super) fn delete_compacted(connection: &Connection, through: u64) -> rusqlite::Result<bool> {
     let deleted = connection
         .prepare_cached(
@@ -222,7 +225,7 @@ fn delete_gap_reports(connection: &Connection, through: u64) -> rusqlite::Result
     let notes = statement.query_map([], |row| Ok((row.get(0)?, row.get(1)?)))?;
     let notes: Vec<(i64, String)> = notes.collect::<Result<_, _>>()?;
     for (seq, what) in notes {
-        if slots_of(&what).is_some_and(|(_, last)| last <= through) {
+        if parse_gap_report(&what).is_some_and(|(_, last)| last <= through) {
             connection.execute("DELETE FROM damage WHERE seq = ?1", [seq])?;
         }
     }
@@ -235,13 +238,13 @@ pub(super) fn gap_report(first: u64, last: u64) -> String {
 }
 
 /// The first and the last slot that a [`gap_report`] names.
-pub(super) fn slots_of(note: &str) -> Option<(u64, u64)> {
+pub(super) fn parse_gap_report(note: &str) -> Option<(u64, u64)> {
     let (first, last) = note.strip_prefix("entries ")?.split_once(" to ")?;
     Some((first.parse().ok()?, last.parse().ok()?))
 }
 
-/// Stores entries after a slot and replaces the rows there up to the next gap; rows after that gap stay. Returns the
-/// end of the new entries.
+/// Stores entries after slot `after`, replacing the existing rows up to the next gap. Rows beyond that gap are kept.
+/// Returns the last slot and hash of the new entries.
 fn splice(connection: &Connection, after: u64, entries: &[Entry], batch: u64) -> rusqlite::Result<(u64, u64)> {
     let holding = "SELECT last FROM log WHERE first <= ?1 ORDER BY first DESC LIMIT 1";
     let following = "SELECT last FROM log WHERE first = ?1";
@@ -253,7 +256,7 @@ fn splice(connection: &Connection, after: u64, entries: &[Entry], batch: u64) ->
     while let Some(last) = last(following, end + 1)? {
         end = last.max(end + 1);
     }
-    let before = cut(connection, after)?;
+    let before = truncate_row(connection, after)?;
     let end = end.max(after + entries.len() as u64);
     connection
         .prepare_cached("DELETE FROM log WHERE first > ?1 AND first <= ?2")?
@@ -262,12 +265,13 @@ fn splice(connection: &Connection, after: u64, entries: &[Entry], batch: u64) ->
     Ok((after + entries.len() as u64, entries.last().map_or(before, |entry| entry.hash)))
 }
 
-/// Stores entries after a slot and replaces everything there. Returns their end.
+/// Stores entries after slot `after`, and deletes all existing entries beyond that slot. Returns the last slot and hash
+/// of the new entries.
 fn replace(writer: &mut Writer<'_>, after: u64, entries: &[Entry], batch: u64) -> rusqlite::Result<(u64, u64)> {
     clear_gaps(writer)?;
     let connection = writer.connection;
     connection.prepare_cached("DELETE FROM log WHERE first > ?1")?.execute([signed(after)])?;
-    let before = cut(connection, after)?;
+    let before = truncate_row(connection, after)?;
     insert(connection, (after, before), entries, batch)?;
     Ok((after + entries.len() as u64, entries.last().map_or(before, |entry| entry.hash)))
 }
@@ -293,7 +297,7 @@ fn clear_gaps(writer: &mut Writer<'_>) -> rusqlite::Result<()> {
 }
 
 /// Shortens the row that extends beyond a slot, if there is one; returns the hash of the chain up to the slot.
-pub(super) fn cut(connection: &Connection, after: u64) -> rusqlite::Result<u64> {
+pub(super) fn truncate_row(connection: &Connection, after: u64) -> rusqlite::Result<u64> {
     let row: Option<(i64, i64, i64, i64, i64, Vec<u8>)> = connection
         .prepare_cached(
             "SELECT first, last, before, hash, batch, entries FROM log WHERE first <= ?1 ORDER BY first DESC LIMIT 1",
@@ -322,7 +326,7 @@ pub(super) fn cut(connection: &Connection, after: u64) -> rusqlite::Result<u64> 
     Ok(kept.last().map_or(before, |entry| entry.hash))
 }
 
-/// Writes entries as one row after a slot with this hash.
+/// Inserts the entries as one row. They follow slot `after`, whose chain hash is `before`.
 pub(super) fn insert(
     connection: &Connection,
     (after, before): (u64, u64),
@@ -331,7 +335,8 @@ pub(super) fn insert(
 ) -> rusqlite::Result<()> {
     let (Some(first), Some(end)) = (entries.first(), entries.last()) else { return Ok(()) };
     if !first.follows(before) {
-        // The protocol has checked that the entries chain, so the row before them is corrupt.
+        // The protocol has already verified the entries' hash chain, so a mismatch means that the preceding stored row
+        // is corrupt.
         return Err(corrupt_row("log"));
     }
     let (first, last) = (after + 1, after + entries.len() as u64);

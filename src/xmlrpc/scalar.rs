@@ -27,7 +27,7 @@ pub(super) fn parse_int(text: &str) -> Result<i64, DecodeError> {
         if !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit()) {
             DecodeError::params("an integer does not fit in 64 bits")
         } else {
-            DecodeError::mismatch("an integer", clip(text))
+            DecodeError::mismatch("an integer", quote_prefix(text))
         }
     })
 }
@@ -35,12 +35,12 @@ pub(super) fn parse_int(text: &str) -> Result<i64, DecodeError> {
 /// A finite double, with or without an exponent.
 pub(super) fn parse_double(text: &str) -> Result<f64, DecodeError> {
     let trimmed = text.trim_matches(WHITE);
-    // Rust's parser also accepts `inf`, `infinity` and `nan`.
+    // Check the characters first, because Rust's parser would also accept `inf`, `infinity` and `nan`.
     let plain = trimmed.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'+' | b'-' | b'.' | b'e' | b'E'));
     match trimmed.parse::<f64>() {
         Ok(number) if plain && number.is_finite() => Ok(number),
         Ok(_) if plain => Err(DecodeError::params("a double is out of range")),
-        _ => Err(DecodeError::mismatch("a double", clip(text))),
+        _ => Err(DecodeError::mismatch("a double", quote_prefix(text))),
     }
 }
 
@@ -49,12 +49,12 @@ pub(super) fn parse_boolean(text: &str) -> Result<bool, DecodeError> {
     match text.trim_matches(WHITE) {
         "0" | "false" => Ok(false),
         "1" | "true" => Ok(true),
-        _ => Err(DecodeError::mismatch("a boolean (0, 1, false or true)", clip(text))),
+        _ => Err(DecodeError::mismatch("a boolean (0, 1, false or true)", quote_prefix(text))),
     }
 }
 
-/// Padded base64 of the standard alphabet, with white space anywhere. Nodes write none, so this decodes first: a search
-/// for white space took longer than the decoding.
+/// Decodes padded base64 in the standard alphabet, ignoring white space. It first tries the text as it is, because
+/// nodes send no white space, and searching for white space takes longer than decoding.
 pub(super) fn parse_base64(text: &str) -> Result<Vec<u8>, DecodeError> {
     let packed = |_| {
         let mut packed = Vec::with_capacity(text.len());
@@ -65,7 +65,7 @@ pub(super) fn parse_base64(text: &str) -> Result<Vec<u8>, DecodeError> {
 }
 
 /// The beginning of a string in quotes, for messages.
-fn clip(text: &str) -> String {
+fn quote_prefix(text: &str) -> String {
     const LENGTH: usize = 40;
     let mut clipped: String = text.chars().take(LENGTH).collect();
     if clipped.len() < text.len() {

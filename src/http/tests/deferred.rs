@@ -10,7 +10,7 @@ impl Fixture {
 }
 
 #[test]
-fn another_thread_sends_the_reply() {
+fn deferred_reply_can_be_sent_from_another_thread() {
     let fixture = open(long_deadlines());
     let mut client = fixture.connect();
     for round in 0..3 {
@@ -71,7 +71,7 @@ fn the_reply_to_any_request_can_be_deferred() {
 }
 
 #[test]
-fn a_call_can_learn_that_its_client_is_gone() {
+fn disconnect_runs_the_callback_of_a_deferred_call() {
     let fixture = open(long_deadlines());
     for leaves_first in [true, false] {
         let mut client = fixture.connect();
@@ -84,7 +84,7 @@ fn a_call_can_learn_that_its_client_is_gone() {
         deferred.if_gone(Box::new(move || left.send(()).unwrap()));
         drop(client);
         has_left.recv_timeout(TIMEOUT).expect("word of the client's end");
-        // Without a reply: the call may never end.
+        // The slot must be freed although no reply was sent, because the deferred call might never finish.
         fixture.wait_for_connections(0);
         deferred.send(Reply::xml("to no client"));
     }
@@ -175,7 +175,8 @@ fn a_client_that_left_keeps_its_slot_until_its_deferred_reply_is_sent() {
     client.send(post("later"));
     let deferred = fixture.deferred();
     drop(client);
-    // A call in the service must keep its slot, because the slots bound the number of such calls.
+    // The slot stays occupied while the service handles the call, because the slots limit the number of concurrent
+    // calls.
     thread::sleep(SHORT);
     assert_eq!(fixture.server.connections(), 1);
     deferred.send(Reply::xml("to no client"));

@@ -15,7 +15,7 @@ use synod_protocol::recovery::state::{Part, Record as RecoveryRecord};
 use synod_protocol::service::reply::Position;
 use synod_protocol::types::{Ballot, NodeId};
 
-use super::{RecoverError, copy_of, copy_state, owner, state_files};
+use super::{RecoverError, copy_state, copy_to_temp_dir, owner, state_files};
 use crate::backup::{first_snapshot, replay};
 use crate::files::{io_error, lock, sync_directory};
 use crate::migration::IfCorrupt;
@@ -35,7 +35,7 @@ pub struct NewCluster {
     pub last: Position,
     /// How many Paxos instances have a value.
     pub instances: u64,
-    /// The number after which revisions, tokens and IDs continue.
+    /// The new cluster issues revisions, fencing tokens and IDs above this number.
     pub revision: u64,
     /// The data that the node itself has lost, one sentence each.
     pub losses: Vec<String>,
@@ -51,7 +51,7 @@ pub fn preview_new_cluster(
     highest: Option<u64>,
 ) -> Result<NewCluster, RecoverError> {
     let node = owner(dir, seal_dir)?;
-    let (copy, seals) = copy_of(dir, node, seal_dir)?;
+    let (copy, seals) = copy_to_temp_dir(dir, node, seal_dir)?;
     let durable = Sqlite::open_migrating(copy.path(), node, seals.as_deref(), IfCorrupt::Migrate)?.load()?;
     Ok(plan(node, &durable, highest, 0)?.0)
 }
@@ -144,7 +144,7 @@ fn plan(
         Record::Recovery(RecoveryRecord::Cluster(Box::new(stored))),
         Record::Log(LogRecord::Install { epoch, snapshot, entries: Vec::new() }),
     ];
-    // An accepted value may have been chosen.
+    // Treat every accepted value as decided, because the old cluster may have chosen it.
     records.extend(durable.instances.iter().filter(|(_, state)| state.decided.is_none()).filter_map(
         |(instance, state)| {
             state.accepted.clone().map(|(ballot, value)| Record::Decide { instance: instance.clone(), ballot, value })

@@ -10,7 +10,7 @@ use super::super::memory::MemoryStore;
 use super::super::sqlite::Sqlite;
 use super::*;
 
-/// The next record that a node in this state may write; `kind` and `size` select it.
+/// Generates a record that is valid for a node in this state. The random `kind` and `size` select the record.
 fn next_record(durable: &Durable, kind: u8, size: u8) -> Option<Record> {
     let log = &durable.log;
     let round = log.promised.map_or(1, |epoch| epoch.round + u64::from(size % 3));
@@ -92,8 +92,9 @@ fn next_record(durable: &Durable, kind: u8, size: u8) -> Option<Record> {
     Some(Record::Log(record))
 }
 
-/// A store may keep more entries than required, because it deletes only whole rows.
-fn as_kept(mut found: Durable, expected: &Durable) -> Durable {
+/// Normalises a loaded state for comparison with `expected`. The store may keep extra compacted entries, because it
+/// deletes only whole rows.
+fn normalize_log(mut found: Durable, expected: &Durable) -> Durable {
     let base = expected.log.entries.base();
     assert!(found.log.entries.base() <= base);
     found.log.entries.forget(base);
@@ -126,24 +127,24 @@ proptest! {
                 drop(store);
                 store = Sqlite::open(dir.path(), id(8000)).unwrap();
                 let expected = memory.load().unwrap();
-                prop_assert_eq!(as_kept(load_all(&mut store), &expected), expected);
+                prop_assert_eq!(normalize_log(load_all(&mut store), &expected), expected);
             } else if restarts >> (at % 16) & 3 == 2 {
-                // The files as SIGKILL leaves them.
+                // Copy the files as they would be after a SIGKILL.
                 let killed = crash_copy(dir.path());
                 let expected = memory.load().unwrap();
                 let found = load_dir(killed.path());
-                prop_assert_eq!(as_kept(found, &expected), expected);
+                prop_assert_eq!(normalize_log(found, &expected), expected);
             }
         }
         let expected = memory.load().unwrap();
         let earlier = store.progress();
         let found = load_all(&mut store);
         prop_assert!(found.recovery.damages.is_empty(), "{:?}", found.recovery.damages);
-        prop_assert_eq!(as_kept(found, &expected), expected.clone());
+        prop_assert_eq!(normalize_log(found, &expected), expected.clone());
         drop(store);
         prop_assert!(verify::verify(dir.path(), None).unwrap().damages.is_empty());
         let mut store = Sqlite::open(dir.path(), id(8000)).unwrap();
-        prop_assert_eq!(as_kept(load_all(&mut store), &expected), expected);
+        prop_assert_eq!(normalize_log(load_all(&mut store), &expected), expected);
         prop_assert_eq!(store.progress(), earlier);
     }
 }
@@ -177,7 +178,8 @@ fn any_wal_truncation_recovers_consistent_state() {
     assert!(ends.len() > 20, "{}", ends.len());
     for end in ends {
         std::fs::write(files.path().join("node.db-wal"), &wal[..end]).unwrap();
-        // Without the seal, which would be no newer than the truncated WAL.
+        // Do not copy the seal: it counts later batches, whereas after a real power failure it would be no newer than
+        // the WAL.
         let cut = TempDir::new().unwrap();
         copy(files.path(), cut.path(), &["node.db", "node.db-wal"]);
         let durable = load_dir(cut.path());
@@ -185,7 +187,7 @@ fn any_wal_truncation_recovers_consistent_state() {
         let mut found = durable;
         found.recovery.damages.clear();
         let is_known = states.iter().any(|state| {
-            found.log.entries.base() <= state.log.entries.base() && as_kept(found.clone(), state) == *state
+            found.log.entries.base() <= state.log.entries.base() && normalize_log(found.clone(), state) == *state
         });
         assert!(is_known, "{found:?}");
     }

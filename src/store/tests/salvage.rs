@@ -71,7 +71,8 @@ impl Row {
         bytes
     }
 
-    /// The slots that are lost from these bytes. Every surviving entry must be the original of its slot.
+    /// Salvages these bytes, and returns the slots that are lost. Asserts that every surviving entry equals the
+    /// original in its slot.
     #[track_caller]
     fn lost_slots(&self, bytes: &[u8], accepted: Option<Ballot>) -> Vec<u64> {
         let link = |slot| (slot, self.log.hash_at(slot).unwrap());
@@ -103,7 +104,7 @@ fn flipped_bit_loses_an_entry_only_if_it_is_in_the_command() {
 }
 
 #[test]
-fn several_corrupt_entries_lose_only_themselves() {
+fn salvage_keeps_intact_entries_between_corrupt_ones() {
     let row = Row::uniform();
     let (command, hash, length) = (LENGTH.end, HASH.start, LENGTH.start);
     let lost = |flips: &[(u64, usize)]| row.lost_slots(&row.flipped(flips), None);
@@ -118,7 +119,7 @@ fn several_corrupt_entries_lose_only_themselves() {
 }
 
 #[test]
-fn a_zeroed_range_keeps_the_prefix_and_the_suffix() {
+fn salvage_keeps_the_entries_before_and_after_a_zeroed_range() {
     let row = Row::uniform();
     let zeroed = |range: Range<usize>| {
         let mut bytes = row.bytes.clone();
@@ -133,7 +134,7 @@ fn a_zeroed_range_keeps_the_prefix_and_the_suffix() {
 }
 
 #[test]
-fn removed_repeated_and_foreign_entries_shift_no_slot() {
+fn salvage_keeps_slots_aligned_despite_removed_repeated_or_foreign_entries() {
     let row = Row::uniform();
     let part = |slots: Range<u64>| &row.bytes[row.offset(slots.start)..row.offset(slots.end)];
     assert_eq!(row.lost_slots(&[part(3..8), part(11..23)].concat(), None), [8, 9, 10, 11]);
@@ -157,7 +158,8 @@ fn a_stale_page_does_not_revive_replaced_entries() {
 
 #[test]
 fn salvage_work_is_bounded_for_a_command_full_of_fake_headers() {
-    // At every fourth offset, a header with a length of 256 KiB: 16 GiB to hash without a budget.
+    // Fake headers at every fourth offset each claim a length of 256 KiB. Without a work budget the scan would hash 16
+    // GiB.
     let headers = (1_u32 << 18).to_le_bytes().repeat(1 << 17);
     let row =
         Row::of([service(b"a"), service(&headers), service(b"b"), service(b"c"), service(b"d")].map(|it| (1, it)));
@@ -167,7 +169,7 @@ fn salvage_work_is_bounded_for_a_command_full_of_fake_headers() {
 
 proptest! {
     #[test]
-    fn arbitrary_corruption_keeps_no_wrong_entry(
+    fn salvage_never_keeps_a_wrong_entry_after_random_corruption(
         writes in prop::collection::vec((any::<prop::sample::Index>(), prop::collection::vec(any::<u8>(), 1..40)), 1..5),
         cut in any::<Option<prop::sample::Index>>(),
     ) {
@@ -198,7 +200,8 @@ fn missing_slots(log: &Log) -> Vec<u64> {
     missing
 }
 
-/// Stores the row, with `later` entries in a row after it, and replaces its entries by `bytes`. Then repairs the store.
+/// Stores the row, followed by a second row with `later` entries. Then overwrites the first row's entries with `bytes`,
+/// and checks the repair.
 #[track_caller]
 fn check_repair(row: &Row, bytes: &[u8], later: usize, lost: &[u64]) {
     let dir = TempDir::new().unwrap();
@@ -225,7 +228,7 @@ fn check_repair(row: &Row, bytes: &[u8], later: usize, lost: &[u64]) {
     let quarantined: Vec<u8> = connect("quarantine-1.db").query_row(query, [first], |row| row.get(0)).unwrap();
     assert_eq!(quarantined, bytes);
 
-    // One entry at a time, with a restart before each.
+    // Fill the gaps one entry at a time, and restart the store before each entry.
     for &slot in lost {
         let (mut store, loaded) = open(dir.path());
         assert_eq!(loaded.log, expected.log, "before slot {slot} is filled");
@@ -275,7 +278,8 @@ fn the_seal_reveals_missing_entries_although_an_unsynced_batch_followed_it() {
     let (mut store, _) = open(dir.path());
     let begin = LogRecord::Sync { epoch: epoch(1), after: 0, entries: page(0, BASE as usize) };
     let append = LogRecord::Append { after: BASE, entries: page(BASE, usize::MAX) };
-    // After the promise, the count of the log's batches does not depend on its last row.
+    // End with a promise, so that `log_epoch` stores the log's batch count. The count then survives corruption of the
+    // last log row.
     for record in [LogRecord::Prove, begin, append, LogRecord::Promise { epoch: epoch(2) }] {
         store.write(&[Record::Log(record)], "now", true).unwrap();
     }
@@ -290,7 +294,7 @@ fn the_seal_reveals_missing_entries_although_an_unsynced_batch_followed_it() {
 }
 
 #[test]
-fn a_database_that_ends_within_a_long_row_loses_only_that_entry() {
+fn database_truncated_within_a_large_entry_loses_only_that_entry() {
     let (dir, row) = (TempDir::new().unwrap(), Row::of([(1, service(&[7; 40_000]))]));
     let sync = LogRecord::Sync { epoch: epoch(1), after: 0, entries: row.log.page(0, usize::MAX, usize::MAX) };
     open(dir.path()).0.write(&[LogRecord::Prove, sync].map(Record::Log), "now", true).unwrap();
@@ -302,7 +306,7 @@ fn a_database_that_ends_within_a_long_row_loses_only_that_entry() {
 }
 
 #[test]
-fn replaced_entries_are_not_committed_if_the_epoch_is_stale_too() {
+fn stale_entries_are_not_committed_even_if_the_epoch_row_is_also_stale() {
     let dir = with_replaced_entry();
     open(dir.path()).0.write(&[digest_changing_record()], "now", false).unwrap();
 
@@ -318,7 +322,7 @@ fn replaced_entries_are_not_committed_if_the_epoch_is_stale_too() {
 }
 
 #[test]
-fn batch_count_includes_a_gap_fill_after_its_row_is_compacted() {
+fn batch_count_survives_compaction_of_the_row_that_filled_a_gap() {
     let (dir, row) = (TempDir::new().unwrap(), Row::uniform());
     let entry = |slot: u64| row.log.page(slot - 1, 1, usize::MAX);
     let write = |record| open(dir.path()).0.write(&[Record::Log(record)], "now", true).unwrap();

@@ -1,4 +1,4 @@
-//! The tokens are those of quick-xml: `pull.rs` splits plain markup in the same way.
+//! Tests that the tokenizer in `pull.rs` produces the same tokens as quick-xml.
 
 use std::iter;
 
@@ -54,7 +54,7 @@ fn quick_xml_tokens(document: &str) -> Option<(Vec<Item>, bool)> {
         if open == 0 {
             let stray = match &event {
                 Event::Start(_) | Event::Empty(_) => std::mem::replace(&mut rooted, true),
-                Event::Text(text) => !escape::is_white(text),
+                Event::Text(text) => !escape::is_whitespace(text),
                 Event::CData(_) => true,
                 _ => false,
             };
@@ -85,7 +85,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(3000))]
 
     #[test]
-    fn tokens_are_those_of_quick_xml(items in vec(prop::sample::select(vec![
+    fn tokenizer_agrees_with_quick_xml(items in vec(prop::sample::select(vec![
         "<a>", "</a>", "<a>", "</a>", "<a/>", "<b>", "</b>", "<a >", "</a >", "<a x='>'>", "<a x=\"/>\"/>", "<a\n/>", "<ns:a-b.c_1>",
         "</ns:a-b.c_1>", "<é>", "</é>", "<a", "</a", "</", "<", ">", "/>", "/", "'", "\"", "text", " ", "\r\n", "ü", "<!-- c -->",
         "<!-- -- -->", "<![CDATA[", "]]>", "<![CDATA[x]]>", "<?pi ?>", "<?", "?>", "<!", "<1>", "<>", "</>", "<a<b>", "<a'>", "</a'>",
@@ -99,7 +99,8 @@ proptest! {
     }
 }
 
-/// Runs one step of the grammar, by its fast path for plain markup or from the tokens alone, and returns its result.
+/// Runs one parsing operation, selected by `step`, and returns its result as text. With `has_shortcuts` it uses the
+/// fast path; otherwise it uses only the general tokenizer.
 fn step(pull: &mut Pull<'_>, step: u8, has_shortcuts: bool) -> Result<String, DecodeError> {
     let is_value = |pull: &mut Pull<'_>| match pull.tag()? {
         Some(tag) if tag != Tag::Value => Err(pull.unexpected("<value>")),
@@ -124,7 +125,8 @@ fn step(pull: &mut Pull<'_>, step: u8, has_shortcuts: bool) -> Result<String, De
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(3000))]
 
-    /// Before each token, every step is tried; the remaining tokens must be equal, too.
+    /// Tries every parsing operation at every token position, with and without its fast path. Both the result and the
+    /// remaining tokens must be equal.
     #[test]
     fn fast_paths_match_the_tokenizer(items in vec(prop::sample::select(vec![
         "<value>", "</value>", "<value>", "</value>", "<value/>", "<value >", "</value >", "<values>", "<name>", "</name>", "<name/>",

@@ -7,7 +7,7 @@ use super::*;
 const PAGE: usize = 4096;
 
 /// Corrupts each page of the database in turn, and starts the store.
-fn with_each_page(fixture: &Fixture, what: &str, fault: impl Fn(usize, &mut Vec<u8>)) {
+fn corrupt_each_page(fixture: &Fixture, what: &str, fault: impl Fn(usize, &mut Vec<u8>)) {
     let whole = fs::read(fixture.last.path().join("node.db")).unwrap();
     for page in 0..whole.len() / PAGE {
         let dir = fixture.fresh_copy();
@@ -23,14 +23,14 @@ fn with_each_page(fixture: &Fixture, what: &str, fault: impl Fn(usize, &mut Vec<
 #[test]
 #[ignore = "slow"]
 fn zeroed_page_is_detected() {
-    with_each_page(&Fixture::new(), "zeros", |at, bytes| bytes[at..at + PAGE].fill(0));
+    corrupt_each_page(&Fixture::new(), "zeros", |at, bytes| bytes[at..at + PAGE].fill(0));
 }
 
 #[test]
 fn stale_page_is_detected() {
     let fixture = Fixture::new();
     let earlier = fs::read(fixture.earlier.path().join("node.db")).unwrap();
-    with_each_page(&fixture, "as it was", |at, bytes| {
+    corrupt_each_page(&fixture, "as it was", |at, bytes| {
         if let Some(page) = earlier.get(at..at + PAGE) {
             bytes[at..at + PAGE].copy_from_slice(page);
         }
@@ -44,7 +44,7 @@ fn flipped_bit_in_any_page_is_detected() {
     for (at, bit) in
         [(0, 0), (3, 1), (5, 2), (9, 0), (19, 1), (60, 2), (100, 0), (107, 3), (1500, 4), (2900, 0), (4090, 6)]
     {
-        with_each_page(&fixture, &format!("bit {bit} of byte {at}"), |page, bytes| bytes[page + at] ^= 1 << bit);
+        corrupt_each_page(&fixture, &format!("bit {bit} of byte {at}"), |page, bytes| bytes[page + at] ^= 1 << bit);
     }
 }
 
@@ -170,7 +170,7 @@ fn interrupted_database_replacement_is_completed_or_undone() {
     let fixture = Fixture::new();
     let dir = fixture.fresh_copy();
     let at = |name: &str| -> PathBuf { dir.path().join(name) };
-    // The new database is not complete while the old one exists.
+    // While `node.db` still exists, `node.db.new` may be incomplete, so the store must discard it.
     fs::write(at("node.db.new"), "half").unwrap();
     assert_eq!(fixture.load(dir.path(), "half a database"), fixture.expected);
     assert!(!at("node.db.new").exists());
@@ -183,7 +183,7 @@ fn interrupted_database_replacement_is_completed_or_undone() {
 fn verify_distinguishes_non_node_busy_intact_and_corrupt_directories() {
     let dir = TempDir::new().unwrap();
     assert!(matches!(verify::verify(dir.path(), None), Err(verify::VerifyError::NotANode(_))));
-    // A directory that cannot be read may belong to any node.
+    // An unreadable path gives an I/O error instead of `NotANode`, because it might still hold a node's data.
     fs::write(dir.path().join("file"), "").unwrap();
     for path in ["none", "file", "file/below"] {
         let answer = verify::verify(&dir.path().join(path), None);
