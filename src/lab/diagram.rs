@@ -57,7 +57,7 @@ pub struct Picture {
 pub struct Row {
     /// The row's arrows or marks.
     pub shape: Shape,
-    /// The short text beside the row.
+    /// The short text that is drawn beside the row.
     pub label: String,
     /// The row's colour and dash pattern.
     pub tone: Tone,
@@ -78,7 +78,7 @@ pub struct Row {
 pub enum Shape {
     /// Messages from one sender, or to one receiver.
     Arrows(Vec<Arrow>),
-    /// The same event at each of these lanes; no lanes if it concerns the whole cluster.
+    /// A local event, drawn on each of the listed lanes. The list is empty if the event concerns the whole cluster.
     Marks(Mark, Vec<usize>),
 }
 
@@ -87,11 +87,11 @@ pub enum Shape {
 pub struct Arrow {
     /// The sender's lane.
     pub from: usize,
-    /// The receiver's lane; the sender's own if a proposer's own acceptor accepts.
+    /// The receiver's lane. It equals `from` when a proposer's own acceptor accepts the proposal.
     pub to: usize,
     /// The delivery outcome.
     pub fate: Delivery,
-    /// The number of sends; undelivered retries share one arrow.
+    /// How often the message was sent. Retries that were not delivered share one arrow.
     pub times: usize,
     /// The full description.
     pub title: String,
@@ -179,7 +179,8 @@ impl Picture {
         Self { nodes: trace.header.nodes.clone(), rows, cut, later: 0, names, earlier }
     }
 
-    /// Ends the picture with the last response to a client, if only late messages and their effects follow it.
+    /// Removes the rows after the last response to a client, provided that those rows show only late messages and their
+    /// effects.
     #[must_use]
     pub fn until_answered(mut self) -> Self {
         let is_late = |row: &&Row| matches!(row.shape, Shape::Arrows(_) | Shape::Marks(Mark::Knows, _));
@@ -210,7 +211,7 @@ impl Picture {
         (0..self.nodes.len()).map(|lane| self.name(lane).chars().count()).max().unwrap_or(0)
     }
 
-    /// The nodes of these lanes.
+    /// Converts lane indexes to node IDs.
     pub(super) fn nodes_of(&self, lanes: &[usize]) -> Vec<u32> {
         lanes.iter().filter_map(|&lane| self.nodes.get(lane).copied()).collect()
     }
@@ -234,7 +235,8 @@ impl Row {
         }
     }
 
-    /// The proposer's lane, if this row shows its own acceptor's vote: as an acceptance, or as part of a majority.
+    /// The proposer's lane, if this row shows a vote of the proposer's own acceptor. The row shows that vote either as
+    /// an acceptance or as part of a majority.
     fn own_vote(&self) -> Option<usize> {
         let to_itself = self.arrows().iter().find(|arrow| arrow.from == arrow.to);
         let counts = |arrow: &&Arrow| self.quorum.as_ref().is_some_and(|quorum| quorum.lanes.contains(&arrow.to));

@@ -44,9 +44,11 @@ pub fn tell(trace: &Trace) -> Option<Vec<String>> {
     Some(paragraphs(trace)?.iter().flat_map(|paragraph| wrap(paragraph, WIDTH)).collect())
 }
 
-/// Explains the last decision in a trace, or else the eventual board. If there is neither, or the leader was lost after
-/// them, explains the last leader change and the last log write after it. `None` if the trace shows none of these. If a
-/// trace of real nodes ends with a register request, a transfer or a client's own ballot, explains that instead.
+/// Explains the last decision in a trace. If the trace has no decision, explains the eventual board.
+///
+/// If the trace has neither, or the leader was lost afterwards, explains the last leader change and the last log write
+/// that followed it. If a trace of real nodes ends with a register request, a transfer or a client's own ballot,
+/// explains that operation instead. Returns `None` if the trace shows none of these.
 #[must_use]
 pub fn paragraphs(trace: &Trace) -> Option<Vec<String>> {
     if let Some(scenario) = crate::topics::explain(trace) {
@@ -64,8 +66,11 @@ pub fn paragraphs(trace: &Trace) -> Option<Vec<String>> {
     explanation.or_else(|| entry::tell(trace))
 }
 
-/// Explains a shell's last operation, `run`, which is the end of the trace that `whole` fetches. The first write after
-/// a leader loss is explained together with that election. If `run` shows nothing, the earlier events are explained.
+/// Explains a shell's last operation. `run` holds the events of that operation, and `whole` fetches the complete trace,
+/// which ends with `run`.
+///
+/// The first write after a leader loss is explained together with the election. If `run` contains nothing to explain,
+/// the earlier events are explained instead.
 #[must_use]
 pub fn last_run(run: &Trace, whole: impl FnOnce() -> Option<Trace>) -> Option<Vec<String>> {
     if Story::of(run).is_some() || board::tell(run).is_some() {
@@ -113,7 +118,8 @@ pub fn wrap(paragraph: &str, width: usize) -> Vec<String> {
 
 /// Joins items into lines of `width` columns, breaking only between them. Without items there is one empty line.
 pub(super) fn join_wrapped(items: &[&str], separator: &str, width: usize) -> Vec<String> {
-    // `textwrap::wrap` adds up the widths of single characters, which is wrong for emoji sequences.
+    // Measure whole words here. `textwrap::wrap` adds up the widths of single characters, which is wrong for emoji
+    // sequences.
     let words = items.iter().map(|&word| Word { word, whitespace: separator, penalty: "", width: word.width() });
     let join = |line: &[Word<'_>]| Vec::from_iter(line.iter().map(|word| word.word)).join(separator);
     wrap_first_fit(&Vec::from_iter(words), &[width as f64]).into_iter().map(join).collect()

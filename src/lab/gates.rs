@@ -20,7 +20,7 @@ const MAX_HELD: usize = 1024;
 /// All gates of a node.
 #[derive(Debug, Default)]
 pub struct Gates {
-    /// Whether there is any gate; without one, messages are passed without taking the lock.
+    /// Whether any gate is closed. While this is `false`, messages pass without taking the lock.
     any: AtomicBool,
     gates: Mutex<BTreeMap<(Kind, NodeId), Gate>>,
     changed: Condvar,
@@ -130,13 +130,13 @@ impl Gates {
         });
         self.any.store(!gates.is_empty(), Ordering::Release);
         self.changed.notify_all();
-        // Across all gates, in the order in which they were held.
+        // Release the messages of all gates in the order in which they were held.
         released.sort_by_key(|(since, _)| *since);
         released.into_iter().map(|(_, outgoing)| outgoing).collect()
     }
 
-    /// Waits until a gate holds `count` messages; returns how many it holds: fewer if the timeout passed or the gate
-    /// opened.
+    /// Waits until a gate holds `count` messages, and returns the number that it holds. That number is below `count` if
+    /// the wait timed out or the gate opened.
     #[must_use]
     pub fn wait_for(&self, kind: Kind, to: NodeId, count: usize, timeout: Duration) -> usize {
         let deadline = Instant::now() + timeout;

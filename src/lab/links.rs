@@ -25,7 +25,7 @@ const MAX_DELAYED: usize = 4096;
 /// All links of a node.
 #[derive(Debug)]
 pub struct Links {
-    /// Whether there is any fault or delayed message; without one, messages pass without taking the lock.
+    /// Whether any fault or delayed message exists. While this is `false`, messages pass without taking the lock.
     any: AtomicBool,
     state: Mutex<State>,
 }
@@ -113,8 +113,8 @@ impl Links {
         self.any.store(true, Ordering::Release);
     }
 
-    /// Ends the faults of the link to one node, or of all; returns how many links were faulty. Delayed messages stay
-    /// delayed.
+    /// Heals the link to one node, or all links if `to` is `None`. Returns how many links were faulty. Messages that
+    /// are already delayed keep their delay.
     pub fn heal(&self, to: Option<NodeId>) -> usize {
         let mut state = self.state.lock();
         state.expire(Instant::now());
@@ -128,7 +128,8 @@ impl Links {
         healed
     }
 
-    /// Ends all faults and drops the delayed messages, because they were sent before a restart.
+    /// Clears all faults and drops the delayed messages. A restart calls this, so that no message from before the
+    /// restart arrives after it.
     pub fn forget(&self) {
         let mut state = self.state.lock();
         state.links.clear();
@@ -161,7 +162,8 @@ impl Links {
         self.any.load(Ordering::Acquire).then(delay).flatten().map_or(Duration::ZERO, |(delay, _)| delay)
     }
 
-    /// Keeps a message until it is due; `false` if there are too many and it is lost.
+    /// Stores a message until its delay has passed. Returns `false` and drops the message if too many are already
+    /// delayed.
     #[doc(hidden)]
     pub fn postpone(&self, late: Late, delay: Duration) -> bool {
         let mut state = self.state.lock();
@@ -224,7 +226,7 @@ impl State {
 }
 
 impl Link {
-    /// When the last of its faults ends; `None` if there is none.
+    /// The time at which the link's last fault expires; `None` if the link has no fault.
     fn ends(&self) -> Option<Instant> {
         let ends = [self.cut, self.delay.map(|(_, end)| end), self.loss.map(|(_, end)| end)];
         ends.into_iter().flatten().max()

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::trace::parse_ballot;
 
-/// The longest name, in characters; a longer one would touch its neighbour.
+/// The maximum length of a node name, in characters. In a diagram, a longer name would touch the name of the next lane.
 const MAX_CHARS: usize = 12;
 
 /// Names for nodes. By default each node is called by its number.
@@ -48,7 +48,8 @@ impl Names {
         parse_ballot(ballot).map_or_else(|| ballot.to_owned(), |ballot| self.ballot(ballot))
     }
 
-    /// The nodes in ascending order, each once: `8000, 8001 and 8002`; `no node`.
+    /// Formats the nodes' names as a sorted list without duplicates: `8000, 8001 and 8002`. An empty list becomes `no
+    /// node`.
     #[must_use]
     pub fn list(&self, nodes: &[u32]) -> String {
         let names: Vec<String> = BTreeSet::from_iter(nodes).into_iter().map(|&node| self.node(node)).collect();

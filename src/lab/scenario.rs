@@ -16,13 +16,13 @@ pub enum Protocol {
     Paxos,
     /// The replicated log with its elections and services.
     Log,
-    /// Elections, with the log's epochs behind them.
+    /// Bully elections, together with the log epochs that they start.
     Bully,
     /// The eventually consistent board.
     Eventual,
     /// The quorum register.
     Register,
-    /// Overlays: a hash table, flooding and an index. `dht` names it too.
+    /// The overlays: a distributed hash table, flooding and an index. The name `dht` is an alias for this protocol.
     Overlay,
     /// Two-phase commit.
     Tpc,
@@ -92,13 +92,14 @@ impl FromStr for Protocol {
 /// The parameters of a run besides its seed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Options {
-    /// The protocol whose clients make calls and whose invariants are checked. The nodes run only what it needs.
+    /// The protocol under test: the clients call it, and its invariants are checked. The nodes run only the components
+    /// that this protocol needs.
     pub protocol: Protocol,
     /// The number of nodes, at most `sim::MAX_NODES`; if absent, the seed selects 3, 4, 5 or 7.
     pub nodes: Option<u32>,
     /// The length of the fault phase in protocol steps.
     pub steps: u64,
-    /// The enabled faults, among those that the seed generates.
+    /// Selects which of the faults that the seed generates are actually injected.
     pub faults: Filter,
 }
 
@@ -107,7 +108,8 @@ impl Options {
     #[must_use]
     pub fn of(header: &Header) -> Option<Self> {
         let protocol = header.protocol.as_deref().map_or_else(|| Ok(Protocol::default()), str::parse).ok()?;
-        // A header from a file may name more nodes than possible; the simulation takes as many as it can.
+        // A header read from a file may list more nodes than the simulator supports. The simulator then uses its
+        // maximum.
         let nodes = header.founders.or_else(|| u32::try_from(header.nodes.len()).ok());
         Some(Self { protocol, nodes, steps: header.steps?, faults: header.faults.as_deref()?.parse().ok()? })
     }
@@ -122,44 +124,44 @@ impl Default for Options {
 /// The kinds of faults. Each description ends with the points at which the fault may be injected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fault {
-    /// A message is lost; each direction of each link has its own rate. Each message.
+    /// A message is lost. Each direction of each link has its own loss rate. May affect any message.
     Loss,
-    /// A message arrives twice. Each message, except those that nodes never send twice
+    /// A message arrives twice. May affect any message, except those that nodes never send twice
     /// ([`synod_protocol::strong::Message::is_sent_once`]).
     Duplication,
-    /// A message takes longer, sometimes very long. Each message.
+    /// A message is delayed, sometimes for very long. May affect any message.
     Delay,
-    /// A message may overtake earlier ones on its link. Each message.
+    /// A message overtakes earlier messages on its link. May affect any message.
     Reorder,
-    /// Links are cut, in one of the shapes of `sim::network::Shape`, and are restored after a while. Each tick.
+    /// Links are cut, in one of the shapes of `sim::network::Shape`, and are restored after a while. May start at any
+    /// tick.
     Cut,
-    /// A node is suspended (SIGSTOP) and continues later; its messages wait. Each tick of a node.
+    /// A node is suspended (SIGSTOP) and continues later; its messages wait. May start at any tick of a node.
     Pause,
-    /// A node crashes, at a tick or during a batch, and loses part of the unsynced records. Each tick of a node, and
-    /// each batch.
+    /// A node crashes, and loses some of its unsynced records. May happen at any tick of a node, and during any batch.
     Crash,
-    /// A crash leaves an incomplete record, which recovery removes. Each crash.
+    /// A crash leaves an incomplete record, which recovery removes. May happen at any crash.
     Tear,
-    /// A synced record is corrupted: the node detects this at startup, and stays down. Each crash of a node, while a
-    /// majority is intact.
+    /// A synced record is corrupted. The node detects this at startup, and stays down. May happen at any crash, as long
+    /// as a majority of the nodes is intact.
     Rot,
-    /// All or part of the disk is rolled back. Each crash, if the other nodes can compensate; `sim::disk` describes
-    /// what the store detects.
+    /// All or part of the disk is rolled back. May happen at any crash, if the other nodes can compensate for it.
+    /// `sim::disk` describes which rollbacks the store detects.
     Stale,
-    /// A sync takes longer, and inputs that arrive meanwhile join the batch. Each batch.
+    /// A sync is slow, and inputs that arrive meanwhile join the batch. May affect any batch.
     Sync,
-    /// A node's clock stops for a while, or jumps ahead. Each tick of a node.
+    /// A node's clock stops for a while, or jumps ahead. May happen at any tick of a node.
     Clock,
-    /// The lab restarts most of its nodes at once, with a new generation. Each tick.
+    /// The lab restarts most of its nodes at once, with a new generation. May happen at any tick.
     Restart,
-    /// The disk is lost, and the node restarts with an empty one. Each crash, while enough other nodes have intact
-    /// state for it to query N - m + 1 of them.
+    /// The disk is lost, and the node restarts with an empty one. May happen at any crash, as long as the node can
+    /// still query N - m + 1 other nodes with intact state.
     Wipe,
-    /// A disk is full: for a while the node runs on its reserved space; or it cannot save a batch, reverts to its
-    /// durable state, and is unavailable for a while. Each batch with records that must be saved.
+    /// A disk is full. Either the node runs on its reserved space for a while, or it fails to save a batch, reverts to
+    /// its durable state, and is unavailable for a while. May affect any batch that has records to save.
     Full,
-    /// Nodes do not send their incarnation, like those of an earlier version, so no node notices a disk that was rolled
-    /// back. The whole run. **Disabled unless requested by name**: Paxos does not survive it.
+    /// Nodes omit their incarnation from messages, as an earlier version did, so no node notices a disk that was rolled
+    /// back. Applies to the whole run. **Disabled unless requested by name**, because Paxos does not survive it.
     Unsaid,
 }
 
@@ -216,7 +218,8 @@ impl Fault {
     }
 }
 
-/// The enabled fault injections: for each fault the occurrences numbered `from..to`, counted from 0 in each run.
+/// Selects which faults are injected. The occurrences of each kind of fault are numbered from 0 in each run, and only
+/// those in the range `from..to` take effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Filter([(u32, u32); Fault::COUNT]);

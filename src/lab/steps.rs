@@ -34,15 +34,17 @@ pub struct Step {
     pub what: String,
     /// Why it happened, or what follows from it; may be empty.
     pub why: String,
-    /// Its numbers in [`LECTURE`], from 1; none outside single-decree Paxos.
+    /// The lecture steps that this row illustrates, as 1-based positions in [`LECTURE`]. Empty outside single-decree
+    /// Paxos.
     pub lecture: Vec<u8>,
-    /// The nodes of a local event, or the proposer whose own acceptor accepts.
+    /// The nodes at which a local event happens. If a proposer's own acceptor accepts, this is the proposer.
     pub at: Vec<u32>,
     /// Its messages between different nodes.
     pub messages: Vec<Message>,
     /// The messages that are still held after the step.
     pub held: Vec<Message>,
-    /// The node states after the step, in lane order. With several instances, they refer to the last one used.
+    /// The node states after the step, in lane order. If the trace has several instances, the states describe the most
+    /// recently used instance.
     pub nodes: Vec<Cells>,
     /// The value that a majority has accepted by now, even if no node knows that.
     pub chosen: Option<String>,
@@ -120,20 +122,21 @@ pub fn of(trace: &Trace, picture: &Picture) -> Vec<Step> {
     picture.rows.iter().map(|row| builder.step(row)).collect()
 }
 
-/// The state between two rows.
+/// The state that is carried from one row to the next while the steps are built.
 struct StepBuilder<'a> {
     trace: &'a Trace,
     picture: &'a Picture,
     replay: Replay<'a>,
     has_production_rules: bool,
-    /// The instance whose cells are shown.
+    /// The Paxos instance whose acceptor states are shown.
     instance: &'a str,
     leader: Option<u32>,
     /// The held messages, by the index of their send event.
     held: BTreeMap<usize, Message>,
     /// The labels of the Accepts that a row has shown.
     offered: BTreeSet<&'a str>,
-    /// The questions so far, by topic and node: a livelock would repeat the same ones in every round.
+    /// The quiz questions already asked, by topic and node. Each is asked only once, because a livelock would otherwise
+    /// repeat them in every round.
     asked: BTreeSet<(quiz::Topic, u32)>,
 }
 
@@ -144,13 +147,13 @@ struct Context<'a> {
     row: &'a Row,
     /// The first event that the row draws.
     event: &'a Event,
-    /// The instance after the row.
+    /// The history of the instance up to and including this row.
     story: &'a Story,
     /// The ballot of the event.
     ballot: Option<&'a Ballot>,
     /// The acceptors' states before the row.
     before: BTreeMap<u32, Acceptor>,
-    /// The senders, and the receivers or the nodes of a local event.
+    /// `from` lists the senders. `to` lists the receivers, or the nodes at which a local event happens.
     from: Vec<u32>,
     to: Vec<u32>,
     /// Whether the row's messages were held until now.
@@ -231,7 +234,8 @@ impl<'a> StepBuilder<'a> {
         if event.is(Kind::Tell, "Coordinates") {
             self.leader = event.node;
         }
-        // The picture of a write begins after the election, and only a leader sends entries.
+        // The diagram of a write does not show the election. Only a leader sends entries, so the sender of this Accept
+        // must be the leader.
         if event.is(Kind::Receive, "log.accept") && row.arrows().iter().all(|arrow| !row.down.contains(&arrow.from)) {
             self.leader = self.leader.or(event.peer);
         }

@@ -44,7 +44,7 @@ impl Topic {
         self.texts().1
     }
 
-    /// The idea, in one sentence.
+    /// A one-sentence summary of the topic's idea.
     #[must_use]
     pub const fn purpose(self) -> &'static str {
         self.texts().2

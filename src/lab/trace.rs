@@ -84,7 +84,7 @@ pub enum Kind {
     Disconnect,
     /// A message reaches a node.
     Receive,
-    /// A record must be durable before any later message leaves.
+    /// A node saves a record, which must be durable before the node sends any later message.
     Save,
     /// A record is stored, but need not be durable yet.
     Note,
@@ -306,7 +306,7 @@ impl Trace {
         let nodes = header.nodes.len();
         let event = |(at, line): (usize, &str)| {
             let event: Event = serde_json::from_str(line).map_err(|error| wrong(at, &error))?;
-            // The pictures and comparisons rely on this.
+            // Every vector clock needs one entry per node, because diagrams and clock comparisons rely on that.
             if !event.clock.is_empty() && event.clock.len() != nodes {
                 return Err(wrong(at, &format!("vector clock has {} entries for {nodes} nodes", event.clock.len())));
             }

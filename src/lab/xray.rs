@@ -26,7 +26,8 @@ use super::explain::list;
 pub enum Protocol {
     /// Single-decree Paxos: a majority of the acceptors.
     Paxos,
-    /// The replicated log: a majority of the members. The nodes that can decide are those that can lead.
+    /// The replicated log, which needs a majority of the members. For this protocol, a node counts as able to decide if
+    /// it could become the leader.
     Log,
     /// The registers: a read quorum and a write quorum of the acceptors.
     Registers,
@@ -65,7 +66,7 @@ pub struct Cluster {
 pub struct Node {
     /// The node's state in the examined instance.
     pub acceptor: Acceptor,
-    /// The protocols in which it does not vote, because it may have lost their state.
+    /// The protocols in which the node does not vote, because it may have lost its state for them.
     pub abstains: BTreeSet<Protocol>,
     /// The larger of its read and write quorums; `None` for a majority.
     pub register_quorum: Option<usize>,
@@ -78,7 +79,7 @@ pub struct Finding {
     pub protocol: Protocol,
     /// The nodes that reach a quorum.
     pub deciders: Vec<u32>,
-    /// The nodes whose crash alone leaves no node on this side with a quorum.
+    /// The single points of failure: if any one of these nodes crashes, no node on this side reaches a quorum.
     pub critical: Vec<u32>,
     /// The finding as a sentence.
     pub text: String,
@@ -96,7 +97,7 @@ pub struct Side {
 /// The whole result.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Xray {
-    /// The sides, by their lowest node; one if nothing is cut off.
+    /// The sides of the partition, sorted by their lowest node ID. Without a partition there is one side.
     pub sides: Vec<Side>,
     /// The nodes that do not respond.
     pub down: Vec<u32>,

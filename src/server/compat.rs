@@ -42,8 +42,9 @@ pub(crate) mod in_rpc {
         #[deprecated(since = "0.2.0", note = "use `synod::rpc::http::DeferredReply`")]
         pub type Promise = new::DeferredReply;
 
-        // `server_config_for_clients_of` is not restored: it required client certificates, which are optional with
-        // `ServerCertificate::read_for_clients_of`. Forwarding would silently admit more clients.
+        // The former `server_config_for_clients_of` deliberately has no shim. It required client certificates, whereas
+        // its successor `ServerCertificate::read_for_clients_of` makes them optional. A shim would silently admit more
+        // clients.
         #[deprecated(since = "0.2.0", note = "use `synod::rpc::http::ServerCertificate::read`")]
         pub fn server_config(cert_pem: &Path, key_pem: &Path) -> Result<new::ServerCertificate, TlsError> {
             new::ServerCertificate::read(cert_pem, key_pem)

@@ -80,7 +80,7 @@ pub fn restart(nodes: &impl Nodes, scope: Scope) -> Result<Vec<String>, Error> {
     }
     agreed_statuses(nodes)?;
     if scope == Scope::Agreement {
-        // The restart succeeds even if no leader is elected.
+        // Wait briefly for a leader. Ignore the result, because the restart has succeeded even if no leader is elected.
         poll(BRIEF_TIMEOUT, || Ok(has_elected(&statuses(nodes)?).then_some(())))?;
     }
     let line = |node: NodeId| match restarted.get(&node) {
@@ -121,18 +121,18 @@ pub fn crashed(node: NodeId) -> String {
     format!("Node {node} was killed. Its promises and accepted values are durable.")
 }
 
-/// The message that reports a started node. First waits briefly for the node to learn of any restart that it has
-/// missed, because until then it returns the old chosen value.
+/// Returns the message that reports a started node. First waits briefly until the node has learned of any lab restart
+/// that it missed while it was down. Until then the node would still return the value chosen before that restart.
 #[must_use]
 pub fn started(nodes: &impl Nodes, node: NodeId) -> String {
-    // A partitioned node never learns of the restart, but is still up.
+    // Ignore a timeout: a partitioned node never learns of the restart, but it has still started.
     _ = poll(BRIEF_TIMEOUT, || Ok(have_same_restart(&statuses(nodes)?).then_some(())));
     format!("Node {node} is up again.")
 }
 
 fn call_parent(nodes: &impl Nodes, method: &str, node: NodeId) -> Result<(), Error> {
     let mut all = nodes.all();
-    // Try the target node last: once it is killed, it cannot respond.
+    // Send the request through the target node only if all others fail, because a killed node cannot respond.
     all.sort_by_key(|via| *via == node);
     for via in all {
         match nodes.call::<_, ProcessState>(via, method, &(node,)) {
@@ -163,7 +163,7 @@ fn call_all<T: DeserializeOwned + Send>(
     })
 }
 
-/// The state of each node that is up, with the instance `default`.
+/// Fetches the status of each running node, including its state of the instance `default`.
 fn statuses(nodes: &impl Nodes) -> Result<BTreeMap<NodeId, Status>, Error> {
     call_all(nodes, "status", &(Instance::default(),))
 }
@@ -176,7 +176,7 @@ fn agreed_statuses(nodes: &impl Nodes) -> Result<BTreeMap<NodeId, Status>, Error
 }
 
 fn have_same_restart(statuses: &BTreeMap<NodeId, Status>) -> bool {
-    // Other nodes, such as removed members, receive no messages.
+    // Compare only the acceptors. Other nodes, such as removed members, receive no messages and would never catch up.
     let acceptors = acceptors(statuses.values()).iter().filter_map(|node| statuses.get(node));
     let counts = acceptors.map(|status| (status.generation, status.restarts, status.resets.unwrap_or(0)));
     counts.collect::<BTreeSet<_>>().len() <= 1

@@ -27,7 +27,7 @@ pub fn all() -> BTreeMap<String, Versions> {
         ("export", 1, 2),
         ("history", 1, history::VERSION as u32),
         ("seal", 1, 3),
-        // 1 is a single blob in the database, 2 a file of rows.
+        // Version 1 stores a snapshot as a single blob in the database. Version 2 stores it as a file of rows.
         ("snapshot", 1, 2),
         ("trace", 2, lab::trace::VERSION),
     ];

@@ -43,7 +43,8 @@ macro_rules! chapters {
         }
 
         $($(
-            // The first definition of a link label wins, so links between files become links between modules.
+            // Markdown uses the first definition of a link label. Defining the labels first therefore turns the links
+            // between chapter files into links between these modules.
             #[doc = module_links!()]
             #[doc = include_str!(concat!("guide/pages/", $section, "/", stringify!($name), ".md"))]
             pub mod $name {}
@@ -163,10 +164,10 @@ pub(crate) fn linked_source(address: &str) -> Option<&str> {
     address.strip_prefix("../../").filter(|path| path.ends_with(".rs"))
 }
 
-/// The anchor of the element that begins with `tag`; `rest` are the events after it.
+/// The anchor of the element that begins with `tag`; `rest` are the events after the tag.
 ///
-/// A heading has the same anchor as on GitHub. A table row that begins with a fault code has that code, which the `type`
-/// of a problem response points to.
+/// A heading has the same anchor as on GitHub. A table row that begins with a fault code uses the code as its anchor,
+/// so that the `type` URL of a problem response can link to the row.
 pub(crate) fn anchor(tag: &Tag<'_>, rest: &[Event<'_>]) -> Option<String> {
     match (tag, rest) {
         (Tag::Heading { .. }, _) => {

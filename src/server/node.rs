@@ -58,10 +58,11 @@ pub(crate) trait Transport: Send + Sync {
     /// Sends a message, unless a lab gate holds it.
     fn send(&self, outgoing: Outgoing);
 
-    /// Passes a loopback message through the lab's gates; `None` if a gate holds it.
+    /// Passes a message that this node sends to itself through the lab's gates. Returns `None` if a gate holds the
+    /// message.
     fn admit(&self, outgoing: Outgoing) -> Option<Outgoing>;
 
-    /// Sends the messages that were held or delayed until now. The driver calls this at every tick.
+    /// Sends the held and delayed messages that have become due. The driver calls this at every tick.
     fn release_due(&self);
 
     /// Sets the peers and their addresses.

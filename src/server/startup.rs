@@ -33,8 +33,8 @@ use crate::rpc::handle::Handle;
 use crate::rpc::http::{self, Server};
 use crate::web::{LocalWeb, Web};
 
-/// How long a stopping node waits for the calls in flight. Waiting for the longest deadline would block the shell, so
-/// unfinished calls fail with the fault that the node stopped.
+/// How long a stopping node waits for the calls in flight. Calls that take longer fail with a fault saying that the
+/// node has stopped. Waiting for every call's deadline instead would block the shell.
 const GRACE: Duration = Duration::from_secs(2);
 
 /// The maximum number of Unix socket connections; local clients are few.
@@ -45,15 +45,16 @@ const MAX_LOCAL_CONNECTIONS: usize = 256;
 pub struct Settings {
     /// The node's id.
     pub id: NodeId,
-    /// The contacts and their addresses, as `HOST:PORT`; this node too, unless it joins. At bootstrap they become the
-    /// initial members.
+    /// The nodes to contact, with their addresses as `HOST:PORT`. The list includes this node, unless it joins an
+    /// existing cluster. When a cluster is bootstrapped, these nodes become its initial members.
     pub members: BTreeMap<NodeId, String>,
     /// Whether the node joins an existing cluster. It counts itself as a member only once the log lists it.
     pub join: bool,
     /// Whether the cluster is new, so that an empty directory is expected. Otherwise a node with an empty directory
     /// checks with its peers whether it has lost state.
     pub new: bool,
-    /// The initial generation of a node without state, if not the first; see [`synod_protocol::host`].
+    /// The generation in which a node without state starts; `None` for the first generation. See
+    /// [`synod_protocol::host`].
     pub generation: Option<u64>,
     /// The data directory.
     pub data: PathBuf,
@@ -120,14 +121,14 @@ impl Settings {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DecidedFormat {
-    /// The format that the data directory has used so far; files in a new one.
+    /// Keeps the format that the data directory has used so far. A new directory gets one file per instance.
     #[default]
     Unchanged,
     /// One file per instance.
     Files,
     /// One line per instance in `decided/journal.log`, and `default.txt`.
     Journal,
-    /// The journal, unless the data directory has so far been used without one.
+    /// Uses the journal, unless the data directory has already been used without a journal.
     Auto,
 }
 
@@ -184,7 +185,8 @@ impl Node {
         if let (Some(certificate), Some(authorities)) = (&settings.tls, &calling.authorities) {
             certificate.set_authorities(&authorities.certificates());
         }
-        // Clients and members call a joining node by its listen name before it is a member.
+        // Also accept the listen name as a `Host`, because clients and members use it for a joining node that is not in
+        // the member list yet.
         let known_hosts = settings.members.values().chain(&settings.listen).filter_map(|address| host_of(address));
         let (known_hosts, proxy_hosts) = (known_hosts.collect(), settings.hosts.clone());
         let platform = Platform {
@@ -202,7 +204,8 @@ impl Node {
             .name(format!("{id} driver"))
             .spawn(move || inputs.run(driver))
             .map_err(io("starting the driver"))?;
-        // Clients may call the node by every name that an operator has given it, even after the start.
+        // Accept as a `Host` every name that an operator has given this node, including names that are added while it
+        // runs.
         let (known, tls) = (Arc::clone(&handle), handle.tls.clone());
         let names = http::Names::new(move |name| {
             let has_name = |address: &str| host_of(address).is_some_and(|host| host.eq_ignore_ascii_case(name));
@@ -214,7 +217,8 @@ impl Node {
             allowed_hosts: known_hosts,
             proxy_hosts,
             names: Some(names),
-            // A page of another site whose name was rebound to loopback sends that name as its `Host`, and is refused.
+            // This blocks DNS rebinding: a page whose domain was rebound to the loopback address still sends that
+            // domain as its `Host`, and is refused.
             loopback_only: address.ip().is_loopback(),
             tls,
             max_connections: http::raise_limit(),
@@ -255,8 +259,8 @@ impl Node {
         shutdown::drain(&self.handle);
     }
 
-    /// If this node leads, it transfers leadership, so that the others need no election when it stops. Returns when they
-    /// follow another node and have the results of their forwarded calls, or after a timeout.
+    /// Transfers leadership if this node leads, so that the other nodes need no election when it stops. Returns once
+    /// they follow a new leader and have received the results of the calls that they forwarded, or after a timeout.
     pub fn retire(&self) {
         shutdown::retire(&self.handle);
     }

@@ -175,8 +175,8 @@ impl http::Service for LocalWeb {
 }
 
 impl Web {
-    /// Whether the request names another node of this cluster: see [`node_id`]. A request for another cluster gets the
-    /// fault that names both clusters instead.
+    /// Whether the request is addressed to another node of this cluster; see [`node_id`]. Returns `false` for a request
+    /// to another cluster, because that request gets a different fault, which names both clusters.
     fn is_for_another_node(&self, request: &Request<'_>) -> bool {
         let Some(node) = request.headers.value(node_id::HEADER) else { return false };
         let (handle, cluster) = (&self.nodes.handle, request.headers.value(cluster_id::HEADER));
@@ -202,7 +202,7 @@ impl Web {
         let reply = if !caller.principal.grant.includes(Role::Reader) {
             refusal(request, 403, "This page needs a user's credentials, not the cluster secret.")
         } else if caller.principal.rules.is_some() {
-            // Parts of the page are cached, and shared between users.
+            // Users with access rules cannot open the page, because its parts are cached and shared between all users.
             refusal(request, 403, "This page shows all data, so users with access rules cannot open it; use the API.")
         } else if let Some(reply) = self.lessons_for(&caller).and_then(|lessons| lessons.respond(request)) {
             reply
@@ -322,7 +322,8 @@ impl Web {
         }
     }
 
-    /// Expires the cached views after a form that may have changed other nodes, and returns the form's `result`.
+    /// Invalidates the cached views, because the submitted form may have changed other nodes. Returns `result`
+    /// unchanged.
     fn expire_views<T>(&self, result: T) -> T {
         self.live_view.expire();
         self.runs.lock().expire();
@@ -356,7 +357,8 @@ impl Web {
 
     /// The changes since the last id that the client has seen.
     fn live(&self, request: &Request<'_>, caller: &Caller, query: &Form) -> Reply {
-        // A browser that reconnects by itself sends the id in this header, and repeats the query of its first request.
+        // When a browser reconnects automatically, it repeats its original query and sends the latest ID in this
+        // header. So the header takes precedence.
         let after = request.headers.value("Last-Event-ID").or_else(|| query.value("after")).unwrap_or_default();
         let with_trace = query.value("trace") == Some("1");
         if !accepts(request, "text/event-stream") {

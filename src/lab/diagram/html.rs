@@ -24,7 +24,7 @@ pub fn draw_dark(trace: &Trace, picture: &Picture, title: &str) -> String {
     page(trace, picture, title, Some("dark"), &svg::theme_css(Theme::Dark))
 }
 
-/// Text from a trace, escaped as in the diagram beside it: control characters become visible.
+/// Text from a trace. It is escaped in the same way as in the diagram, so control characters become visible.
 struct Text<'a>(&'a str);
 
 impl Render for Text<'_> {
@@ -93,12 +93,13 @@ fn section(picture: &Picture, steps: &[Step], at: usize, has_acceptors: bool) ->
     }
 }
 
-/// The acceptors' cells; those that the step has changed are marked.
+/// Renders the table of the acceptors' states, and marks the cells that this step has changed.
 fn table(picture: &Picture, step: &Step, before: Option<&Step>) -> Markup {
     let texts = |cells: &Cells| {
         [&cells.promised, &cells.accepted_ballot, &cells.accepted_value, &cells.decided].map(Clone::clone)
     };
-    // Every step has a table, so the end tags that HTML makes optional are left out.
+    // HTML allows some end tags to be omitted. Omitting them keeps the file small, because every step has its own
+    // table.
     html! {
         table {
             thead;

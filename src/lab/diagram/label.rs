@@ -1,4 +1,4 @@
-//! Maps an event to its label, tone and vote in a diagram.
+//! Determines how a diagram shows an event: its label, its colour, and the vote that it represents.
 
 use super::{Mark, Tone};
 use crate::names::Names;
@@ -15,7 +15,7 @@ pub(super) struct Description<'a> {
     pub(super) is_noise: bool,
     /// See [`super::Row::is_key`].
     pub(super) is_key: bool,
-    /// The mark to draw, if the event is no message.
+    /// The symbol to draw for a local event; `None` for a message.
     pub(super) mark: Option<Mark>,
     /// The vote that the event expresses: promise or acceptance, the instance, and the ballot.
     pub(super) vote: Option<(&'static str, &'a str, &'a str)>,
@@ -67,7 +67,7 @@ pub(super) fn describe<'a>(event: &'a Event, names: &Names) -> Description<'a> {
         (Kind::Tell, "lock.request") => marked(printable(&event.text), Tone::Prepare, Mark::Asked),
         (Kind::Tell, "lock.grant") => marked(printable(&event.text), Tone::Commit, Mark::Answers),
         (Kind::Tell, "lock.release") => marked(printable(&event.text), Tone::Plain, Mark::Asked),
-        // A caption is shown in full.
+        // A scenario's caption is used as the label without being shortened.
         (Kind::Phase, _) if event.tick.is_none() => lifecycle(printable(&event.text), Mark::Other),
         (Kind::Start, _) => lifecycle("starts".to_owned(), Mark::Starts),
         (Kind::Crash, _) => lifecycle("crashes".to_owned(), Mark::Crashes),
@@ -195,7 +195,7 @@ fn update(note: &str, stamp: &str) -> String {
     }
 }
 
-/// A label without a mark or a vote.
+/// Builds a description that has only a label and a tone, with no mark and no vote.
 const fn plain<'a>(label: String, tone: Tone, is_single_decree: bool) -> Description<'a> {
     Description { label, tone, is_single_decree, is_noise: false, is_key: false, mark: None, vote: None }
 }

@@ -11,10 +11,10 @@ use super::{Arrow, Delivery, Mark, Quorum, Row, Scope, Shape};
 use crate::names::Names;
 use crate::trace::{Event, Kind, Trace};
 
-/// How many rows back an arrow may look for a row to join.
+/// An arrow may share a row with earlier arrows. This many recent rows are searched for a suitable one.
 const LOOKBACK: usize = 12;
 
-/// All rows of a trace.
+/// Lays out the events of a trace as diagram rows.
 pub(super) fn rows(trace: &Trace, scope: Scope, names: &Names) -> Vec<Row> {
     let ends = |event: &&Event| matches!(event.kind, Kind::Receive | Kind::Lose | Kind::Hold);
     let instances = trace.instances().len();
@@ -31,7 +31,8 @@ pub(super) fn rows(trace: &Trace, scope: Scope, names: &Names) -> Vec<Row> {
     let is_about_log = trace.events.iter().any(|event| event.is(Kind::Tell, "Stands") || writes(event));
     for (at, event) in trace.events.iter().enumerate() {
         let mut description = describe(event, names);
-        // The hash table repairs its ring after every start and crash, at the same time as the election runs.
+        // The distributed hash table repairs its ring after every start and crash. Those messages would clutter a
+        // diagram of the election, so they count as noise.
         description.is_noise |= is_about_log && event.name.as_ref().is_some_and(|name| name.starts_with("dht."));
         if let Some(instance) = event.about.instance.as_ref().filter(|_| instances > 1) {
             description.label.push_str(&format!(" [{instance}]"));
@@ -71,8 +72,8 @@ struct Layout<'a> {
     current: BTreeMap<usize, usize>,
     /// The index of the last drawn message that each node has received.
     received: BTreeMap<Option<u32>, usize>,
-    /// A proposer saves its own promise just before it reports the ballot; the record is kept here until that row
-    /// exists.
+    /// For each lane, the event in which a proposer saved its own promise. The proposer saves the promise just before
+    /// it reports the new ballot, so the event waits here until the ballot's row exists.
     own_promises: BTreeMap<usize, usize>,
     /// For each link: the rows of the undelivered messages since its last delivery.
     undelivered: BTreeMap<(usize, usize), BTreeMap<(String, Delivery), usize>>,
@@ -119,7 +120,7 @@ impl<'a> Layout<'a> {
         self.assign(at, drawn_row);
     }
 
-    /// Adds an event to the row that draws it, or else to the current row of its node.
+    /// Assigns an event to the row that draws it. An event that is not drawn goes to its node's most recent row.
     fn assign(&mut self, at: usize, drawn_row: Option<usize>) -> Option<usize> {
         let lane = self.lane(self.events[at].node);
         let row = drawn_row.or_else(|| self.current.get(&lane?).copied())?;
@@ -171,7 +172,7 @@ impl<'a> Layout<'a> {
     fn add_mark(&mut self, at: usize, mark: Mark, description: &Description<'_>) -> usize {
         let lane = self.lane(self.events[at].node);
         if self.events[at].is(Kind::Tell, "Restarted") {
-            // After a restart the ballots begin at round 1 again.
+            // After a restart the ballots begin at round 1 again, so discard the node's earlier votes.
             self.votes.values_mut().for_each(|voters| voters.retain(|&voter| Some(voter) != lane));
         }
         for (index, row) in self.rows.iter_mut().enumerate().rev().take(LOOKBACK) {
@@ -215,7 +216,8 @@ impl<'a> Layout<'a> {
         description: &Description<'a>,
     ) -> Option<usize> {
         let (from, to, event) = (self.lane(from)?, self.lane(to)?, &self.events[ends.1]);
-        // A node's message to itself is drawn only by the record of the vote, because its acceptor may refuse.
+        // Skip a node's message to itself, because its own acceptor may refuse it. If the acceptor votes, the saved
+        // vote is drawn instead.
         if from == to && event.kind != Kind::Save {
             return None;
         }
@@ -246,8 +248,8 @@ impl<'a> Layout<'a> {
         Some(row)
     }
 
-    /// Finds a row for an arrow: one with the same label and the same sender or receiver, with no row below it that
-    /// must stay above the arrow.
+    /// Finds an existing row that the arrow can share. The row must have the same label, and the same sender or
+    /// receiver. No later row may contain an event that has to be drawn before the arrow.
     fn find_row_to_join(&self, arrow: &Arrow, description: &Description<'_>) -> Option<usize> {
         for at in (0..self.rows.len()).rev().take(LOOKBACK) {
             let row = &self.rows[at];
@@ -261,7 +263,8 @@ impl<'a> Layout<'a> {
                     return Some(at);
                 }
             }
-            // A held or lost message of the same broadcast has no effect that the arrow could depend on.
+            // The arrow may move above a held or lost message of the same broadcast, because an undelivered message has
+            // no effects.
             let is_sibling =
                 |other: &Arrow| other.fate != Delivery::Arrives && other.from == arrow.from && other.to != arrow.to;
             let is_same_broadcast =

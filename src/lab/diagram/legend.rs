@@ -14,7 +14,7 @@ pub(super) enum Symbol {
     Majority,
 }
 
-/// The entries of a picture's legend; it has none for symbols that do not occur.
+/// Lists the symbols that occur in the picture, each with its meaning.
 pub(super) fn of(picture: &Picture) -> Vec<(Symbol, &'static str)> {
     let elects = picture.rows.iter().any(|row| row.tone == Tone::Election);
     let all = [

@@ -29,7 +29,7 @@ const COLUMNS: usize = 24;
 pub struct Slide {
     /// The SVG file.
     pub svg: String,
-    /// Whether the slide has too many rows: the label height is below 1/80 of its shorter side.
+    /// Whether the slide has too many rows to be legible: the labels are smaller than 1/80 of the slide's shorter side.
     pub is_crowded: bool,
 }
 
@@ -61,14 +61,14 @@ pub fn narrow(picture: &Picture) -> (String, String) {
     (svg_strip((column.width(), HEADER), &column.names()), draw_single_column(picture, column, None))
 }
 
-/// Only the top of [`embedded`], with the names of the lanes. A page keeps it in view while the rows scroll.
+/// Renders only the lane names at the top of [`embedded`], so that a page can keep them visible while the rows scroll.
 #[must_use]
 pub fn lane_names(picture: &Picture) -> String {
     let column = Column::new(picture, LANE);
     svg_strip((column.width(), HEADER), &column.names())
 }
 
-/// Only the bottom of [`embedded`], with the legend. A page keeps it in view while the rows scroll.
+/// Renders only the legend at the bottom of [`embedded`], so that a page can keep it visible while the rows scroll.
 pub(super) fn legend(picture: &Picture) -> String {
     let width = Column::new(picture, LANE).width();
     let (legend, height) = draw_legend(picture, width);
@@ -99,7 +99,8 @@ pub fn slide(picture: &Picture, theme: Theme, (width, height): (u32, u32)) -> Sl
     let tallest = |column: &Column<'_>, parts: &[Range<usize>]| {
         parts.iter().map(|rows| column.height(rows.clone())).fold(HEADER, f64::max)
     };
-    // The width, in the picture's units, of the smallest slide that fits a given split into columns.
+    // Computes how wide a slide must be, in the picture's units, to hold the rows when they are split into these
+    // columns.
     let needed = |parts: &[Range<usize>]| {
         let (wide, high) = (column.width() * parts.len() as f64 + 2.0 * MARGIN, tallest(&column, parts) + 2.0 * MARGIN);
         wide.max((high + draw_legend(picture, wide.max(high * aspect)).1) * aspect)
@@ -135,7 +136,7 @@ fn split(picture: &Picture, column: &Column<'_>, count: usize) -> Vec<Range<usiz
     parts
 }
 
-/// The legend in centred lines of this width, and its height.
+/// Renders the legend as centred lines of at most the given width. Returns the SVG and its height.
 fn draw_legend(picture: &Picture, width: f64) -> (String, f64) {
     const SPACE: f64 = 14.0;
     let (mut lines, mut line, mut x) = (Vec::new(), String::new(), 0.0);
@@ -160,7 +161,8 @@ fn translate((x, y): (f64, f64), content: &str) -> String {
     format!("<g transform=\"translate({x:.1} {y:.1})\">{content}</g>\n")
 }
 
-/// The `svg` element, which shows an area of the size `view`. With a theme it carries its own style sheet.
+/// Builds the outer `svg` element, whose view box has the size `view`. If a theme is given, the element includes the
+/// theme's style sheet.
 fn element((width, height): (f64, f64), view: (f64, f64), theme: Option<Theme>, body: &str) -> String {
     let style = theme.map(|theme| format!("<style>{}</style>\n", theme_css(theme))).unwrap_or_default();
     // The background is a little larger, so that rounding leaves no transparent edge.

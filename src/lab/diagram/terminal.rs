@@ -11,9 +11,10 @@ use super::legend::{self, Symbol};
 use super::{Arrow, Delivery, Mark, Picture, Row, Shape};
 use crate::explain::{join_wrapped, wrap};
 
-/// The width that every terminal has.
+/// The minimum terminal width that a diagram assumes, in columns.
 pub const WIDTH: usize = 80;
-/// The width of a lane in columns, in a narrow and in a wide terminal, unless there are too many nodes.
+/// The lane width in columns for a narrow terminal and for a wide one. Lanes are narrower if there are too many nodes
+/// to fit.
 const LANE: (usize, usize) = (8, 16);
 /// The least number of columns for labels.
 const MIN_LABEL_WIDTH: usize = 22;
@@ -90,7 +91,8 @@ impl Grid {
         }
         let arrows = || row.arrows().iter().filter(|arrow| arrow.from != arrow.to);
         arrows().for_each(|arrow| self.stroke(&mut cells, arrow));
-        // A vote drawn in an earlier row keeps this sign, so that "3 of 5" appears beside three marks.
+        // Mark every voter of the majority, even if its vote was drawn in an earlier row, so that "3 of 5" appears
+        // beside three marks.
         row.quorum.iter().flat_map(|quorum| &quorum.lanes).for_each(|&lane| cells[self.x(lane)] = MAJORITY);
         for arrow in arrows() {
             let (from, to) = (self.x(arrow.from), self.x(arrow.to));
@@ -103,7 +105,7 @@ impl Grid {
         self.write_label(out, &cells, &lanes, &label);
     }
 
-    /// The lanes of a row; those of crashed nodes are empty.
+    /// The characters that draw the lane lines in a row. The lane of a crashed node is left blank.
     fn lanes(&self, picture: &Picture, row: &Row) -> Vec<char> {
         let mut cells = vec![' '; picture.nodes.len() * self.lane];
         for lane in 0..picture.nodes.len() {
@@ -112,7 +114,8 @@ impl Grid {
         cells
     }
 
-    /// Writes a label beside the `first` cells; a long one continues beside the `further` ones.
+    /// Writes the lane characters `first`, followed by the label. If the label wraps, each continuation line starts
+    /// with the lane characters `further`.
     fn write_label(&self, out: &mut String, first: &[char], further: &[char], label: &str) {
         let space = self.width.saturating_sub(first.len() + 1);
         let parts = if label.chars().count() <= space { vec![label.to_owned()] } else { wrap(label, space) };

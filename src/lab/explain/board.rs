@@ -11,7 +11,7 @@ struct Operation<'a> {
     /// The clock and the server id of the stamp.
     stamp: (u64, u32),
     shown: &'a str,
-    /// The operation with the stamp it replaces: `7.8000 modifies 3.8001: text`.
+    /// The operation as text, including the stamp of the version that it replaces: `7.8000 modifies 3.8001: text`.
     what: &'a str,
     deletes: bool,
     event: &'a Event,
@@ -28,8 +28,8 @@ impl Operation<'_> {
     }
 }
 
-/// The paragraphs about the last entry with concurrent operations; if there is none, about the last entry with any
-/// operation. `None` without operations.
+/// Explains the last board entry that had concurrent operations. If no entry had any, explains the last entry that was
+/// written. Returns `None` if the trace has no board operations.
 #[must_use]
 pub fn tell(trace: &Trace) -> Option<Vec<String>> {
     let operations: Vec<(&str, Operation<'_>)> = trace.events.iter().filter_map(client_operation).collect();
@@ -59,7 +59,8 @@ pub(super) fn is_update(event: &Event) -> bool {
     client_operation(event).is_some()
 }
 
-/// The client operation in an event, if any. The receiving node saves it first.
+/// Extracts the client's board operation from an event, if it has one. The node that received the operation from the
+/// client is the first to save it.
 fn client_operation(event: &Event) -> Option<(&str, Operation<'_>)> {
     let (entry, shown) = (event.about.entry.as_deref()?, event.about.stamp.as_deref()?);
     let (stamp, what) = (parse_ballot(shown)?, event.about.note.as_deref()?);

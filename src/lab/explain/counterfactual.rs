@@ -37,21 +37,22 @@ pub struct Counterfactual {
 /// The point at which a simulated run diverges from the recorded one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Branch {
-    /// This ballot begins, as recorded.
+    /// The simulated run diverges when this ballot begins. The ballot begins at its recorded time.
     Begin(Number),
     /// The proposer begins earlier than recorded: just before this node accepts this ballot.
     Before(u32, Number),
 }
 
-/// A verified order in which another client's value wins; `None` if the trace is too incomplete for a proof.
+/// Finds an order of events in which another client's value is chosen, and verifies it by simulation. Returns `None` if
+/// the trace is too incomplete to prove that.
 #[must_use]
 pub fn find(story: &Story) -> Option<Counterfactual> {
     let chosen = story.chosen.as_ref().filter(|_| story.conflict().is_none() && !story.is_mixed)?;
     let is_recorded = |number: Number| story.ballot(number).is_some_and(Ballot::is_recorded);
     let mut states = story.nodes.iter().flat_map(|&node| story.states(node));
     if states.any(|(_, state)| state.accepted.as_ref().is_some_and(|(number, _)| !is_recorded(*number))) {
-        // The trace begins after the start of a ballot, so a node that seems to have accepted nothing may have accepted
-        // it.
+        // The trace missed the start of a ballot. A node may have accepted that ballot without the trace showing it, so
+        // nothing can be proved.
         return None;
     }
     let losers = story.ballots.iter().filter(|ballot| ballot.wish.as_ref().is_some_and(|wish| *wish != chosen.value));
@@ -111,7 +112,8 @@ impl Counterfactual {
             if let Branch::Begin((round, proposer)) = self.branch
                 && proposer == id.number()
             {
-                // The recorded proposer may have learned its round from a rejection; this gives it the same ballot.
+                // In the recorded run, the proposer may have learned its round number from a rejection. Raising its
+                // promise makes the simulated proposer choose the same ballot.
                 promised = promised.max(Some((round.saturating_sub(1), proposer)));
             }
             let accepted = accepted.map(|(number, value)| (ballot(number), Value::new(&value)));

@@ -27,7 +27,7 @@ pub fn tell(trace: &Trace) -> Option<Vec<String>> {
 /// Like [`tell`], for the last entry of an epoch.
 pub(super) fn describe_epoch(trace: &Trace, epoch: Option<Number>) -> Option<Vec<String>> {
     let events = &trace.events;
-    // The last message may bring old entries to a node that lags.
+    // The last message may only carry old entries to a lagging node, so it does not always hold the newest entry.
     let sent = events.iter().filter(has_entries).filter(|event| event.ballot() == epoch);
     let last = sent.max_by_key(|event| event.about.counter)?;
     let (leader, epoch, counter) = (last.node?, last.about.ballot.clone()?, last.about.counter?);
@@ -44,7 +44,8 @@ pub(super) fn describe_epoch(trace: &Trace, epoch: Option<Number>) -> Option<Vec
         .iter()
         .filter(of_epoch)
         .any(|event| event.is(Kind::Send, "log.accept") && event.about.committed.is_some_and(|last| last >= counter));
-    // This entry can only stem from a client call that the leader received after sending its previous entry.
+    // Look for the client's call only between the first send of the previous entry and the first send of this entry. An
+    // earlier call cannot have produced this entry.
     let first_sent = |counter| {
         events.iter().position(|event| has_entries(&event) && of_epoch(&event) && event.about.counter >= Some(counter))
     };

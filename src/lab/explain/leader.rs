@@ -9,8 +9,8 @@ use crate::trace::{Event, Kind, Trace, parse_ballot};
 /// A candidate's rank: the epoch and log index of its last entry, and its ID.
 type Rank = (Option<(u64, u32)>, u64, u32);
 
-/// The indexes of the elections of the last change of leader. After a crash there can be several: the first winner may
-/// soon be replaced, and the crash must still be explained.
+/// The trace indexes of the elections that belong to the last leader change. A crash can cause several elections,
+/// because the first winner may soon be replaced. All are returned, so that the explanation still covers the crash.
 pub(super) fn elections(trace: &Trace) -> Vec<usize> {
     let events = &trace.events;
     let won = |start: usize| (start..events.len()).filter(move |&at| events[at].is(Kind::Tell, "Coordinates"));
@@ -68,7 +68,8 @@ pub fn tell(trace: &Trace) -> Option<Vec<String>> {
     let (&end, later) = elections.split_first()?;
     let (leader, epoch) = (events[end].node?, events[end].about.ballot.clone()?);
     let start = events[..end].iter().rposition(|event| event.is(Kind::Tell, "Coordinates")).map_or(0, |at| at + 1);
-    // A crashed leader's own events may be gone, so the search above can reach into the election that it won.
+    // The trace may lack the events of a crashed leader, so `start` can lie before the election that this leader won.
+    // The followers' events identify the previous epoch instead.
     let follows = |event: &Event| event.is(Kind::Tell, "Follows").then(|| event.ballot()).flatten();
     let previous = events[start..end].iter().filter_map(follows).max();
     let is_lost = |event: &Event| {
@@ -121,7 +122,8 @@ fn describe_loss(events: &[Event]) -> String {
 fn describe_win(events: &[Event], leader: u32) -> String {
     let mut ranks: BTreeMap<u32, Rank> = BTreeMap::new();
     for event in events.iter().filter(|event| event.name.as_deref() == Some("bully.election")) {
-        // The events of a crashed candidate may be gone, but the others have received its rank.
+        // The trace may lack the events of a crashed candidate. Its rank is still known from the messages that the
+        // other nodes received.
         let from = match event.kind {
             Kind::Send => event.node,
             Kind::Receive => event.peer,
@@ -181,7 +183,8 @@ fn describe_promises(events: &[Event], leader: u32, epoch: &str, nodes: usize) -
         event.is(Kind::Receive, "log.promise") && is_for_epoch && event.about.note.is_none()
     };
     let voters: BTreeSet<u32> = events.iter().filter(counts).filter_map(|event| event.peer).chain([leader]).collect();
-    // The trace also includes non-members; "2 of 7" would look like a minority.
+    // The node count includes non-members. Mention it only if the voters are a majority of it, because "2 of 7" would
+    // look like a minority.
     let share = if 2 * voters.len() > nodes { format!(", {} of {nodes}", voters.len()) } else { String::new() };
     format!(
         "Winning is not enough: {leader} sent Prepare for epoch {epoch}, and {} promised it{share}. From then on they \

@@ -15,7 +15,7 @@ pub(super) fn is_call(event: &Event) -> bool {
     event.kind == Kind::Receive && event.peer == CLIENT && event.about.instance.is_some()
 }
 
-/// The events of the last call's instance since each node's last reset.
+/// Selects the events of the Paxos instance that the last call used. Events before a node's last reset are omitted.
 fn instance_events(events: &[Event]) -> Vec<&Event> {
     let Some(call) = events.iter().rfind(|event| is_call(event)) else { return Vec::new() };
     let mut selected: Vec<&Event> = Vec::new();
@@ -29,7 +29,8 @@ fn instance_events(events: &[Event]) -> Vec<&Event> {
     selected
 }
 
-/// The events to draw. A client has no lane, so a response that no disk record reflects is drawn as a local event.
+/// Selects the events to draw. A client has no lane, so no arrow can show a response to it. A response that saved no
+/// record is therefore drawn as a local event.
 pub(super) fn select(events: &[Event]) -> Vec<Event> {
     let to_drawable = |event: &Event| {
         let is_own = event.ballot().map(|(_, node)| node) == event.node;

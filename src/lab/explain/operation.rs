@@ -35,14 +35,15 @@ pub enum Subject {
 }
 
 impl Subject {
-    /// The last operation that a client or an operator must have caused.
+    /// The kind of the last operation in the trace, counting only operations that a client or an operator must have
+    /// started.
     #[must_use]
     pub fn last_requested(trace: &Trace) -> Option<Self> {
         trace.events.iter().rev().find_map(Self::requested_by)
     }
 
-    /// The last operation, including those that nodes also begin by themselves. Reads do not count, because every open
-    /// page causes them.
+    /// The kind of the last operation in the trace, including operations that nodes can start by themselves. Reads are
+    /// ignored, because every open web page causes reads.
     #[must_use]
     pub fn last(trace: &Trace) -> Option<Self> {
         trace.events.iter().rev().find_map(|event| match (event.kind, name(event)) {
@@ -67,7 +68,7 @@ impl Subject {
         })
     }
 
-    /// Whether an operation of this kind produces events that look like those of the kind `seen`.
+    /// Whether an operation of this kind can show up in a trace as an operation of the kind `seen`.
     #[must_use]
     pub fn appears_as(self, seen: Self) -> bool {
         self == seen || (self, seen) == (Self::Lock, Self::Write)
@@ -89,7 +90,7 @@ impl Subject {
             Self::Manual => manual::select(&whole.events),
             Self::Election => election_events(run),
             Self::Write => write_events(events, entries.next_back().or(bundled)),
-            // A later entry may be the lock's expiry.
+            // Take the first entry, because a later entry may be the lock's expiry instead of the client's request.
             Self::Lock => write_events(events, entries.next().or(bundled)),
             Self::Read => events_with_prefix(events, &["log.read", "log.confirm"]),
             Self::Board => board_events(events, &whole.events),
@@ -162,14 +163,15 @@ fn is_new_entry(event: &Event) -> bool {
 fn election_events(run: &Trace) -> Vec<Event> {
     let crash = run.events.iter().rposition(|event| event.kind == Kind::Crash);
     let is_textbook = Election::last(run).is_some();
-    // In the textbook's election, a node may send before any node has detected the leader's loss.
+    // Start at the crash if there is one. In the textbook's Bully election, a node may send a message before any node
+    // has detected the leader's loss.
     let events = &run.events[crash.or_else(|| leader::lost_at(run).filter(|_| !is_textbook)).unwrap_or(0)..];
     let names: &[&str] = if is_textbook {
         &["textbook.", "Coordinates"]
     } else if has_election(run) {
         &["bully.", "log.prepare", "log.promise", "log.reject", "log.lead", "log.transfer", "Coordinates"]
     } else {
-        // A restarted node catches up.
+        // Include the log messages, which show how a restarted node catches up.
         &["bully.", "log.", "Looks", "Stands", "Follows"]
     };
     events
@@ -207,7 +209,8 @@ fn write_events(events: &[Event], sent: Option<&Event>) -> Vec<Event> {
     events.iter().filter(|event| is_of_entry(event) || is_of_call(event)).cloned().collect()
 }
 
-/// All updates of the eventual board's entry that `run` updated last, and the anti-entropy repairs since then.
+/// Finds the eventual board entry that `run` updated last. Returns all updates of that entry, and the anti-entropy
+/// repairs that followed.
 fn board_events(run: &[Event], whole: &[Event]) -> Vec<Event> {
     let Some(last) = run.iter().rfind(|event| board::is_update(event)) else { return Vec::new() };
     let is_of_entry = |event: &Event| event.about.entry == last.about.entry;
@@ -215,7 +218,8 @@ fn board_events(run: &[Event], whole: &[Event]) -> Vec<Event> {
     since.filter(|event| is_of_entry(event) || name(event) == "eventual.tell").cloned().collect()
 }
 
-/// The messages of one overlay. Other nodes may repair the ring of the hash table at the same time.
+/// Selects the messages of a single overlay. This excludes the ring repairs of the hash table, which other nodes may
+/// run during a lookup.
 fn lookup_events(events: &[Event]) -> Vec<Event> {
     let is_request = |event: &&Event| event.kind == Kind::Send && has_prefix(event, &["dht.fetch", "flood.", "index."]);
     match events.iter().rfind(is_request) {

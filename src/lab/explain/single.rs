@@ -182,7 +182,7 @@ fn describe_outcome(story: &Story) -> String {
     text
 }
 
-/// How another client's value could have won, if a simulation proves it.
+/// Describes how another client's value could have been chosen; `None` unless a simulation confirms it.
 #[must_use]
 pub fn otherwise(story: &Story) -> Option<String> {
     let found = counterfactual::find(story)?;

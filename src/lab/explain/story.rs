@@ -24,12 +24,13 @@ pub struct Story {
     pub knows: Vec<u32>,
     /// The nodes that detected disk corruption.
     pub damaged: Vec<u32>,
-    /// Whether a simulation restarted the lab. It does so while ballots run, and the trace does not record whether a
-    /// message was sent before or after the restart.
+    /// Whether a simulation restarted the lab. The simulator restarts it while ballots are running, and the trace does
+    /// not record whether a message was sent before or after the restart. The story may therefore mix events from both
+    /// periods.
     pub is_mixed: bool,
-    /// Each node's states, with the index of the event that led to each.
+    /// The history of each node's acceptor state. Every state is paired with the index of the event that produced it.
     states: BTreeMap<u32, Vec<(usize, Acceptor)>>,
-    /// The values of the clients that may be waiting at each node.
+    /// For each node, the values proposed by clients that may still be waiting there for a response.
     requested: BTreeMap<u32, Vec<String>>,
 }
 
@@ -53,7 +54,8 @@ pub struct Acceptor {
 pub enum Reason {
     /// A majority promised, and none of these nodes had accepted a value.
     Free,
-    /// A majority promised, and the value is that of this ballot, the highest that they had accepted.
+    /// A majority promised, and the proposer adopted the value of the given ballot, which is the highest that the
+    /// promises reported as accepted.
     Adopted(Number),
     /// The recorded promises do not lead to the value: the trace is incomplete, or the proposer breaks the rule.
     Unexplained,
@@ -78,7 +80,8 @@ pub struct Ballot {
     pub accepted: Vec<u32>,
     /// The nodes that crashed while they wrote their acceptance, which may be lost.
     pub interrupted: Vec<u32>,
-    /// The nodes that rejected its Prepare or Accept, each with the ballot that it had promised at its first rejection.
+    /// The nodes that rejected this ballot's Prepare or Accept. Each maps to the ballot that the node had promised when
+    /// it first rejected.
     pub refused: BTreeMap<u32, Number>,
 }
 
@@ -136,7 +139,7 @@ impl Ballot {
         self.promises.iter().map(|promise| promise.node).collect()
     }
 
-    /// The acceptances that its promises report, each with the nodes that report it.
+    /// Groups the promising nodes by the accepted ballot and value that they reported.
     #[must_use]
     pub fn reports(&self) -> BTreeMap<&(Number, String), Vec<u32>> {
         group_nodes(self.promises.iter().filter_map(|promise| Some((promise.accepted.as_ref()?, promise.node))))
@@ -198,7 +201,7 @@ impl Story {
         self.states(node).iter().rfind(|(since, _)| *since < at).map(|(_, state)| state.clone()).unwrap_or_default()
     }
 
-    /// A node's states, with the index of the event that led to each.
+    /// The history of a node's acceptor state. Every state is paired with the index of the event that produced it.
     pub(super) fn states(&self, node: u32) -> &[(usize, Acceptor)] {
         self.states.get(&node).map_or(&[], Vec::as_slice)
     }
@@ -211,7 +214,8 @@ impl Story {
 
     fn ballot_mut(&mut self, at: usize, number: Number) -> &mut Ballot {
         let index = self.ballots.iter().rposition(|ballot| ballot.number == number).unwrap_or_else(|| {
-            // With different clients at one node, the trace does not record which of them a ballot serves.
+            // If clients proposed different values at the same node, the trace does not record which client a ballot
+            // belongs to.
             let requested = self.requested.get(&number.1).map_or(&[][..], Vec::as_slice);
             let wish = requested.first().filter(|first| requested.iter().all(|wish| wish == *first)).cloned();
             self.ballots.push(Ballot { number, wish, begun: at, ..Ballot::default() });
@@ -224,7 +228,8 @@ impl Story {
     fn event(&mut self, at: usize, node: u32, event: &Event, is_unsynced: bool) {
         let (name, value) = (event.name.as_deref().unwrap_or_default(), event.about.value.clone());
         if event.is(Kind::Call, "propose") {
-            // If the first client gives up, a ballot without a value continues with this client's value.
+            // A running ballot that has no value yet may propose this client's value, because the client that started
+            // the ballot may give up.
             let running = self.ballots.iter_mut().rfind(|ballot| ballot.proposer() == node);
             if let Some(ballot) = running
                 .filter(|ballot| ballot.value.is_none() && ballot.wish != value && self.requested.contains_key(&node))
@@ -254,7 +259,7 @@ impl Story {
             (Kind::Send, "Prepare") => _ = self.ballot_mut(at, number),
             (Kind::Send | Kind::Receive, "Accept") => self.ballot_mut(at, number).value = value,
             (Kind::Send, "Promise") => self.merge_revealed(at, node, number, reported),
-            // A response to another node is sent only when its record is durable.
+            // An acceptor sends Accepted to another node only after its vote is durable, so this event proves the vote.
             (Kind::Send, "Accepted") if peer != node => {
                 let accepted = Some(number).zip(self.ballot_mut(at, number).value.clone());
                 self.merge_revealed(at, node, number, accepted);
@@ -324,7 +329,8 @@ impl Story {
                 self.damaged.push(node);
                 self.change(at, node, |state| state.is_uncertain = true);
             }
-            // A node without votes is only catching up with a restart that the others have completed.
+            // Keep the story if the restarting node has not voted: that node is only catching up with a restart that
+            // the others have completed.
             _ if self.acceptor(node).promised.is_none() => {}
             _ => *self = Self { nodes: self.nodes.clone(), instance: self.instance.clone(), ..Self::default() },
         }
@@ -352,8 +358,8 @@ pub(crate) struct Replay<'a> {
     is_simulated: bool,
     unsynced: BTreeSet<usize>,
     stories: BTreeMap<&'a str, Story>,
-    /// The instance of each node's last call or decision. A client response follows one of these, and names no
-    /// instance.
+    /// For each node, the instance of its last call or decision. A response to a client names no instance, so it is
+    /// attributed to this one.
     last_instance: BTreeMap<u32, &'a str>,
 }
 
@@ -409,7 +415,7 @@ impl<'a> Replay<'a> {
     }
 }
 
-/// Whether a response has a different value than its client proposed.
+/// Whether a response to a client reports a chosen value other than the one that the client proposed.
 pub(crate) fn is_overruled(answer: &Event) -> bool {
     answer.about.note.as_ref().is_some_and(|note| note.ends_with(": another's"))
 }

@@ -9,7 +9,7 @@ use crate::trace::{Event, Kind, Trace};
 /// A node's role, as its messages show it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Role {
-    /// The node has this coordinator, which may be itself.
+    /// The node has settled on the given coordinator, which may be the node itself.
     Settled(u32),
     Candidate,
     DroppedOut,
@@ -25,7 +25,7 @@ pub(super) struct Election<'a> {
 }
 
 impl<'a> Election<'a> {
-    /// `None` unless the last election of the trace is the textbook's.
+    /// Reconstructs the last election of the trace; `None` unless it is the textbook's Bully election.
     pub(super) fn last(trace: &'a Trace) -> Option<Self> {
         let mut election = Self::default();
         trace.events.iter().for_each(|event| election.apply_event(event));
@@ -63,8 +63,8 @@ impl<'a> Election<'a> {
         self.roles.insert(node, role);
     }
 
-    /// Whether a message begins the next election. That may be an *I won*, since the node with the highest ID sends
-    /// nothing before it.
+    /// Whether a message begins the next election. An *I won* message can begin an election, because the node with the
+    /// highest ID announces its victory without sending anything else first.
     fn begins_next_election(&self, send: &Event, from: u32, to: u32) -> bool {
         if !send.is(Kind::Send, "textbook.won") {
             return self.settled.contains(&from) || self.settled.contains(&to);

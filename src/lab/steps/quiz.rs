@@ -93,8 +93,8 @@ impl Context<'_> {
         Some(((Topic::Answer, node), Question { text, choices, right, explanation }))
     }
 
-    /// The answer choices, which are the values proposed so far and the distractor `wrong`, and the index of the
-    /// correct one. The values are sorted, so that their order gives no hint.
+    /// Builds the answer choices from the values proposed so far and the distractor `wrong`. Returns them with the
+    /// index of the correct choice. The values are sorted, so that their order gives no hint.
     fn values(&self, wrong: &str) -> Option<(Vec<String>, usize)> {
         let values = self.story.ballots.iter().flat_map(|ballot| [&ballot.wish, &ballot.value]).flatten();
         let values: BTreeSet<String> = values.map(|value| quoted(value)).collect();

@@ -19,7 +19,7 @@ pub(super) enum Reaction {
 }
 
 impl Context<'_> {
-    /// What happens, why, and which steps of the lecture it is.
+    /// Returns a description of the row, the reason for it, and the numbers of the lecture steps that it illustrates.
     pub(super) fn sentences(&self) -> (String, String, Vec<u8>) {
         let (what, why) = match self.row.arrows().first() {
             None => self.describe_local_event(),
@@ -140,8 +140,8 @@ impl Context<'_> {
         }
     }
 
-    /// A sentence noting that the proposer has not accepted its own ballot yet, or else an empty string. A gate also
-    /// holds a proposer's Accept to itself, which no arrow shows.
+    /// A sentence noting that the proposer has not accepted its own ballot yet; empty if it has. The note is needed
+    /// because a gate can hold a proposer's Accept to itself, and no arrow shows that message.
     fn own_vote_note(&self) -> String {
         let waiting = self
             .ballot

@@ -29,7 +29,8 @@ pub struct Setting {
 }
 
 impl Caption {
-    /// The event, at a node or for the whole cluster. A diagram shows only `label`.
+    /// Converts the caption to a trace event at `node`, or for the whole cluster if `node` is `None`. A diagram shows
+    /// only `label`.
     #[must_use]
     pub fn event(&self, node: Option<u32>, label: &str) -> Event {
         Event {
@@ -47,7 +48,7 @@ impl Caption {
         }
     }
 
-    /// The caption in an event. A crash or a start can have one too.
+    /// Extracts the caption from a trace event, if it has one. Crash and start events can carry captions too.
     #[must_use]
     pub fn of(event: &Event) -> Option<Self> {
         serde_json::from_str(event.about.note.as_ref().filter(|_| event.name.as_deref() == Some(EVENT_NAME))?).ok()

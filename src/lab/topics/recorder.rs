@@ -19,7 +19,7 @@ const MAX_CHANGES: usize = 128;
 
 #[derive(Debug, Default)]
 pub struct Recorder {
-    /// Whether `watched_until` may be in the future. It lets the driver skip the lock.
+    /// Whether `watched_until` may be in the future. While this is `false`, the driver does not need to take the lock.
     is_watched: AtomicBool,
     inner: Mutex<Inner>,
 }
@@ -65,7 +65,7 @@ impl Recorder {
         }
     }
 
-    /// The state before the event with this number, and its later changes.
+    /// Returns the node's state just before event number `seq`, followed by all later changes.
     #[must_use]
     pub fn since(&self, seq: u64) -> Vec<Change> {
         let changes = &self.inner.lock().changes;
@@ -84,13 +84,14 @@ impl Recorder {
         (inner.replays, inner.last_replay) = Default::default();
     }
 
-    /// The number of the node's first event after the last scenario of any topic, and that scenario's trace.
+    /// The trace of the most recent scenario of any topic, with the number of the node's first event after that
+    /// scenario.
     #[must_use]
     pub fn last_replay(&self) -> Option<(u64, Arc<Trace>)> {
         self.inner.lock().last_replay.clone()
     }
 
-    /// The trace of a topic's last scenario, and when that ended.
+    /// The time at which a topic's last scenario ended, and the scenario's trace.
     #[must_use]
     pub fn replay(&self, topic: Topic) -> Option<(Instant, Arc<Trace>)> {
         self.inner.lock().replays.get(&topic).cloned()

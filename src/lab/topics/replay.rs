@@ -10,25 +10,27 @@ use crate::trace::{Event, Kind, Trace};
 /// The cluster after one row of a diagram.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Moment {
-    /// The nodes that are up, as far as the trace has their state.
+    /// The state of each running node. A node is missing if the trace has not recorded its state.
     pub states: BTreeMap<u32, NodeState>,
     pub setting: Setting,
     /// The row's caption, if it is one.
     pub caption: Option<Caption>,
 }
 
-/// Keeps the events that belong to a topic, and adds a caption for each victory by timeout, which no message shows.
+/// Keeps only the events that belong to a topic. Also adds a caption wherever a node wins an election by timeout,
+/// because no message shows such a victory.
 pub fn focus(events: &mut Vec<Event>, topic: Topic) {
     let (mut states, mut setting, mut held) = (BTreeMap::<u32, NodeState>::new(), Setting::default(), BTreeSet::new());
     let (mut repeated, mut restarted) = (BTreeSet::new(), BTreeSet::new());
-    // A message is resent while a gate holds it.
+    // A sender keeps resending a message while a gate holds it, so the trace contains duplicates.
     for event in events.iter().filter(|event| event.kind == Kind::Hold) {
         if !held.insert((event.node, event.peer, event.text.clone())) {
             repeated.insert(event.message.clone());
         }
     }
     for event in std::mem::take(events) {
-        // A restarted node learns the textbook mode from its peers. Until then it runs the default election, which is left out.
+        // A restarted node runs the default election until its peers tell it to use the textbook's election. The events
+        // from that period are left out.
         if topic != Topic::Bully || !states.values().any(|state| state.textbook) {
             restarted.clear();
         } else if event.kind == Kind::Start {
@@ -93,10 +95,12 @@ pub fn moments(trace: &Trace, picture: &Picture, topic: Topic) -> Vec<Moment> {
     for (at, event) in trace.events.iter().enumerate() {
         let Some(change) = NodeState::in_event(event) else { continue };
         let row = if topic == Topic::Mutex {
-            // Replication is not drawn, so a change appears with the caption that reports it.
+            // The diagram does not draw replication messages, so a state change is shown in the row of the next
+            // caption.
             captions.range(at..).next().map(|(_, row)| row)
         } else {
-            // The cause of a change may not be drawn, but it never precedes the last fault.
+            // The event that caused a state change may not be drawn. Even so, the change must not appear before the
+            // most recent fault.
             let fault = captions.range(..at).rfind(|(first, _)| trace.events[**first].node.is_none());
             row_of.get(&at).max(fault.map(|(_, row)| row)).or(Some(&0))
         };
@@ -123,7 +127,7 @@ pub fn election_messages(events: &[Event]) -> String {
     format!("{elections} Election, {oks} OK and {victories} I won")
 }
 
-/// The captions of a scenario with their reasons; `None` for another trace.
+/// Returns the captions of a scenario with their reasons; `None` if the trace is not that of a scenario.
 #[must_use]
 pub fn explain(trace: &Trace) -> Option<Vec<String>> {
     let captions: Vec<Caption> = trace.events.iter().filter_map(Caption::of).collect();
@@ -154,7 +158,7 @@ pub fn narrate(trace: &Trace) -> Vec<String> {
 /// A line for each group of nodes with the same state.
 fn table(nodes: &[u32], states: &BTreeMap<u32, NodeState>, topic: Topic) -> Vec<String> {
     let field = |(name, lines): (&str, Vec<Line>)| {
-        // The last entry distinguishes logs, and fits on one line.
+        // Show only the last entry of a log. That is enough to tell logs apart, and it fits on one line.
         let lines = lines.iter().skip(if name == "log" { lines.len().saturating_sub(1) } else { 0 });
         let texts = lines.map(|Line { key, text, status }| match *status {
             "" => format!("{key} {text}").trim_start().to_owned(),

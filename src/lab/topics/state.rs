@@ -14,7 +14,7 @@ use synod_protocol::values::unambiguous;
 use super::{NAME, Topic};
 use crate::trace::{Event, Kind};
 
-/// The most items of a board, a file or a queue.
+/// The maximum number of items that the summary keeps of a board, a file or a queue.
 const MAX_ITEMS: usize = 5;
 const MAX_ENTRIES: u64 = 3;
 const MAX_CHARS: usize = 60;
@@ -53,7 +53,7 @@ pub enum Role {
     #[default]
     Searching,
     Candidate,
-    /// A higher node has taken over its election.
+    /// A node with a higher ID has taken over the election, and this node waits for the result.
     Waiting,
     Follower,
     Coordinator,
@@ -96,7 +96,7 @@ pub struct Line {
     /// The item's sort key; may be empty.
     pub key: String,
     pub text: String,
-    /// May be empty.
+    /// The item's status text; may be empty.
     pub status: &'static str,
 }
 
@@ -149,7 +149,7 @@ impl NodeState {
         }
     }
 
-    /// The node and its new state, if the event is such a change.
+    /// Extracts the node and its new state from a state-change event; `None` for any other event.
     #[must_use]
     pub fn in_event(event: &Event) -> Option<(u32, Self)> {
         let note = event.about.note.as_ref().filter(|_| event.is(Kind::Tell, Self::EVENT_NAME))?;

@@ -175,7 +175,7 @@ impl Entry<'_> {
     }
 }
 
-/// The node with this number, or the guest.
+/// Converts a stored number to a node ID, or to the ID that stands for a lab client.
 fn node(number: u32) -> NodeId {
     NodeId::new(number).unwrap_or(NodeId::GUEST)
 }

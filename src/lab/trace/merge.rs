@@ -40,7 +40,8 @@ pub fn merge(nodes: Vec<u32>, parts: Vec<Part>) -> Trace {
         let heads = || queues.iter().enumerate().filter_map(|(at, queue)| Some((at, queue.front()?)));
         let time = |(_, event): &(usize, &Event)| event.us;
         let ready = heads().filter(|(_, event)| !waits(event)).min_by_key(time);
-        // All queues are blocked only if two messages have the same ID, as after a node's crash; then time decides.
+        // No queue has a ready event only if two messages share an ID, which can happen after a node's crash. In that
+        // case take the earliest event by time.
         let Some((at, _)) = ready.or_else(|| heads().min_by_key(time)) else { break };
         let Some(event) = queues[at].pop_front() else { break };
         if let (Kind::Send, Some(id)) = (event.kind, &event.message) {
@@ -48,7 +49,7 @@ pub fn merge(nodes: Vec<u32>, parts: Vec<Part>) -> Trace {
         }
         events.push(event);
     }
-    // The machines' clocks differ a little; no receive may appear before its send.
+    // The machines' clocks differ slightly. Keep the times non-decreasing, so that no receive appears before its send.
     let mut latest = 0;
     for event in &mut events {
         latest = event.us.unwrap_or(0).max(latest);
@@ -57,7 +58,7 @@ pub fn merge(nodes: Vec<u32>, parts: Vec<Part>) -> Trace {
     Trace { header: Header::of(nodes), events }
 }
 
-/// A node's row as an event, with a clock in the order of `nodes`.
+/// Converts a row recorded by a node into a trace event. The entries of its vector clock follow the order of `nodes`.
 #[doc(hidden)]
 pub fn event(nodes: &[u32], node: u32, offset_us: i64, row: Row) -> Event {
     let vector: VectorClock = row.clock.parse().unwrap_or_default();
@@ -118,7 +119,8 @@ mod tests {
 
     #[test]
     fn merge_terminates_on_causal_cycle() {
-        // Two nodes that each received before the other sent: impossible, but the merge must end.
+        // Each of the two nodes receives the other's message before sending its own. That cannot really happen, but the
+        // merge must still terminate.
         let odd = |node, own: &str, other: &str| Part {
             node,
             offset_us: -5,

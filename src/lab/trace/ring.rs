@@ -78,7 +78,7 @@ flattened! {
 pub struct Page {
     /// The events.
     pub rows: Vec<Row>,
-    /// The number to continue from.
+    /// The event number to pass as `since` in the next read.
     pub next: u64,
     /// How many of the requested events were already removed.
     pub lost: u64,
@@ -93,7 +93,7 @@ impl Ring {
         Self { on: AtomicBool::new(on), started: Instant::now(), inner: Mutex::default(), topics: Recorder::default() }
     }
 
-    /// The changes of the node's state, which refer to the numbers of these events.
+    /// The recorder of the node's state changes. Its entries refer to this ring's event numbers.
     #[doc(hidden)]
     #[must_use]
     pub const fn topics(&self) -> &Recorder {
@@ -162,10 +162,11 @@ impl Ring {
     pub fn since(&self, since: u64, limit: usize) -> Page {
         let inner = self.inner.lock();
         let first = inner.next - inner.entries.len() as u64;
-        // A number from before the node's restart, or one not yet reached: start from the oldest event.
+        // A number beyond `next` was never issued by this process; it may date from before a restart. In that case
+        // start from the oldest event.
         let since = if since > inner.next { 0 } else { since };
         let from = since.max(first);
-        // There are never more entries than numbers, so this cannot underflow.
+        // The ring never stores more events than it has numbered, so the subtraction cannot underflow.
         let skipped = usize::try_from(from - first).unwrap_or(usize::MAX);
         let entries = inner.entries.starting_at(skipped).take(limit);
         let rows: Vec<Row> = (from..).zip(entries).map(|(seq, entry)| Row::of(seq, entry)).collect();

@@ -80,8 +80,9 @@ fn undecided_verdict(cluster: &Cluster) -> Verdict {
     for (ballot, (value, nodes)) in &proposals {
         why.push(format!("{} accepted {} in {ballot}.", list(nodes), quoted(cluster, value)));
     }
-    // All ballots above a chosen one have its value. So only the value of the highest ballot may already be chosen,
-    // through votes on unreachable nodes or votes that a later ballot has replaced.
+    // Once a value is chosen, all higher ballots carry that value. So if any value is already chosen, it is the value
+    // of the highest ballot. The deciding votes may be invisible, because they are on unreachable nodes or a later
+    // ballot has replaced them.
     let highest = proposals.values().next_back().map(|(value, _)| *value);
     let holders = proposals.values().rev().take_while(|(value, _)| Some(*value) == highest);
     let may_be_chosen = holders.map(|(_, nodes)| nodes.len()).sum::<usize>() + unseen.len() >= majority(cluster);
@@ -107,17 +108,19 @@ fn undecided_verdict(cluster: &Cluster) -> Verdict {
     Verdict { outcome, what: what.to_owned(), why: why.join(" ") }
 }
 
-/// The values that a new ballot of this node may propose: that of the highest ballot in any majority that it reaches.
+/// The values that a node might have to adopt in a new ballot. Each majority that the node can reach contributes the
+/// value of its highest accepted ballot.
 fn next_values(cluster: &Cluster, reach: &Reach) -> Vec<String> {
     let voters = reach.voters.iter().filter_map(|node| cluster.up.get(node));
     let mut accepted: Vec<_> = voters.map(|node| node.acceptor.accepted.as_ref()).collect();
     accepted.sort_by_key(|proposal| proposal.map(|(ballot, _)| *ballot));
-    // A proposal is the highest in some majority if enough other acceptors have accepted none that is higher.
+    // A proposal can be the highest in a majority only if enough other acceptors have accepted nothing higher. So skip
+    // the lowest proposals.
     let highest = accepted.into_iter().skip(reach.needs - 1);
     highest.map(|one| one.map_or_else(|| "its own value".to_owned(), |(_, value)| quoted(cluster, value))).collect()
 }
 
-/// A value in a sentence, with its XML-RPC form if another accepted value would look the same.
+/// Formats a value for a sentence. Adds its XML-RPC form if another accepted value would otherwise look the same.
 fn quoted(cluster: &Cluster, value: &Value) -> String {
     let text = shown(value);
     let has_lookalike = proposals(cluster).values().any(|(other, _)| *other != value && shown(other) == text);

@@ -53,9 +53,9 @@ pub enum Case {
 /// How long a livelock lasts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Rounds {
-    /// For this number of rejected ballots: 1 to [`MAX_ROUNDS`].
+    /// The livelock ends after this many rejected ballots, from 1 to [`MAX_ROUNDS`].
     Count(u32),
-    /// As long as [`Observer::wants_another_round`].
+    /// The livelock continues while [`Observer::wants_another_round`] returns `true`.
     Forever,
 }
 
@@ -104,7 +104,8 @@ pub struct Played {
     pub chosen: Value,
     /// The acceptors that were down.
     pub down: Vec<NodeId>,
-    /// The events of this race alone; only their times differ between runs. Of a very long livelock, only the last ones.
+    /// The events of this race, without unrelated events. Only their times differ between runs. For a very long
+    /// livelock, only the last events are kept.
     pub trace: Trace,
 }
 
@@ -113,7 +114,7 @@ pub struct Played {
 pub struct Line {
     /// The sentences.
     pub text: String,
-    /// The number of trace events after which the sentences are true.
+    /// The number of trace events that precede this line of the narration.
     pub events: usize,
 }
 
@@ -126,7 +127,7 @@ pub struct Answer {
     pub value: String,
     /// The ballot in which the proposer learned it: `2.8001`.
     pub ballot: String,
-    /// Whether it is the value that this proposer's client proposed.
+    /// Whether the chosen value is the one that this proposer's client proposed.
     pub yours: bool,
 }
 
@@ -208,7 +209,7 @@ impl Race {
     /// A proposer or a majority is down, or messages are held or lost.
     pub fn prepare(&self, nodes: &impl Nodes, observer: &mut dyn Observer) -> Result<(), Error> {
         let acceptors = self.acceptors(nodes)?;
-        // A reset must reach every node.
+        // Refuse cut or lossy links, because a reset must reach every node.
         check_network(nodes, |link| link.cut || link.drop_percent.is_some())?;
         reset_if_used(nodes, self.proposers[0], &voting_statuses(nodes, &acceptors)?, observer)
     }
@@ -218,7 +219,7 @@ impl Race {
         if self.case == Case::Single { &self.proposers[..1] } else { &self.proposers }
     }
 
-    /// Refuses a race that these nodes could not play even with all links healed. Changes nothing.
+    /// Fails if these nodes could not play the race even with all links healed. This check changes nothing.
     pub(crate) fn check_nodes(&self, nodes: &impl Nodes) -> Result<(), Error> {
         self.acceptors(nodes).map(|_| ())
     }
@@ -296,10 +297,11 @@ fn voting_statuses(nodes: &impl Nodes, acceptors: &Acceptors) -> Result<BTreeMap
     Ok(statuses)
 }
 
-/// Resets the instance `default` through `via` if an acceptor has state in it, and waits until all that are up have followed.
+/// If any acceptor has state in the instance `default`, resets the instance through the node `via`. Then waits until
+/// all running acceptors have applied the reset.
 ///
-/// The acceptors that are down need no check: a value that one of them has accepted was preceded by promises of a majority,
-/// and so by a promise of an acceptor that is up.
+/// Acceptors that are down need no check. If one of them has accepted a value, a majority promised first, and that
+/// majority includes a running acceptor.
 fn reset_if_used(
     nodes: &impl Nodes,
     via: NodeId,
@@ -351,7 +353,7 @@ fn timed_out(what: &str) -> Error {
     Error::Unknown(format!("timed out waiting for {what}; the gates are open again; try again"))
 }
 
-/// `8000, 8001 and 8002`.
+/// Formats nodes as a list: `8000, 8001 and 8002`.
 fn list(nodes: &[NodeId]) -> String {
     Names::default().list(&nodes.iter().map(|node| node.number()).collect::<Vec<_>>())
 }

@@ -74,8 +74,8 @@ impl Scenario {
         SCENARIOS.iter().find(|scenario| scenario.name.eq_ignore_ascii_case(name))
     }
 
-    /// Plays it, and shows it on the stage of every node. It first ends all faults, and starts the nodes that are down. It never
-    /// crashes `page_node`.
+    /// Plays the scenario, and publishes its trace to the stage page of every node. First clears all faults and starts
+    /// the nodes that are down. Never crashes `page_node`.
     ///
     /// # Errors
     /// The nodes are not a lab of at least three, they do not reach an expected state, or `interrupted` is set.

@@ -129,13 +129,13 @@ impl Renderer {
         self.blank_line();
     }
 
-    /// Renders a row as a paragraph for its first cell, and an indented one for each other cell.
+    /// Renders a table row as paragraphs: the first cell unindented, and every other cell indented below it.
     fn row(&mut self) {
         self.is_row = false;
         let cells = std::mem::take(&mut self.cells);
         for (at, cell) in cells.iter().enumerate().filter(|(_, cell)| !cell.is_empty()) {
             let text = match self.heads.get(at) {
-                // With two columns, the second needs no label.
+                // Label a cell with its column heading only if the table has more than two columns.
                 Some(head) if at > 0 && cells.len() > 2 && !head.is_empty() => format!("{head}: {cell}"),
                 _ => cell.clone(),
             };
@@ -165,7 +165,7 @@ impl Renderer {
         self.text.extend([before, line, "\n"]);
     }
 
-    /// Ends with one blank line, except within lists.
+    /// Ensures that the output ends with one blank line. Does nothing inside a list.
     fn blank_line(&mut self) {
         if self.lists.is_empty() && !self.text.ends_with("\n\n") {
             self.text.push('\n');

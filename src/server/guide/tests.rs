@@ -43,13 +43,14 @@ fn chapters_use_only_what_every_renderer_supports() {
         for event in chapter.parse() {
             match event {
                 Event::Start(Tag::CodeBlock(kind)) => {
-                    // Anything else would be compiled as a doctest.
+                    // A code block must use one of these languages, because rustdoc would compile any other block as a
+                    // doctest.
                     let marks = ["console", "python", "rust,no_run", "toml", "text"];
                     let is_marked = matches!(&kind, CodeBlockKind::Fenced(mark) if marks.contains(&&**mark));
                     assert!(is_marked, "{}: {kind:?}", chapter.name);
                 }
                 Event::Start(Tag::Link { dest_url, id, .. }) => {
-                    // Rustdoc finds the target by the label.
+                    // Rustdoc resolves a link between chapters by its label, so the label must name the target chapter.
                     let is_chapter = linked_chapter(&dest_url).is_some_and(|target| target.name == &*id);
                     let is_source = linked_source(&dest_url).is_some();
                     let is_supported =
@@ -72,11 +73,12 @@ fn anchors(markdown: &str) -> Vec<String> {
     events.iter().enumerate().filter_map(anchor_at).collect()
 }
 
-/// The links and images of `markdown`, a file in `directory`, whose label, file or anchor does not exist.
+/// Returns the links and images in `markdown` whose label, file or anchor does not exist. Relative paths are resolved
+/// against `directory`.
 fn broken_links(directory: &Path, markdown: &str) -> Vec<String> {
     let (mut broken, mut targets) = (Vec::new(), Vec::new());
     let undefined = |link: BrokenLink<'_>| {
-        // Brackets alone, as in `[port]`, are text.
+        // Bracketed text without a link target, such as `[port]`, is plain text and not a broken link.
         broken.extend((link.link_type == LinkType::Reference).then(|| link.reference.to_string()));
         None
     };

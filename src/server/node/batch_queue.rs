@@ -67,9 +67,10 @@ pub(crate) struct BatchQueues {
     pub(crate) commands: BatchQueue,
     /// Clients' linearizable reads, which wait while a confirmation round is running.
     pub(crate) reads: BatchQueue,
-    /// Clients' proposals, which wait while the first ballots of earlier ones are in flight.
+    /// Clients' proposals. They wait here while the first ballots of earlier proposals are in flight.
     pub(crate) proposals: BatchQueue,
-    /// A description of this node's lost state, while that keeps it from voting in a protocol.
+    /// A description of the state that this node has lost. It is set while the loss keeps the node from voting in a
+    /// protocol.
     pub(crate) lost_state: Mutex<Option<Arc<str>>>,
     /// Problems that need an operator.
     pub(crate) problems: Mutex<Vec<Problem>>,
@@ -96,7 +97,8 @@ impl BatchQueues {
         self.queues_for(demand).for_each(|queue| queue.take(batch));
     }
 
-    /// Makes the next call of a kind in `demand` wake the driver. Returns `false` if one is already queued.
+    /// Arranges for the next call of any kind in `demand` to wake the driver. Returns `false` if such a call is already
+    /// queued.
     pub(crate) fn listen(&self, demand: Demand) -> bool {
         self.queues_for(demand).all(BatchQueue::listen)
     }

@@ -18,7 +18,7 @@ use super::driver::{Driver, TurnOutcome};
 use super::input::Input;
 use crate::sync::{Condvar, Mutex, race, thread_local};
 
-/// The maximum number of inputs per turn, which bounds the latency of the first.
+/// The maximum number of inputs per driver turn. It bounds how long the first input of a turn waits for its response.
 const MAX_BATCH: usize = 1024;
 /// The maximum number of driver turns that a sending thread runs: one for its input, and one for inputs that arrived
 /// meanwhile.
@@ -35,8 +35,8 @@ pub(crate) struct CombiningQueue {
     queue: Mutex<Queue>,
     /// Notified when the driver's own thread must take over or end.
     wakeup: Condvar,
-    /// The driver; `None` before it begins and after it has ended. Only the driver's own thread blocks on this lock;
-    /// all other threads only try it.
+    /// The driver; `None` before it starts and after it has ended. Only the driver's own thread blocks on this lock.
+    /// All other threads use `try_lock`.
     driver: Mutex<Option<Box<Driver>>>,
 }
 
@@ -89,7 +89,8 @@ impl CombiningQueue {
     /// Runs the driver, unless another thread does.
     fn drive(&self) {
         for _ in 0..TURNS {
-            // The current holder rechecks the queue after releasing the driver, and finds the input.
+            // If another thread holds the driver, it rechecks the queue after releasing the lock, so it will process
+            // this input.
             let Some(mut driver) = self.driver.try_lock() else { return };
             let after = self.turn(&mut driver);
             drop(driver);

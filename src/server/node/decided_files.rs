@@ -35,10 +35,11 @@ const STOP_GRACE: Duration = Duration::from_millis(200);
 /// The pause after a failed write.
 const RETRY: Duration = Duration::from_millis(200);
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
-/// How many files the rebuild handles after each job, so that it finishes under load.
+/// How many files the startup rebuild processes after each job. This guarantees that the rebuild finishes even if jobs
+/// keep arriving.
 const REBUILD_STEPS: usize = 8;
-/// The queue limit for files whose values are also in the archive. Each file counts 1, plus 1 per [`FILE_BYTES`] of its
-/// value.
+/// The maximum total weight of the queued tasks. Above it, writes of archived values are not queued; the writer reads
+/// those values from the archive later. A file weighs 1, plus 1 for every [`FILE_BYTES`] of its value.
 const MAX_QUEUED: usize = 8192;
 const FILE_BYTES: usize = 1024;
 
@@ -83,12 +84,13 @@ pub(crate) struct Stored {
     pub(crate) journal: Option<Journal>,
 }
 
-/// The driver's end of the queue of jobs. Dropping it ends the thread. The default writes no files.
+/// The handle that sends jobs to the writer thread. Dropping it ends the thread. `FileWriter::default()` writes
+/// nothing.
 #[derive(Default)]
 pub(crate) struct FileWriter {
     running: Option<(Sender<NumberedJob>, JoinHandle<()>)>,
     shared: Arc<Shared>,
-    /// The number of the next value in the archive.
+    /// The sequence number that the archive will give to the next decided value.
     next_number: u64,
 }
 
@@ -96,7 +98,7 @@ pub(crate) struct FileWriter {
 struct Shared {
     archive: Option<Arc<ArchiveReader>>,
     has_journal: bool,
-    /// The weight of the unfinished tasks, plus one per job and one during the rebuild.
+    /// The amount of unfinished work: the weight of the queued tasks, plus 1 per job, plus 1 while the rebuild runs.
     pending: AtomicUsize,
     /// How many retired instances may still have a file.
     retired: AtomicUsize,
@@ -136,7 +138,7 @@ impl FileWriter {
         }
         self.shared.pending.fetch_add(1 + job.tasks.iter().map(Task::weight).sum::<usize>(), Ordering::Relaxed);
         if jobs.send((job, archived)).is_err() {
-            // The responses are dropped with the job, so the clients learn that the node stopped.
+            // Dropping the job drops its response channels, so the waiting clients learn that the node has stopped.
             error!("the writer thread for decided files has exited");
         }
     }
@@ -155,7 +157,7 @@ impl FileWriter {
         self.shared.is_failing.load(Ordering::Relaxed)
     }
 
-    /// About how many files still have to be checked, written or removed; 0 only if there are none.
+    /// Estimates how many files still have to be checked, written or removed. Returns 0 only if no work is left.
     pub(crate) fn pending(&self) -> usize {
         let unchecked = self.shared.unchecked.lock().size_hint().0;
         unchecked.saturating_add(self.shared.pending.load(Ordering::Relaxed))
@@ -232,7 +234,8 @@ impl WriterThread {
         !self.must_stop() && (self.remove_retired() || self.retry_one() || self.check_archived() || self.step_rebuild())
     }
 
-    /// Skips the values that are already in the journal, and repairs the file of the instance `default`.
+    /// Resumes the journal at startup: skips the values that it already contains, and repairs the file of the instance
+    /// `default`.
     fn resume_journal(&mut self) {
         let (Some(journal), Some(archive)) = (&self.journal, self.shared.archive.clone()) else { return };
         let end = self.shared.unchecked.lock().end;
@@ -337,7 +340,8 @@ impl WriterThread {
         self.reduce_pending(dropped);
     }
 
-    /// Writes a file or else appends it to the backlog, and returns whether it was written.
+    /// Writes a decided file, and returns whether that succeeded. A decision that was not written is appended to the
+    /// backlog.
     fn write(&mut self, decision: Decision) -> bool {
         let is_written = !self.must_stop() && self.ok_or_warn(self.files.write(&[line(&decision)])).is_some();
         if !is_written {
@@ -354,8 +358,8 @@ impl WriterThread {
         is_written
     }
 
-    /// Checks the file of the next unchecked archived value, or appends a page to the journal. Returns whether it made
-    /// progress.
+    /// Checks that the next unchecked value in the archive has a decided file. In journal mode, appends a page of
+    /// archived values to the journal instead. Returns whether it made progress.
     fn check_archived(&mut self) -> bool {
         let unchecked = self.shared.unchecked.lock().clone();
         if unchecked.is_empty() || !self.backlog.is_empty() && self.shared.pending.load(Ordering::Relaxed) > MAX_QUEUED

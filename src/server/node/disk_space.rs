@@ -5,7 +5,7 @@ use std::path::Path;
 
 use rustix::fs::statvfs;
 
-/// A disk is nearly full if less than this, or less than a tenth of it, is free.
+/// A disk counts as nearly full if it has fewer free bytes than this, or if less than a tenth of its capacity is free.
 const LOW_BYTES: u64 = 1_000_000_000;
 
 /// The free space on the disk with a node's state.

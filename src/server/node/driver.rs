@@ -58,7 +58,8 @@ use super::{NodeError, Transport};
 
 /// The length of a tick.
 pub const TICK: Duration = Duration::from_millis(10);
-/// After a stall the driver catches up on at most this many ticks and skips the rest, which only extends deadlines.
+/// After a stall, the driver catches up on at most this many ticks and skips the rest. Skipping ticks is safe, because
+/// it only makes timeouts longer.
 const MAX_LATE_TICKS: u32 = 5;
 /// After this many ticks without an input the store may checkpoint its WAL.
 const IDLE_TICKS: u32 = 50;
@@ -72,7 +73,7 @@ const IGNORED: &str = "this node's disk is full; it ignores all messages until s
 /// The next step for the thread that ran a turn.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TurnOutcome {
-    /// Run another turn: a queue holds calls that the driver can use.
+    /// Run another turn, because a queue holds calls that the driver is ready to process.
     More,
     /// Wait for the next input or tick.
     Wait,
@@ -95,15 +96,16 @@ pub(crate) struct Driver {
     tracer: Tracer,
     next_request: u64,
     now_ticks: u64,
-    /// The start of the clock that the protocols see.
+    /// The instant from which the protocols' clock counts.
     began: Instant,
     next_tick: Instant,
     idle_ticks: u32,
     out: Out,
     actions: Vec<Action>,
-    /// The records for the next transaction. Notes (records that need no sync) wait here for the next save or tick.
+    /// The records for the next transaction. Records that need no sync stay here until the next synced write or the
+    /// next tick.
     records: Vec<Record>,
-    /// The changes to decided files, which the file writer gets after `records` are written.
+    /// The pending changes to decided files. They are passed to the file writer after `records` have been written.
     tasks: Vec<Task>,
     counters: Counters,
     commit_stall: CommitStall,
@@ -143,7 +145,8 @@ impl DiskSpace {
     }
 }
 
-/// Measures [`status::Snapshot::commit_stall`]. It counts ticks, so a pause of the whole process is no stall.
+/// Measures how long the leader has been unable to commit; see [`status::Snapshot::commit_stall`]. It counts ticks
+/// instead of wall-clock time, so a pause of the whole process does not count as a stall.
 #[derive(Debug, Default)]
 struct CommitStall {
     committed: u64,
@@ -179,8 +182,9 @@ impl Driver {
             waiting: BTreeMap::new(),
             disk_space: DiskSpace::default(),
             watches: Watches::default(),
-            // Random, so that a late response to a request from before a restart matches no new request. The shift
-            // leaves at least half of the range of an XML-RPC integer to count up.
+            // Request IDs start at a random number, so that a late response to a request from before a restart matches
+            // no new request. The shift keeps the first ID in the lower half of the XML-RPC integer range, so that
+            // later IDs do not overflow.
             next_request: first_request >> 2,
             now_ticks: 0,
             began: clock::now(),
@@ -296,7 +300,7 @@ impl Driver {
         self.host.strong_mut().into_iter().for_each(|strong| strong.set_clock(clock_ms));
     }
 
-    /// Passes the ticks to the protocols, and then has them emit the messages and records that they have batched.
+    /// Advances the protocols by `ticks`, and then flushes the messages and records that the protocols have batched.
     fn advance(&mut self, ticks: u32) {
         if ticks > 0 {
             let (round_trips, sync) = (self.peers.round_trips(), self.syncs.typical());
@@ -311,15 +315,16 @@ impl Driver {
             self.collect(None);
             self.tracer.observe(&mut self.clocks, &self.host);
         }
-        // Twice, because the local acceptor's responses to the first flush may release more messages.
+        // Flush twice, because the local acceptor's responses to the first flush may release more messages.
         for _ in 0..2 {
             self.host.flush(&mut self.out);
             self.collect(None);
         }
     }
 
-    /// The queues to drain: commands unless the log is writing a batch, reads unless the leader is confirming its
-    /// leadership, and proposals unless a batch of them is in flight. A tick drains all. See [`super::batch_queue`].
+    /// Decides which batch queues to drain. Commands stay queued while the log is writing a batch, reads while the
+    /// leader is confirming its leadership, and proposals while earlier proposals are in flight. At a tick, all queues
+    /// are drained. See [`super::batch_queue`].
     fn demand(&self, ticked: bool) -> Demand {
         let log = self.host.strong().map(Strong::log);
         let commands = ticked || !log.is_some_and(Log::is_writing);
@@ -361,7 +366,8 @@ impl Driver {
             Input::Look(look) => self.actions.push(Action::Look(look)),
             Input::Watch { topic, watch, deadline_ticks } => self.watch(topic, watch, deadline_ticks),
             Input::Restart { all, reply } => {
-                // Held and delayed messages belong to the experiment that ends here.
+                // A restart begins a new experiment, so clear the injected faults and drop the held and delayed
+                // messages.
                 self.peers.clear_faults();
                 self.tracer.record_restart(&mut self.clocks, all);
                 let restart = if all { Host::restart } else { Host::restart_agreement };
@@ -488,7 +494,8 @@ impl Driver {
                         self.actions.push(Action::Note(record));
                     }
                     Effect::Send { to, message } => {
-                        // A loopback message belongs to the event that caused it, so it gets no timestamp.
+                        // A message from this node to itself is traced as part of the event that caused it, so it gets
+                        // no logical timestamp of its own.
                         let clock = if to == me { Stamp::default() } else { self.clocks.tick() };
                         let (generation, identity) = (self.host.generation(), self.host.identity().clone());
                         let outgoing = Outgoing { to, generation, identity, clock, message };
@@ -507,7 +514,8 @@ impl Driver {
                         self.tracer.record_event(&mut self.clocks, &event);
                         response.ignored = Some(reason);
                     }
-                    // Applied immediately, because messages of this step may go to the new peers.
+                    // Update the peer connections immediately, because messages of this same step may be addressed to
+                    // the new peers.
                     Effect::Notify(event @ Event::Correspondents { .. }) => {
                         self.tracer.record_event(&mut self.clocks, &event);
                         if let Event::Correspondents { addresses } = event {
@@ -554,7 +562,7 @@ impl Driver {
             }
             Event::Decided { instance, value, .. } => {
                 counters.decisions += 1;
-                // `perform` fills in the time of the transaction.
+                // `perform` sets the decision's time later, when it writes the transaction.
                 actions.push(Action::Write(Task::Write(Decision { instance, value, at: String::new() })));
             }
             Event::Restarted { generation } => {
@@ -566,7 +574,7 @@ impl Driver {
                 actions.push(Action::Write(Task::Remove(instance)));
             }
             Event::Proposing { .. } => counters.ballots += 1,
-            // `collect` has handled these.
+            // `collect` has already handled these events.
             Event::Ignored { .. } | Event::Correspondents { .. } => {}
         }
     }
@@ -603,30 +611,32 @@ impl Driver {
                     changes_file |= self.file_writer.changes_file(&task);
                     self.tasks.push(task);
                 }
-                // These results never wait for the files. An undecided read may continue as a watch, which the file
-                // writer's thread must not start; and a restart ends the proposals before it is saved.
+                // These two results never wait for the decided files. An undecided read may turn into a watch, and the
+                // file writer's thread must not start a watch. A proposal that a restart has aborted ends before the
+                // restart is saved.
                 end @ Action::End(_, Done::Chosen(Outcome::Undecided | Outcome::Restarted)) => after_save.push(end),
                 end @ Action::End(_, Done::Chosen(_)) if changes_file => after_files.push(end),
                 action @ Action::Then(_) => after_files.push(action),
-                // Step 1: no save precedes this message, so it depends on none.
+                // Step 1: no save precedes this message in the batch, so the message can be sent before the write.
                 Action::Send(outgoing) if !has_save => self.send(outgoing),
-                // A status reports only state on disk, notes included, so that a crash never undoes what it has
-                // reported.
+                // A status must report only state that is on disk, including the records that need no sync. Otherwise a
+                // crash could undo something that the status has reported.
                 action @ Action::Status { .. } => {
                     must_write_notes = true;
                     after_save.push(action);
                 }
-                // Only results that precede the first save may skip it; so a linearizable read waits for the commands
-                // that were appended with it. A local read always waits, or it would expose the batch's unsaved
-                // effects.
+                // A result may be sent before the write only if it precedes the batch's first save. A linearizable read
+                // therefore waits for the commands that were appended in its batch. A local read always waits for the
+                // write, because it would otherwise expose unsaved state.
                 end @ Action::End(..) if !has_save => before_save.push(end),
                 action => after_save.push(action),
             }
         }
         self.actions = actions;
-        // Step 1, for the results. They depend on the peers' votes, so each voter's progress (its number of synced
-        // batches) must be on disk first: this node needs it after a crash to detect a peer's rollback. The results
-        // wait for step 2 if the progress cannot be written ahead, or if they would expose unsaved entries.
+        // Step 1 for client results. The results depend on the peers' votes, so each voter's progress (its number of
+        // synced batches) must be on disk first. After a crash, this node needs that progress to detect a peer's
+        // rollback. The results wait for step 2 if the progress cannot be written ahead, or if they would expose
+        // unsaved entries.
         let has_progress = !before_save.is_empty() && self.records.iter().any(is_peer_progress);
         must_write_notes |= has_progress;
         if self.has_applied_unsaved_entries() || has_progress && !(has_save && self.write_progress()?) {
@@ -634,7 +644,8 @@ impl Driver {
         } else {
             before_save.into_iter().for_each(|action| self.execute(action));
         }
-        // Step 2: write the records. Notes alone wait for the next save or tick, unless a response needs them.
+        // Step 2: write the records. If none of them needs a sync and no response depends on them, the write is
+        // postponed until the next save or tick.
         let writes_now = has_save || must_write_notes;
         let records = if writes_now { std::mem::take(&mut self.records) } else { Vec::new() };
         let mut sync_time = Duration::ZERO;
@@ -656,7 +667,7 @@ impl Driver {
                     return self.reload_after_failed_save(after_save, &error);
                 }
                 Err(error) => {
-                    // Waiting clients see that the node stopped: an unwritten record is never acknowledged.
+                    // Stop the node. The waiting clients get an error, so no unwritten record is ever acknowledged.
                     warn!("stopping after a storage failure: {error}");
                     return Err(error);
                 }
@@ -696,13 +707,14 @@ impl Driver {
                 self.records.drain(..leading);
                 Ok(true)
             }
-            // The write of the whole batch handles a full disk.
+            // Ignore a full disk here. The write of the whole batch follows, and handles that error.
             Err(StoreError::NoRoom { .. }) => Ok(false),
             Err(error) => Err(error),
         }
     }
 
-    /// Adds this node's mode and progress at send time, which is after the saves that the message depends on.
+    /// Adds this node's mode and progress (its number of synced batches) to the identity in an outgoing message. This
+    /// happens at send time, so the progress includes the saves that the message depends on.
     fn with_progress(&self, mut identity: Arc<Identity>) -> Arc<Identity> {
         let own = Arc::make_mut(&mut identity);
         (own.progress, own.is_lab) = (Some(self.store.progress()), self.host.is_lab());
@@ -744,7 +756,8 @@ impl Driver {
 
     fn send_status(&self, from: Option<&Instance>, limit: usize, reply: &SyncSender<status::Snapshot>) {
         let snapshot = self.snapshot(from, limit);
-        // After a failed read the status is incomplete, and the next turn stops the node.
+        // If a read from the store has failed, the status is incomplete, so do not send it. The next turn stops the
+        // node.
         if !self.host.paxos().has_read_failed() {
             // The client may have disconnected.
             _ = reply.send(snapshot);
@@ -809,14 +822,14 @@ impl Driver {
     /// take effect.
     fn reload_after_failed_save(&mut self, actions: Vec<Action>, error: &StoreError) -> Result<(), StoreError> {
         warn!("ignoring all messages until disk space is freed: {error}");
-        // The driver relies on this state from now on, so it must be synced.
+        // The driver is about to reload the stored state and rely on it, so sync that state first.
         self.store.idle()?;
         let durable = self.store.load()?;
         self.tracer.record(&mut self.clocks, Kind::Restart, || Description::text("disk full: reloaded durable state"));
         let reached = self.host.on_disk_full(durable, &mut self.out);
         self.records.clear();
         self.tasks.clear();
-        // An empty job makes the writer fetch the previously saved values from the archive.
+        // Submit an empty job, which makes the file writer fetch the previously saved values from the archive.
         self.file_writer.hand_over(Job { tasks: Vec::new(), then: Box::new(|| ()) });
         self.disk_space = DiskSpace::Exhausted { next_try: clock::now() + DISK_RETRY };
         self.collect(None);
@@ -901,7 +914,8 @@ const fn is_peer_progress(record: &Record) -> bool {
     matches!(record, Record::Recovery(RecoveryRecord::Hear { .. }))
 }
 
-/// Responds to a client that waited for the decided files. Runs on the file writer's thread, without the host.
+/// Responds to a client that waited for the decided files. This runs on the file writer's thread, which has no access
+/// to the protocol state (`Host`).
 fn respond_without_host(action: Action) {
     match action {
         Action::End(end, done) => end(None, done),

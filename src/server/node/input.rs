@@ -19,16 +19,16 @@ use super::status::Snapshot;
 
 /// Passes a response to the waiting thread or connection. It must not block.
 pub(crate) type Responder<T> = Box<dyn FnOnce(T) + Send>;
-/// Passes the result of an [`Ask`] to its client, with the protocols' current state. The host is absent for
-/// [`Done::Chosen`] if the response had to wait for the decided files.
+/// A callback that passes the result of an [`Ask`] to its client. It also receives the protocols' current state, the
+/// `Host`. That argument is `None` for a [`Done::Chosen`] whose response had to wait for the decided files.
 pub(crate) type Completion = Box<dyn FnOnce(Option<&Host>, Done) + Send>;
 /// Reads the protocols' state once all of it is durable, and responds to the client.
 pub(crate) type ReadFn = Box<dyn FnOnce(&Host) + Send>;
-/// Checks for the change that a client awaits, and if it has happened responds and returns `true`. The second argument
-/// marks the last check, which always responds.
+/// A callback that checks whether the change that a client awaits has happened. If so, it responds to the client and
+/// returns `true`. Its second argument is `true` for the final check, which must always respond.
 pub(crate) type Watch = Box<dyn FnMut(&Host, bool) -> bool + Send>;
-/// Mutates the protocols' state, or gets `None` if the disk is full. The returned callback responds to the client; its
-/// argument is whether the batch was persisted.
+/// A callback that mutates the protocols' state. Its argument is `None` if the disk is full. It returns a second
+/// callback, which responds to the client. The argument of that callback is whether the batch was persisted.
 pub(crate) type MutateFn = Box<dyn FnOnce(Option<(&mut Host, &mut Out)>) -> Responder<bool> + Send>;
 
 /// An input of the driver.
@@ -49,7 +49,7 @@ pub(crate) enum Input {
     Call { sender: Sender, message: Message, clock: Option<Stamp>, reply: Responder<PeerResponse> },
     /// Messages that need no response: peers' responses, and loopback messages that a gate released.
     Arrived(Vec<Arrival>),
-    /// Wakes the driver: a batch queue holds a call that it can use.
+    /// Wakes the driver, because a batch queue holds a call that the driver is ready to process.
     Waiting,
     /// Deletes the Paxos instances, or `all` state. `reply` gets the generation, or `None` if the disk is full.
     Restart { all: bool, reply: Responder<Option<u64>> },

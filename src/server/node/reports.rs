@@ -64,7 +64,7 @@ impl Reports {
                 self.leader = strong.leader();
             }
         }
-        // The initial membership is not a change.
+        // Do not log the first membership that the node sees, because it is not a change.
         if self.members.is_empty() {
             self.members.clone_from(members);
         } else if *members != self.members && self.members_changed.allows(now) {

@@ -38,7 +38,7 @@ impl SnapshotWriter {
         Self { spawn, inputs }
     }
 
-    /// Writes the state of a snapshot, and reports to the driver by an input.
+    /// Writes a snapshot's state in the background, and sends the driver an [`Input::StateWritten`] when it is done.
     pub(crate) fn write(&self, due: Due, write: StateWriter) {
         let (own, inputs) = (due.clone(), self.inputs.clone());
         let run = move || {
@@ -47,8 +47,8 @@ impl SnapshotWriter {
                     warn!("cannot write a snapshot: {error}");
                     None
                 }
-                // After any error but a full disk, the store tries to write the state itself. If it fails too, the node
-                // stops.
+                // Only a full disk is reported as a failure. After any other error, the store retries the write when it
+                // installs the snapshot. If that retry fails too, the node stops.
                 Ok(()) | Err(_) => Some(Box::new(own)),
             };
             // If the driver has ended, the snapshot is not needed.
@@ -60,8 +60,8 @@ impl SnapshotWriter {
         }
     }
 
-    /// Drops an old snapshot and the compacted entries in the background. That takes time proportional to the changes
-    /// since the snapshot, and would delay clients.
+    /// Drops an old snapshot and the compacted entries in the background. Freeing them takes time proportional to the
+    /// changes since the snapshot, so doing it in the driver would delay clients.
     pub(crate) fn free(&self, old: Option<Snapshot>, entries: Compacted) {
         // If the spawn fails, the closure and its data are dropped here.
         _ = (self.spawn)(Box::new(move || drop((old, entries))));
@@ -72,7 +72,8 @@ impl SnapshotWriter {
 pub(crate) fn in_threads(id: NodeId) -> Spawn {
     Box::new(move |run| {
         let run = move || {
-            // On Linux each thread has a priority of its own. Elsewhere this would change the whole process.
+            // Lower the priority only on Linux, where each thread has its own priority. On other systems the call would
+            // affect the whole process.
             #[cfg(target_os = "linux")]
             if let Err(error) = setpriority_process(None, NICENESS) {
                 synod_base::debug!("cannot lower the priority of the snapshot thread: {error}");

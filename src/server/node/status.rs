@@ -65,7 +65,7 @@ pub struct Snapshot {
     pub members_without_contacts: Vec<NodeId>,
     /// The replicated log; absent in a node that has none.
     pub strong: Option<StrongStatus>,
-    /// The larger of its read and write quorums; absent in a node without registers.
+    /// The larger of the register's read and write quorum sizes; absent if the node has no registers.
     pub register_quorum: Option<usize>,
     /// The progress of recovery from lost state.
     pub memory: RecoveryStatus,
@@ -73,7 +73,7 @@ pub struct Snapshot {
     pub problems: Vec<Problem>,
     /// The logical clocks.
     pub clock: Stamp,
-    /// How long this node has led with uncommitted entries while its commit index stood still; zero on a follower.
+    /// How long this leader has had uncommitted entries without advancing its commit index. Zero on a follower.
     pub commit_stall: Duration,
 }
 
@@ -87,16 +87,17 @@ pub struct RecoveryStatus {
     /// Whether all of the node's promises and votes are intact. If not, it does not vote in the protocols whose state
     /// it may have lost.
     pub whole: bool,
-    /// The parts of its state that it may have lost, and the members that must respond.
+    /// The parts of its state that the node may have lost. Each row lists the members that must respond before that
+    /// part is recovered.
     pub forgotten: Vec<ForgottenRow>,
     /// The corrupt log entries, which another node must supply.
     pub gaps: Vec<GapRow>,
-    /// Corrupt records that are not repaired, and data given up by a forced recovery.
+    /// The corrupt records that have not been repaired, and the data that a forced recovery has discarded.
     pub damage: Vec<DamageRow>,
-    /// The members that have not yet reported whether they have state, while this node does not know whether its
-    /// cluster is new.
+    /// A node without state checks whether the other members have state, to find out whether the cluster is new. These
+    /// members have not responded yet.
     pub blank_until: Vec<NodeId>,
-    /// The epoch of a leader that lacked entries that are committed here.
+    /// If a leader lacked entries that this node has committed, the epoch of that leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub alarm: Option<Ballot>,
 }
@@ -133,8 +134,8 @@ pub struct DamageRow {
 }
 
 impl RecoveryStatus {
-    /// Whether the node sent this status. The first release sends none, which decodes as the default value; a later node
-    /// never sends that, because it counts its starts.
+    /// Whether the node actually sent a recovery status. The first release sends none, and a missing status decodes as
+    /// the default value. Later releases never send the default value, because they count their boots.
     #[must_use]
     pub fn is_reported(&self) -> bool {
         *self != Self::default()
@@ -156,7 +157,7 @@ impl RecoveryStatus {
             first = gap.through + gap.rest.len() as u64 + 1;
         }
         let whole = !status.is_blank && forgotten.is_empty() && gaps.is_empty() && log.is_none_or(Log::votes);
-        // Once everything is recovered, only data that an operator gave up is still missing.
+        // Once the node has recovered all its state, report only the data that an operator chose to discard.
         let damage = memory.damages.iter().filter(|damage| !whole || damage.table == Corruption::BY_HAND).cloned();
         Self {
             incarnation: status.life.count(),
@@ -170,7 +171,8 @@ impl RecoveryStatus {
         }
     }
 
-    /// Describes this node's lost state and the remedy, for the faults of the calls that it rejects.
+    /// Describes the state that this node has lost, and how to recover it. The text is added to the faults of the calls
+    /// that the node rejects.
     pub(super) fn describe_lost_state(&self, host: &Host) -> Option<Arc<str>> {
         let me = host.id();
         if let Some(later) = host.later_generation() {

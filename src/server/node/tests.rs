@@ -111,7 +111,8 @@ impl SingleNode {
             Peers::start(id, &BTreeMap::new(), &Calling::plain(TIMEOUT), inputs.clone(), (1, ring.clone()), true);
         let file_writer =
             FileWriter::start(DecidedFiles::open(dir.path()).unwrap(), Stored::default(), "files".to_owned()).unwrap();
-        // The rebuild of an empty directory counts as a pending file.
+        // Wait for the startup rebuild of the decided files. It counts as one pending file even if the directory is
+        // empty.
         let deadline = Instant::now() + TIMEOUT;
         while file_writer.pending() > 0 {
             assert!(Instant::now() < deadline, "the rebuild did not finish");
@@ -223,7 +224,7 @@ fn bounded_stale_read_never_sees_unsaved_state() {
 fn sending_thread_runs_the_driver() {
     let single = SingleNode::start();
     let me = thread::current().id();
-    // The driver's own thread may run the turn instead, because a tick is due.
+    // Retry until this thread runs the turn. When a tick is due, the driver's own thread may run it instead.
     wait_until("a turn in this thread", || single.inspect(|_| thread::current().id()).recv().unwrap() == me);
     single.inputs.send(Input::Stop).unwrap();
     single.thread.join().unwrap().unwrap();
@@ -238,7 +239,7 @@ fn inputs_sent_together_share_one_turn() {
         single.inputs.send(Input::Status { from: None, limit: 0, reply }).unwrap();
         status.recv_timeout(TIMEOUT).unwrap().counters.batches
     };
-    // A tick may come in between, and take the puts that are already there.
+    // Retry, because a tick may split the batch by taking the puts that are already queued.
     wait_until("twenty puts in one batch", || {
         let before = batches();
         let answers = single.inputs.together(|| [(); 20].map(|()| single.put()));
@@ -255,7 +256,8 @@ fn inputs_queued_while_driver_is_busy_are_processed() {
     let open = single.block_driver();
     let answers: Vec<_> = (0..3000).map(|number| single.inspect(move |_| number)).collect();
     open.send(()).unwrap();
-    // There are more inputs than one turn takes, and no input follows that could start another turn.
+    // The queue holds more inputs than one turn takes, and no later input triggers another turn. All must still get a
+    // response.
     for (number, answer) in answers.into_iter().enumerate() {
         assert_eq!(answer.recv_timeout(TIMEOUT), Ok(number));
     }

@@ -16,17 +16,18 @@ use synod_protocol::strong::Strong;
 
 use super::input::Watch;
 
-/// A waiting call is rechecked at this interval even if no change was reported, because installing a snapshot reports
-/// none.
+/// A waiting call is rechecked at this interval even if no change was reported, because installing a snapshot changes
+/// the state without reporting a change.
 const RECHECK_TICKS: u64 = 100;
-/// How long one turn runs queued checks. The rest waits for the next turn, at the latest one tick later.
+/// The time that one driver turn may spend on queued checks. The remaining checks run in the next turn, at most one
+/// tick later.
 const SLICE: Duration = Duration::from_millis(5);
 
 #[derive(Default)]
 pub(super) struct Watches {
     next_id: u64,
     waiting: BTreeMap<u64, Waiting>,
-    /// The tick and ID of each call's next unconditional check.
+    /// The periodic rechecks, as pairs of the tick at which the recheck is due and the call's ID.
     due: BTreeSet<(u64, u64)>,
     topics: Topics,
     /// The calls to be checked, in order.
@@ -39,9 +40,10 @@ struct Waiting {
     topic: Topic,
     /// The call's deadline: the tick of its final check.
     last_tick: u64,
-    /// The call's tick in [`Watches::due`]; `None` until the first check, which also adds the call to the topics.
+    /// The tick of the call's next recheck, as stored in [`Watches::due`]. `None` until the first check, which also
+    /// subscribes the call to its topic.
     due: Option<u64>,
-    /// While the call is queued: the last log index known not to affect it.
+    /// The last log index that is known not to affect this call. `Some` only while the call is queued for a check.
     queued: Option<u64>,
     watch: Watch,
 }
@@ -135,7 +137,8 @@ impl Watches {
         }
     }
 
-    /// Checks the calls that are new or affected by a change, and at a tick also those that are due.
+    /// Checks the calls that are new or affected by a change. At a tick, also checks the calls whose periodic recheck
+    /// is due.
     pub(super) fn poll(&mut self, host: &mut Host, now_ticks: u64, ticked: bool) {
         let changes = host.changes();
         let merged = mem::replace(&mut self.changes, changes) != changes;
@@ -146,7 +149,8 @@ impl Watches {
         }
         // Calls that wait for a leader are few and brief, so every turn checks them.
         ids.extend(&self.topics.leader);
-        // No change of this turn affects the remaining calls.
+        // A call that is only due for a recheck is unaffected by all changes reported so far, so its check can start
+        // after this log index.
         let reported = host.strong().map_or(0, Strong::reported_through);
         let due = self.due.range(..=(now_ticks, u64::MAX)).take_while(|_| ticked).map(|(_, id)| (*id, reported));
         for (id, quiet) in ids.into_iter().map(|id| (id, quiet)).chain(due) {

@@ -17,7 +17,8 @@ fn calls() -> Vec<Message> {
 /// Pairs of a request and its response.
 fn responses() -> Vec<(Message, Message)> {
     let others = samples::others();
-    // These responses do not depend on their request. One per method suffices: the encoding is that of the request.
+    // These responses do not depend on their request, so any request will do. One sample per method is enough, because
+    // a message is encoded in the same way as a response and as a request.
     let request = others[0].clone();
     let mut known = BTreeSet::new();
     let others = others.into_iter().filter(|message| known.insert(name(message)));
@@ -83,7 +84,7 @@ fn peer_responses_round_trip() {
     }
     let (request, expected): (Vec<Message>, Vec<Message>) = responses().into_iter().take(3).unzip();
     assert_eq!(exchange::decode_response(&request, &exchange::encode_response(batch_of_three())), expected);
-    // A node in a later generation reports only that fact.
+    // A node in a later generation ignores the request, and responds only with its generation.
     let body = exchange::encode_response(vec![(request[0].clone(), Outcome::Ignores)]);
     assert_eq!(exchange::decode_response(&request[..1], &body), [Message::Elsewhere]);
 }

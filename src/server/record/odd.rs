@@ -29,8 +29,8 @@ fn envelope(more: &[(&str, &str)]) -> String {
     members(&[&least, more].concat())
 }
 
-/// How a node decodes a call. An accepted message is shown as this version encodes it. Only a fault's code is shown,
-/// since its text is not an interface.
+/// Describes how a node decodes a call. If the node accepts the message, the result is the message as this version
+/// encodes it. If not, the result is only the fault code, because the text of a fault may change.
 fn outcome(body: &str) -> String {
     match exchange::decode_request(body) {
         Err(code) => format!("refused with fault {code}"),

@@ -80,7 +80,8 @@ fn faults() -> String {
     format!("| fault | outcome | meaning |\n|---|---|---|\n{}", rows.collect::<String>())
 }
 
-/// Names every field, so that a new limit must be given a row.
+/// Generates the table of limits. The code names every field, so adding a limit without adding its row fails to
+/// compile.
 fn limits() -> String {
     let Limits {
         name_bytes,

@@ -66,10 +66,11 @@ pub use crate::compat::in_rpc_access::*; // public for compatibility: see `compa
 
 /// The name under which nodes call each other.
 pub const NODE_NAME: &str = "synod-node";
-/// The prefix of a user's name when a node calls on that user's behalf. No user name can start with it, because of the
-/// slash.
+/// The prefix of a user's name when a node calls on that user's behalf. It cannot collide with a real user name,
+/// because user names cannot contain a slash.
 const ON_BEHALF_PREFIX: &str = "synod-node/";
-/// The name of Unix socket clients. No user can have it, because of the space.
+/// The caller name given to Unix socket clients. It cannot collide with a real user name, because user names cannot
+/// contain a space.
 const LOCAL_NAME: &str = "unix socket";
 /// A longer `Authorization` header cannot be valid, and is ignored.
 const MAX_HEADER_BYTES: usize = 1024;
@@ -124,7 +125,7 @@ enum Proof {
     Permanent,
     /// By a certificate for a name in the file.
     Certificate,
-    /// By the secret of an entry in the file; this is the checksum of its hash.
+    /// The caller sent the secret of an entry in the credentials file. The value is the checksum of that entry's hash.
     Secret(u64),
 }
 
@@ -251,8 +252,8 @@ impl Users {
         Ok(Self { entries, verified: RwLock::default() })
     }
 
-    /// The entry to hash against for an unknown name: always the same one, so that timing does not reveal that the name
-    /// is unknown. `None` if there are no users.
+    /// Picks the entry whose hash is checked when the user name is unknown. A given name always gets the same entry, so
+    /// that response times do not reveal that the name is unknown. `None` if there are no users.
     fn decoy_for(&self, name: &str) -> Option<&Entry> {
         let count = u64::try_from(self.entries.len()).ok()?;
         let at = xxh64(name.as_bytes(), 0).checked_rem(count)?;
@@ -284,11 +285,11 @@ impl Access {
         Ok(Self::of(credentials.map(Path::to_owned), users, cluster))
     }
 
-    /// Reloads the credentials file, and returns the number of users. Only these are served from now on; the cluster
-    /// secret stays the same. Without a credentials file this does nothing, and returns `None`.
+    /// Reloads the credentials file, and returns the number of users in it. From now on, only those users are accepted.
+    /// The cluster secret stays the same. Without a credentials file this does nothing, and returns `None`.
     ///
     /// # Errors
-    /// The file cannot be read, or an entry in it is invalid; then the callers stay the same.
+    /// The file cannot be read, or an entry in it is invalid. The previous users then stay valid.
     pub fn reload(&self) -> Result<Option<usize>, AccessError> {
         let Some(file) = &self.file else { return Ok(None) };
         let new = Users::read(file)?;
@@ -337,8 +338,8 @@ impl Access {
         self.caller(&name, &secret, from)
     }
 
-    /// An authenticated caller with the role and rules that it has now; `None` if a reload has removed it or replaced
-    /// the secret that it used.
+    /// Looks up the current role and rules of a caller that authenticated earlier. Returns `None` if a reload has
+    /// removed the user, or has replaced the secret that the caller used.
     #[must_use]
     pub fn refresh(&self, known: &Principal) -> Option<Principal> {
         if !known.is_revocable() {
@@ -353,7 +354,7 @@ impl Access {
     /// Looks up a user that was authenticated by a certificate, here or on the calling node.
     fn certified_user(&self, name: &str, from: IpAddr) -> Result<Principal, Denied> {
         let users = self.users.read();
-        // Only the cluster secret authenticates a node.
+        // A certificate must not grant the node identity. Only the cluster secret authenticates a node.
         let entry = users.entries.get(name).filter(|_| name != NODE_NAME).ok_or(Denied::NotInFile)?;
         Ok(Principal::of_entry(Arc::from(name), entry, from, Proof::Certificate))
     }
@@ -364,7 +365,7 @@ impl Access {
         self.cluster.as_ref().map(|secret| basic(&format!("{ON_BEHALF_PREFIX}{user}"), secret.first()))
     }
 
-    /// A client of the node's Unix socket, whose file mode controls access.
+    /// The principal of a client on the node's Unix socket. The socket's file mode controls who can connect.
     #[must_use]
     pub fn local(&self, from: IpAddr) -> Principal {
         if self.is_open() {
@@ -399,7 +400,8 @@ impl Access {
             let text = &compared.secret;
             let hash = PasswordHash::new(text).map_err(|_| Denied::Unknown)?;
             let verify = |memory: &mut Vec<_>| hashing::is_hash_of(&hash, secret, memory) && entry.is_some();
-            // The key includes the hash, so that a call cannot share a check against a replaced secret.
+            // Calls with the same key share one verification. The key includes the stored hash, so that a call cannot
+            // reuse a verification against a secret that has since been replaced.
             let key = format!("{name}\n{text}");
             while_blocked(|| self.hashing.check(from, &key, secret, verify))?;
             users.verified.write().insert(name.to_owned(), Secret(secret.to_owned()));
@@ -555,7 +557,7 @@ mod tests {
         assert_eq!(Access::open().reload().unwrap(), None);
     }
 
-    /// They are served even while a hash is being computed, and even from a throttled address.
+    /// Cached users and peers are authenticated even while a hash is being computed, and even from a throttled address.
     #[test]
     fn cached_users_and_peers_never_wait_for_a_hash() {
         let dir = tempfile::TempDir::new().unwrap();
@@ -570,7 +572,8 @@ mod tests {
             assert_eq!(role(&shared.header()), Ok(Grant::Role(Role::Peer)));
         };
         served();
-        // This hash ends only when both were served.
+        // The user and the peer authenticate inside the hash callback, so they would deadlock if they waited for the
+        // hash.
         let meanwhile = access.hashing.check(HERE, "alice", "a guess", |_| {
             served();
             false

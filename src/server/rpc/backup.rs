@@ -20,8 +20,8 @@ use super::client::{CallError, Client, PEER_TIMEOUT};
 use super::handle::Handle;
 use super::run::stopped;
 
-/// How long to wait for the remaining nodes once a majority has responded. Their newest posts on the eventual board may
-/// exist nowhere else.
+/// How long to wait for the remaining nodes once a majority has responded. The wait is worthwhile because a slow node
+/// may hold the only copy of its newest posts on the eventual board.
 const STRAGGLER_WAIT: Duration = Duration::from_millis(400);
 const NO_METHOD: i32 = -32601;
 
@@ -44,14 +44,16 @@ pub struct LeaderlessChunk {
 #[derive(Default, Serialize, Deserialize)]
 struct Cursor {
     after: Option<Name>,
-    /// The nodes that missed the previous chunk, and are awaited only if a majority needs them.
+    /// The nodes that did not respond in time for the previous chunk. The backup waits for them only if it has no
+    /// majority without them.
     late: Vec<u32>,
 }
 
 /// One node's response.
 #[derive(Serialize, Deserialize)]
 struct LocalPage {
-    /// Identifies the cluster and its acceptors. Only pages of the same view form a majority.
+    /// Identifies the cluster and its acceptors. Responses count towards the same majority only if their views are
+    /// equal.
     view: String,
     /// `None` while the node is recovering.
     page: Option<Page>,
@@ -157,7 +159,7 @@ fn call_peers(handle: &Handle, nodes: impl Iterator<Item = NodeId>, from: &Bytes
             let chunk: LeaderlessChunk = client.call(ReadLocal::NAME, &(from,))?;
             Supplement::decode(&chunk.rows.0).map_err(|_| CallError::Garbled("malformed rows".to_owned()))
         };
-        // Without a thread the node counts as down.
+        // If the thread cannot be started, the peer is treated as down.
         _ = thread::Builder::new().name("backup".to_owned()).spawn(move || _ = sender.send((node, call())));
     }
     responses
@@ -169,7 +171,7 @@ fn cursor(from: Option<Bytes>) -> Result<Cursor, Fault> {
 }
 
 fn encode(value: &impl Serialize) -> Bytes {
-    // These plain types always encode.
+    // Encoding these plain data types cannot fail.
     Bytes(postcard::to_stdvec(value).unwrap_or_default())
 }
 

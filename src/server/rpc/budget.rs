@@ -13,7 +13,8 @@ use synod_xmlrpc::Fault;
 use super::multicall::result_omitted;
 use super::run::Outcome;
 
-/// The budget in multiples of the response's limit, so that small results still fit after a few that did not.
+/// The size of the budget, as a multiple of the response size limit. The budget exceeds that limit, so that small
+/// results are still produced after a few large ones that did not fit into the response.
 const RESPONSES: usize = 3;
 /// A result of up to this size is always kept, so that writes are acknowledged.
 const SMALL_BYTES: usize = 1 << 10;

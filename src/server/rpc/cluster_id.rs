@@ -28,7 +28,7 @@ use super::http::{Reply, while_blocked};
 /// How long a call waits for the node to learn its ID. Members learn it within a few messages of each other.
 const ID_WAIT: Duration = Duration::from_secs(1);
 const POLL: Duration = Duration::from_millis(10);
-/// A fault repeats at most this many characters of a client's header.
+/// The maximum number of characters of a client's header that a fault message quotes.
 const SHOWN_CHARS: usize = 64;
 
 /// The prefixes of the methods that use the replicated log.
@@ -66,7 +66,7 @@ pub(super) fn check(handle: &Handle, method: &str, expected: Option<&str>) -> Re
 /// Refuses a call on data that this node does not serve because of a [`Problem`].
 pub(super) fn check_agreement(handle: &Handle, method: &str) -> Result<(), Fault> {
     let is_in = |prefixes: &[&str]| prefixes.iter().any(|prefix| method.starts_with(prefix));
-    // Membership changes may be part of the repair.
+    // Membership changes stay allowed, because the operator may need them to fix the problem.
     let uses_log = || is_in(&LOG_METHODS) && !is_in(&["cluster."]) || is_in(&["cluster.backup"]);
     let uses_instances = || is_in(&["propose", "decided", "decisions", "retire", "cluster.backup_"]);
     let affects = |problem: &&Problem| {
@@ -78,7 +78,7 @@ pub(super) fn check_agreement(handle: &Handle, method: &str) -> Result<(), Fault
             }
     };
     let node = handle.node_info.id;
-    // The problem's own text may name an instance that the caller must not see.
+    // Do not quote the problem's description, because it may name an instance that the caller must not see.
     handle.batch_queues.problems.lock().iter().find(affects).map_or(Ok(()), |Problem { name, .. }| {
         Err(UNAVAILABLE.fault(format!(
             "unavailable: {node} disagrees with its peers ({name}); nothing was done; run 'synod doctor'"
@@ -86,8 +86,9 @@ pub(super) fn check_agreement(handle: &Handle, method: &str) -> Result<(), Fault
     })
 }
 
-/// Whether a node without an ID must refuse the method, because it would execute it in whichever cluster it ends up in.
-/// A lab node that was partitioned since its start still serves the acceptor methods, to demonstrate a minority.
+/// Whether a node must refuse this method while it does not know its cluster's ID. Otherwise the node might execute the
+/// call in a cluster that the client did not intend. A lab node is exempt for the acceptor methods, so that a node that
+/// was partitioned from the start can demonstrate how a minority behaves.
 fn needs_id(method: &str, is_lab: bool) -> bool {
     let is_in = |prefixes: &[&str]| prefixes.iter().any(|prefix| method.starts_with(prefix));
     is_in(&LOG_METHODS) || (!is_lab && is_in(&ACCEPTOR_METHODS))

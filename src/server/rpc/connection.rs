@@ -71,7 +71,8 @@ pub(super) struct PeerConnection {
     wakeup: Condvar,
     /// The number of resends since the peer last accepted a message.
     repeats: AtomicU32,
-    /// Whether another node has responded on this stream, for example because it has inherited the peer's IP address.
+    /// Whether a node other than the expected peer has responded on this stream, for example because that node has
+    /// taken over the peer's IP address.
     is_misdirected: AtomicBool,
 }
 
@@ -84,7 +85,7 @@ struct State {
     is_retry: bool,
     closed: bool,
     stream: Option<Arc<Stream>>,
-    /// The start of every request on the stream.
+    /// The HTTP request line and headers, which are the same for every request on this stream.
     head: String,
     in_flight: Option<InFlightRequest>,
 }
@@ -97,8 +98,8 @@ struct InFlightRequest {
 }
 
 impl State {
-    /// Whether there is a message to send now. A Commit waits for the next other message or the next tick, because no
-    /// client waits for it.
+    /// Whether the queue should be sent now. A queue that holds only Commits waits for another kind of message or for
+    /// the next tick, because no client waits for a Commit.
     fn is_ready(&self) -> bool {
         !self.messages.is_empty() && (self.due || self.messages.iter().any(|message| message.kind() != Kind::Commit))
     }
@@ -106,7 +107,8 @@ impl State {
     /// Whether a request for the same data is queued or in flight.
     fn has_pending(&self, Outgoing { message, generation, .. }: &Outgoing) -> bool {
         let mut pending = self.in_flight.iter().flat_map(|request| &request.messages).chain(self.messages.iter());
-        // Only a message that counts as a duplicate of itself can be deduplicated; for the others, skip the search.
+        // `repeats` is true only for the kinds of message that can be deduplicated. Comparing the message with itself
+        // tests for such a kind, and avoids the search for all other kinds.
         message.repeats(message)
             && pending.any(|earlier| earlier.generation == *generation && message.repeats(&earlier.message))
     }
@@ -147,7 +149,7 @@ impl PeerConnection {
         self.send_next(state);
     }
 
-    /// Sends queued Commits, too. The driver calls this at every tick.
+    /// Sends the queued messages, including the Commits that would otherwise wait. The driver calls this at every tick.
     pub(super) fn flush(&self) {
         let mut state = self.state.lock();
         if !state.messages.is_empty() {
@@ -220,12 +222,12 @@ impl PeerConnection {
                 Err(error) => errors.push(error),
             }
         }
-        // A rejected certificate is more informative than a refused connection.
+        // Prefer to report a rejected certificate, because that error is more informative than a refused connection.
         let error = errors.into_iter().max_by_key(|error| error.kind() == ErrorKind::InvalidData);
         Err(error.unwrap_or_else(|| ErrorKind::NotFound.into()))
     }
 
-    /// Whether a message about a client call forwarded to the leader is queued, or not yet acknowledged.
+    /// Whether a message about a forwarded client call is still queued or in flight.
     pub(super) fn has_unsent_results(&self) -> bool {
         let state = self.state.lock();
         let pending = state.in_flight.iter().flat_map(|request| &request.messages);
@@ -270,9 +272,9 @@ impl PeerConnection {
         Ok(arrived)
     }
 
-    /// Converts the response to one message into a message from the peer. A response that only reveals another
-    /// generation, view or cluster becomes [`Message::Elsewhere`]. If the peer's link delays the response, it is
-    /// postponed.
+    /// Converts the peer's response to one request into an incoming message. If the response only shows that the peer is
+    /// in another generation, view or cluster, the result is [`Message::Elsewhere`]. If the response carries an
+    /// injected link delay, its delivery is postponed.
     fn arrival_of(&self, request: &Outgoing, mut answer: Answer) -> Option<Arrival> {
         let (generation, clock) = (answer.generation?, answer.clock.take());
         if answer.from.is_some_and(|from| from != self.peer.peer()) {
@@ -303,8 +305,8 @@ impl PeerConnection {
         None
     }
 
-    /// Resends a message after a delay if the peer refused it, as a peer does until it has probed a new process's
-    /// address. The message may be a client's write.
+    /// Resends a message after a delay if the peer refused it. A peer refuses messages from a new process until it has
+    /// probed that process's address. Resending matters because the message may carry a client's write.
     fn resend_if_refused(&self, request: &Outgoing, response: Option<&Message>) {
         if request.message.is_upkeep() || forbids_retry(std::slice::from_ref(request)) {
             return;
@@ -335,7 +337,8 @@ fn forbids_retry(messages: &[Outgoing]) -> bool {
 /// The state of the connection's thread.
 struct Thread<'a> {
     connection: &'a PeerConnection,
-    /// Whether a used connection has ended, so that the thread reconnects to detect a crashed peer.
+    /// Whether the thread must reconnect even if it has nothing to send. This is set when an established connection
+    /// ends, because a refused reconnect reveals that the peer has crashed.
     must_probe: bool,
 }
 
@@ -447,14 +450,15 @@ impl Thread<'_> {
     fn on_failure(&mut self, messages: &[Outgoing], error: &CallError) -> Result<(), Ended> {
         let PeerConnection { shared, peer, .. } = self.connection;
         peer.traffic().failures.fetch_add(1, Ordering::Relaxed);
-        // A connection that this node has closed fails, too.
+        // Closing the connection locally also causes an error. That error is not the peer's failure, so ignore it.
         if !self.connection.state.lock().closed {
             peer.on_failure(error);
         }
         if !error.is_refused() {
             return Ok(());
         }
-        // The peer refused the connection, so these messages are lost. After any other failure they may have arrived.
+        // The peer refused the connection, so these messages are certainly lost. After any other kind of failure, they
+        // might have arrived.
         for Outgoing { clock, message, .. } in messages {
             shared.ring.message(TraceKind::Lose, clock, Some(MessageId::of(shared.me, clock)), peer.peer(), message);
         }

@@ -1,7 +1,7 @@
-//! The threads that encode, compress and send large deferred replies, so that the driver does not.
+//! The threads that encode, compress and send large deferred replies, so that the driver is not delayed by that work.
 //!
-//! There are few of them: one change can complete thousands of watches, and a queued result shares its values with the
-//! state, while an encoded one is a copy.
+//! The pool is deliberately small, to bound memory use. One change can complete thousands of watches. A result that
+//! waits in the queue shares its values with the node's state, but an encoded result is a full copy.
 
 use std::sync::LazyLock;
 
@@ -10,7 +10,7 @@ use synod_base::warn;
 
 const THREADS: usize = 2;
 
-/// Started for the first large reply, and shared by the nodes of a process.
+/// The thread pool. It starts with the first large reply, and all nodes in the process share it.
 static POOL: LazyLock<Option<ThreadPool>> = LazyLock::new(|| {
     let builder = ThreadPoolBuilder::new().num_threads(THREADS).thread_name(|number| format!("encoder-{number}"));
     builder.build().inspect_err(|error| warn!("cannot start the threads for large replies: {error}")).ok()

@@ -54,7 +54,7 @@ fn outgoing(message: &Message) -> Outgoing {
     }
 }
 
-/// The connection of 8000 to 8001. It has no thread, so it never connects.
+/// Creates a connection from node 8000 to node 8001. No thread runs it, so it never opens a socket.
 fn connection() -> PeerConnection {
     let shared = Shared {
         tls: None,
@@ -71,8 +71,8 @@ fn string(body: Vec<u8>) -> String {
     String::from_utf8(body).unwrap()
 }
 
-/// The method of a message, or the message's own name if several messages share a method; `answer` for a message that
-/// is only ever a response.
+/// The name under which a message is listed. This is normally its method name. If several messages share a method, it
+/// is the message's own name. A message that occurs only as a response is called `answer`.
 pub(crate) fn name(message: &Message) -> &'static str {
     match message {
         Message::Registered(registry::Message::Overlay(message)) => message.name(),
@@ -154,7 +154,7 @@ pub(crate) fn methods() -> Vec<&'static str> {
     METHODS.iter().map(|method| method.name).collect()
 }
 
-/// The role that may call a method, and on which nodes.
+/// Describes which role may call a method, and which kinds of node serve the method.
 pub(crate) fn callers(method: &str) -> String {
     let method = Method::known(method).unwrap();
     let role = format!("{:?}", method.role).to_lowercase();

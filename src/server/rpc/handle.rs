@@ -70,7 +70,8 @@ struct Waiting {
 }
 
 impl EarlyEnd {
-    /// Stores the watch, and returns a proxy for the driver.
+    /// Stores the watch here, so that it can be ended early. Returns a proxy that the driver calls in place of the
+    /// watch.
     fn share(self: &Arc<Self>, watch: Watch) -> Watch {
         self.0.lock().watch = Some(watch);
         let end = Arc::clone(self);
@@ -104,7 +105,8 @@ impl Handle {
         _ = self.inputs.send(Input::Call { sender, message, clock, reply });
     }
 
-    /// Starts a call that involves other nodes. The driver runs `end` with the result, or drops it on stopping.
+    /// Starts a call that involves other nodes. The driver calls `end` with the result. If the driver stops first, it
+    /// drops `end`.
     pub(crate) fn ask(&self, ask: Ask, deadline_ticks: u64, end: Completion) {
         let queue = match ask {
             Ask::Command { .. } => Some(&self.batch_queues.commands),
@@ -118,7 +120,8 @@ impl Handle {
             return;
         };
         if queue.push(input) {
-            // If the driver ends at this moment, it closes the queue, which drops the call.
+            // A send error can be ignored. It means that the driver has just ended, and the driver drops all queued
+            // calls when it ends.
             _ = self.inputs.send(Input::Waiting);
         }
     }
@@ -142,8 +145,9 @@ impl Handle {
         _ = self.inputs.send(Input::Act(Box::new(act)));
     }
 
-    /// Runs `look` after every change of the topic until it returns a result, or until `deadline_ticks` have passed.
-    /// Its second argument marks the last run, which [`Handle::end_watch_early`] with the same `end` triggers early.
+    /// Runs `look` after every change of the topic, until `look` returns a result or `deadline_ticks` have passed. The
+    /// second argument of `look` is `true` for the final run. Passing `end` to [`Handle::end_watch_early`] triggers the
+    /// final run before the deadline.
     pub(crate) fn watch<T: Send + 'static>(
         &self,
         end: &Arc<EarlyEnd>,
@@ -188,7 +192,8 @@ impl Handle {
         answer
     }
 
-    /// A description of this node's lost state, while that keeps it from voting in a protocol.
+    /// A description of the state that this node has lost; `None` unless the loss keeps the node from voting in a
+    /// protocol.
     pub(crate) fn lost_state(&self) -> Option<Arc<str>> {
         self.batch_queues.lost_state.lock().clone()
     }

@@ -17,9 +17,10 @@ pub(crate) struct InFlight {
 pub(super) struct Admitted(Arc<InFlight>);
 
 impl InFlight {
-    /// Returns `None` once the node drains.
+    /// Registers a call as in flight. Returns `None` if the node is shutting down and refuses the call.
     pub(super) fn admit(self: &Arc<Self>, method: &str) -> Option<Admitted> {
-        // Count first, so that either this call sees the flag, or the draining thread sees the call.
+        // Increment the count before reading the draining flag. Then either this call sees the flag, or the draining
+        // thread sees this call.
         self.calls.fetch_add(1, SeqCst);
         let admitted = Admitted(Arc::clone(self));
         (!self.is_draining() || DISCOVERY.contains(&method)).then_some(admitted)

@@ -18,7 +18,8 @@ use super::problem::{problem, with_status};
 pub(super) const PATH: &str = "/v1/";
 /// The path of the OpenAPI document.
 pub(crate) const OPENAPI: &str = "/v1/openapi.json";
-/// The result members that hold a client's value. Elsewhere an integral double is a node-generated integer.
+/// The result members that hold a client's value, whose type must be preserved. In all other members, a double without
+/// a fraction stands for an integer that the node generated.
 const STORED: [&str; 3] = ["value", "accepted_value", "address"];
 
 /// The method name in a path. The method may not exist.
@@ -26,8 +27,9 @@ pub(crate) fn method_of(path: &str) -> Option<&str> {
     path.strip_prefix(PATH)
 }
 
-/// Refuses a call that is not declared as JSON: a cross-origin page can send only other types without a CORS preflight.
-/// A call without a body needs no type; there the `Origin` check applies, as for XML-RPC calls.
+/// Refuses a call whose content type is not JSON. This blocks cross-site requests, because a browser sends JSON to
+/// another origin only after a CORS preflight. A call without a body needs no content type. The `Origin` check protects
+/// such calls, as it does XML-RPC calls.
 pub(super) fn check_content_type(request: &Request<'_>) -> Option<Reply> {
     let Some(media) = request.headers.value("Content-Type") else {
         return (!request.body.is_empty()).then(unsupported_media_type);
@@ -87,7 +89,8 @@ pub(super) fn defer(request: &Request<'_>, i8: I8) -> (DeferredReply, Reply) {
     (deferred.rewritten_by(converter(i8)), placeholder)
 }
 
-/// The converter to JSON for a reply encoded with `i8`. Without `<i8>`, stored integers are doubles, too.
+/// Returns the function that converts an XML-RPC reply to JSON. If the reply was encoded without `<i8>`, even clients'
+/// stored integers may appear as doubles, so no member keeps its exact type.
 pub(super) fn converter(i8: I8) -> fn(Reply) -> Reply {
     if i8 == I8::Nowhere { |reply| to_json(reply, &[]) } else { |reply| to_json(reply, &STORED) }
 }

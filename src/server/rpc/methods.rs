@@ -39,7 +39,8 @@ use super::wire::Envelope;
 pub use crate::compat::in_rpc_methods::*;
 use crate::rpc::handle::Handle;
 
-/// Declares the method lists. The flag marks lists whose results may contain node-generated integers beyond 32 bits.
+/// Declares the lists of methods. The boolean after a list's name marks whether its results may contain node-generated
+/// integers that exceed 32 bits.
 macro_rules! registry {
     ($($List:ident: $has_long_numbers:literal;)+) => {
         /// A call of a method, with its parameters.
@@ -50,7 +51,8 @@ macro_rules! registry {
         }
 
         impl Call {
-            /// All methods, each with the index of its list and its index in that list.
+            /// Lists all methods. Each tuple starts with the index of the method's list and the method's index within
+            /// that list.
             fn all() -> Vec<(usize, usize, bool, &'static Entry)> {
                 let lists = [$((<$List as Methods>::all(), $has_long_numbers),)+];
                 let rows = |(list, (entries, has_long_numbers)): (usize, (Vec<&'static Entry>, bool))| {
@@ -148,8 +150,8 @@ impl FromHandle for Arc<Handle> {
 pub struct Method {
     /// The name on the wire.
     pub name: &'static str,
-    /// The types of the result and of the parameters, one row for each number of parameters. Besides the types of
-    /// XML-RPC there are `any` and `ballot`; see [`Method::typed_signatures`].
+    /// The method's signatures, one for each possible number of parameters. A signature lists the result type and then
+    /// the parameter types. Besides the XML-RPC types, it may use `any` and `ballot`; see [`Method::typed_signatures`].
     pub signatures: Vec<Vec<&'static str>>,
     /// The parameters, as a user writes them.
     pub usage: String,
@@ -172,11 +174,12 @@ pub struct Method {
 /// How the arguments of a method are read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Decoder {
-    /// By the method's definition, given as the index of its list and its index in that list.
+    /// The method's definition decodes the arguments. The fields are the index of the method's list and the method's
+    /// index within that list.
     Defined(usize, usize),
-    /// As a peer message.
+    /// The arguments are decoded as a peer message.
     Message,
-    /// By the module for `system.multicall`.
+    /// The `multicall` module decodes the arguments.
     Multicall,
 }
 
@@ -210,7 +213,8 @@ const MULTICALL: Entry = Entry {
     shapes: Shapes::unknown,
 };
 
-/// The description of messages that only nodes send: all but those of single-decree Paxos.
+/// The registry entry shared by all messages that only nodes send. These are all messages except those of single-decree
+/// Paxos.
 const PEER_MESSAGE: Entry = Entry {
     name: "",
     help: "For nodes only: a message of leader election, the replicated log, the eventual board, a register or an \
@@ -245,7 +249,8 @@ impl Request {
         }
     }
 
-    /// Where `<i8>` may occur in the response. By default a client gets it only in the values that clients wrote.
+    /// Where the response may use the `<i8>` type. By default, a response to a client uses it only inside values that
+    /// clients have stored.
     pub(super) fn i8(&self) -> I8 {
         match self {
             Self::Message { envelope: Some(_), .. } => I8::Everywhere,
@@ -347,8 +352,9 @@ impl Method {
     }
 }
 
-/// Decodes the arguments of one method in a single pass. If that fails for a peer message, decode it again with
-/// [`Arguments`], which reports an invalid envelope before a missing member.
+/// Decodes the arguments of one method in a single pass. If this fails for a peer message, the caller should decode the
+/// message again with [`Arguments`] to get the right error: that decoder reports an invalid envelope in preference to a
+/// missing member.
 pub(super) struct InOnePass(pub(super) &'static Method);
 
 impl<'de> DeserializeSeed<'de> for InOnePass {
@@ -420,7 +426,7 @@ fn usage(parameters: &[Parameter]) -> String {
     usage + &"]".repeat(optional)
 }
 
-/// One row for each number of parameters, and for each alternative type of a parameter.
+/// Builds a method's signatures: one for every possible number of parameters and every alternative type of a parameter.
 fn signatures(returns: &'static str, parameters: &[Parameter]) -> Vec<Vec<&'static str>> {
     let required = parameters.iter().take_while(|parameter| !parameter.is_optional).count();
     let most = parameters.iter().map(|parameter| parameter.types.len()).max().unwrap_or(1);

@@ -36,7 +36,8 @@ impl Default for Limits {
     }
 }
 
-/// Reads the calls of a multicall. `text` is the whole request, of which `call` has read the method's name.
+/// Decodes the calls of a multicall. `text` is the whole request, and `call` is a parser that has already consumed the
+/// method name.
 pub(super) fn read(
     call: Call<'_>,
     text: &str,
@@ -90,7 +91,8 @@ pub(super) fn write(
     Ok(())
 }
 
-/// An internal error rather than a definite fault: the call had its effect, and only its result is missing.
+/// The fault that replaces a result which does not fit into the response. It is an internal error instead of a definite
+/// fault, because the call did take effect.
 pub(super) fn result_omitted(output_bytes: usize) -> Fault {
     let string = format!(
         "the call was executed, but its result was omitted: the results of a multicall are limited to {output_bytes} \
@@ -125,12 +127,14 @@ pub(super) struct OneCall {
 }
 
 impl OneCall {
-    /// Whether the call may fetch stored values from other nodes. These are allocated before any budget can count them.
+    /// Whether the call may fetch stored values from other nodes. The fetched values are allocated before the multicall's
+    /// budget can account for them.
     pub(super) fn fetches_values(&self) -> bool {
         match &self.request {
             Request::Call(methods::Call::TxnMethods(TxnMethods::Transact(txn))) => txn.has_gets(),
             Request::Call(call @ methods::Call::ProtocolMethods(_)) => {
-                // Flooding lookups are exempt: a miss takes the whole timeout, which every group would wait for.
+                // Flooding lookups do not count as fetches. Fetches run in consecutive groups, and a flooding lookup
+                // that finds nothing takes the whole timeout, so every group would be delayed by that much.
                 let is_remote = |space| matches!(space, Space::Register | Space::Dht | Space::Index);
                 call.objects().iter().flatten().any(|object| object.usage == Use::Read && is_remote(object.space))
             }
@@ -165,7 +169,7 @@ fn call_from_value(mut call: Value) -> Result<OneCall, Fault> {
     Ok(OneCall { method, request })
 }
 
-/// Reads the argument of a multicall directly from the text. Here any invalid call is an error.
+/// Decodes the array of calls directly from the XML text. On this fast path, one invalid call fails the whole decoding.
 struct Calls;
 
 impl<'de> DeserializeSeed<'de> for Calls {
@@ -273,7 +277,8 @@ impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for Padded<A> {
     }
 }
 
-/// Lends a seed, so that its owner keeps it if the sequence has no further element.
+/// A borrowed `DeserializeSeed`. If the sequence has no further element, the seed is not consumed, and its owner can
+/// still use it.
 struct BorrowedSeed<'a, S>(&'a mut Option<S>);
 
 impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for BorrowedSeed<'_, S> {
@@ -338,7 +343,8 @@ mod tests {
         let long = || Value::from("x".repeat(100));
         let results = || vec![Ok(1.into()), Ok(long()), Ok(2.into()), Ok(long()), Ok(3.into())];
         assert_eq!(written(results(), usize::MAX).len(), 5);
-        // A number takes about 70 bytes, the long string about 170.
+        // An encoded number takes about 70 bytes and the long string about 170, so only some results fit into this
+        // limit.
         let found = written(results(), 450);
         let rest = [&found[0], &found[1], &found[2], &found[4]];
         assert_eq!(rest, [&success(1.into()), &success(long()), &success(2.into()), &success(3.into())]);

@@ -48,8 +48,8 @@ method! {
     public "status" as AskStatus(instance: Option<InstanceName>; options: AnswerOptions) -> Status
 }
 
-/// An instance name, or the empty string for none. A client that passes options must also pass the first argument, and
-/// many clients have no nil.
+/// An instance name, where the empty string means no instance. A client that passes options must also pass this first
+/// argument, and many XML-RPC clients cannot send nil.
 #[derive(Debug)]
 pub(crate) struct InstanceName(Option<Instance>);
 
@@ -116,7 +116,7 @@ pub struct Status {
     /// The state of election, log and services.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub log: Option<StrongStatus>,
-    /// The larger of its read and write quorums; absent in a node without registers.
+    /// The larger of the register's read and write quorum sizes; absent if the node has no registers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub register_quorum: Option<u64>,
     /// The progress of recovery from lost state.
@@ -222,7 +222,7 @@ impl Status {
             rules.iter().any(|rule| rule.allows(&object))
         };
         self.instances.retain(|row| may_see(row.instance.as_str()));
-        // The reports of corrupt records contain their names.
+        // Hide the reports of corrupt records, because they may contain names that the caller must not see.
         self.memory.damage.clear();
         self.problems
             .iter_mut()

@@ -150,9 +150,9 @@ fn schema(kind: &str) -> Json {
         "base64" => reference("base64"),
         "dateTime.iso8601" => reference("dateTime"),
         BALLOT => json!({ "type": ["string", "integer", "object"] }),
-        // The value may contain more such values, but not null.
+        // A value of any type. Arrays and objects may nest further values, but null is not allowed.
         ANY => json!({ "type": ["string", "number", "boolean", "array", "object"] }),
-        // The others have the same names in JSON.
+        // The remaining XML-RPC types have the same names in JSON Schema.
         same => json!({ "type": same }),
     }
 }
@@ -161,7 +161,7 @@ fn reference(name: &str) -> Json {
     json!({ "$ref": format!("#/components/schemas/{name}") })
 }
 
-/// An object with this one member.
+/// The schema of an object that has exactly one member.
 fn single_member_schema(name: &str, schema: &Json) -> Json {
     json!({ "type": "object", "properties": { name: schema }, "required": [name], "additionalProperties": false })
 }

@@ -44,8 +44,8 @@ pub(crate) struct Peers {
 /// The connections to one peer.
 struct Connections {
     peer: Arc<Reachability>,
-    /// Reserved for election messages. On the other connection a heartbeat may wait behind a megabyte of log entries,
-    /// and the followers would replace a leader that is only busy.
+    /// The connection reserved for election messages. On the general connection, a heartbeat could wait behind a
+    /// megabyte of log entries, and the followers would then replace a leader that is merely busy.
     elections: Arc<PeerConnection>,
     others: Arc<PeerConnection>,
 }
@@ -150,7 +150,7 @@ impl Peers {
         timeout + count * self.round_trips().into_values().max().unwrap_or_default()
     }
 
-    /// Whether a peer may still lack the result of a call that it has forwarded.
+    /// Whether the result of a call that a peer forwarded to this node may still be undelivered.
     pub(crate) fn has_unsent_results(&self) -> bool {
         self.connections.read().values().any(|connections| connections.others.has_unsent_results())
     }
@@ -221,7 +221,8 @@ impl Peers {
 
     fn enqueue(&self, outgoing: Outgoing) {
         if outgoing.kind() == Kind::Answer {
-            // A response can only be returned on its request's connection, and no request is pending.
+            // Drop the message. A response can only travel back on the connection of its request, and no request is
+            // pending.
             debug!("dropped a response to {}: no request is pending", outgoing.to);
             return;
         }
@@ -264,8 +265,9 @@ impl Transport for Peers {
         self.connections.read().values().for_each(|connections| connections.others.flush());
     }
 
-    /// Opens connections to these nodes and to the contacts, and closes all others together with their queues. An
-    /// address in `addresses` replaces that of the same contact; an empty one is unknown.
+    /// Opens connections to the nodes in `addresses` and to the contacts from the start options. Closes all other
+    /// connections, and drops their queues. An address in `addresses` overrides the contact's configured address. An
+    /// empty address means that the address is unknown.
     fn set_peers(&self, mut addresses: BTreeMap<NodeId, Arc<str>>) {
         addresses.retain(|_, address| !address.is_empty());
         *self.own.write() = addresses.get(&self.shared.me).cloned();
@@ -286,8 +288,8 @@ impl Transport for Peers {
             }
             match self.open(peer, &address) {
                 Ok(opened) => _ = connections.insert(peer, opened),
-                // The node treats the peer as unreachable. It tries again at the next change of the members, and after
-                // a restart.
+                // Treat the peer as unreachable. This node tries to start the thread again at the next membership
+                // change, and after a restart.
                 Err(error) => warn!("cannot start a connection thread for {peer}: {error}"),
             }
         }

@@ -28,7 +28,7 @@ pub(crate) fn status_of(fault: &Fault) -> u16 {
         117 => 404,
         123 | 132 | 135 => 410,
         _ if kind.definite => 409,
-        // The call may have had its effect.
+        // The remaining faults are indefinite: the call may have taken effect.
         _ => 504,
     }
 }
@@ -48,7 +48,8 @@ pub(super) fn with_status(status: u16, fault: &Fault) -> Reply {
         "status": status,
         "detail": fault.string,
         "code": fault.code,
-        // The standard codes mean that the call never started, except for the internal error.
+        // A standard XML-RPC fault code means that the call never started, so the fault is definite. The only exception
+        // is the internal error.
         "definite": kind.map_or(fault.code < 0 && fault.code != INTERNAL, |kind| kind.definite),
     });
     reply.body = details.to_string().into_bytes();

@@ -18,7 +18,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The initial buffer size. The buffer grows for a longer reply, and never shrinks.
 const BUFFER_BYTES: usize = 4 << 10;
 
-/// The head of a request, including its empty line. Each header is `Name: value`; none is added.
+/// Builds the head of a request, including the final empty line. Each of `headers` has the form `Name: value`. No
+/// further headers are added.
 pub fn request_head(method: &str, path: &str, headers: &[&str]) -> String {
     let headers: String = headers.iter().flat_map(|&header| [header, "\r\n"]).collect();
     format!("{method} {path} HTTP/1.1\r\n{headers}\r\n")
@@ -39,7 +40,7 @@ pub struct RawReply<'a> {
 #[derive(Debug)]
 pub struct RawConnection {
     stream: TcpStream,
-    /// Wrapped, because this public type is unwind safe.
+    /// The TLS session. `AssertUnwindSafe` keeps the public type `RawConnection` unwind safe.
     session: Option<AssertUnwindSafe<Box<Session>>>,
     buffer: Vec<u8>,
     /// Whether the last reply had `Connection: close`.
@@ -123,7 +124,7 @@ impl RawConnection {
         Ok(RawReply { status: head.status, head: &self.buffer[..head.bytes], body: &self.buffer[head.bytes..end] })
     }
 
-    /// The socket, for a reply without a length, such as a stream of events.
+    /// Returns the underlying socket, so that the caller can read a reply that has no length, such as an event stream.
     pub fn into_stream(self) -> TcpStream {
         self.stream
     }
@@ -158,7 +159,8 @@ mod tests {
 
     use super::*;
 
-    /// Sends a reply in these parts, and returns the body and closing flag that the client parsed.
+    /// Has a mock server send a reply in the given fragments. Returns the body that the client parsed, and whether the
+    /// client saw `Connection: close`.
     fn exchange(parts: &[&[u8]]) -> Result<(Vec<u8>, bool), String> {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();

@@ -1,7 +1,7 @@
 //! Parses the head of an HTTP response from a node, for peer connections and the benchmark's clients.
 
-/// The maximum size of a reply's body. It exceeds that of a call, because a reply can contain values from several
-/// calls, with more XML around them.
+/// The maximum size of a reply's body. It is larger than the limit for a request, because a reply can contain the
+/// values of several earlier calls, wrapped in more XML.
 pub const MAX_REPLY_BYTES: usize = 16 << 20;
 const MAX_HEADERS: usize = 64;
 const MAX_HEAD_BYTES: usize = 16 << 10;
@@ -42,7 +42,8 @@ impl ReplyHead {
         if field("Transfer-Encoding").is_some() || field("Content-Encoding").is_some() {
             return Err("unexpected transfer or content encoding".to_owned());
         }
-        // The server sends a length with every body. Without one, only the end of the connection would end the reply.
+        // Require a `Content-Length`, which a node sends with every body. Without it, the reply would end only when the
+        // connection closes.
         let length = field("Content-Length").and_then(|length| length.trim().parse().ok());
         let length = if response.code == Some(204) { Some(0) } else { length };
         let body_bytes =

@@ -67,7 +67,7 @@ pub(super) type Outcome = Result<Box<dyn Answer>, Fault>;
 
 /// A call that was started.
 pub(super) enum Started {
-    /// The reply is deferred, and the driver sends it. The service returns this placeholder.
+    /// The driver will send the reply later. The service returns this placeholder reply in the meantime.
     Deferred(Reply),
     /// A thread must wait for the result.
     Waits(Waiter),
@@ -76,7 +76,8 @@ pub(super) enum Started {
 /// The handle on which a thread waits for a result.
 pub(super) struct Waiter {
     answer: Receiver<WaiterMessage>,
-    /// The cancellation to run if the client disconnects; `None` if the thread does not check for that.
+    /// The callback that cancels the call if the client disconnects. `None` if the waiting thread does not watch for
+    /// disconnects.
     on_disconnect: Option<Arc<Mutex<Option<OnDisconnect>>>>,
 }
 
@@ -90,14 +91,15 @@ enum WaiterMessage {
 /// Cancels a call whose client has disconnected.
 type OnDisconnect = Box<dyn FnOnce() -> Plan<()> + Send>;
 
-/// The destination of a result. If it is dropped without one, the caller gets the fault that the node stopped.
+/// The destination of a call's result. If it is dropped before it gets a result, the caller receives a fault saying
+/// that the node has stopped.
 pub(super) struct Recipient {
     caller: Option<Destination>,
     /// Times the call. `None` for a long poll, which takes as long as the client wants.
     call: Option<CallTimer>,
     /// The audit record, if the call is audited. Boxed, because few calls are, and recipients are moved often.
     audit: Option<Box<AuditedCall>>,
-    /// Checked again before the result is delivered.
+    /// The caller's authorisation, which is checked again before the result is delivered.
     permit: Option<Box<Permit>>,
     /// Present if the call is part of a multicall.
     share: Option<Share>,
@@ -113,7 +115,8 @@ pub(super) struct Share {
 }
 
 impl Share {
-    /// The fault that replaces the next step of a read, once the budget is spent.
+    /// Returns a fault if the call is a read and its multicall has spent the budget. The read then fails instead of
+    /// running its next step.
     fn skip(&self) -> Option<Fault> {
         (self.is_read && self.budget.is_spent()).then(|| self.budget.omission_fault())
     }
@@ -204,7 +207,8 @@ impl Recipient {
         };
         match self.caller.take() {
             Some(Destination::Connection(deferred, i8)) => {
-                // Responses to peers must not queue behind those to clients.
+                // Only replies to clients go to the encoder pool, so that a response to a peer never queues behind
+                // them.
                 let is_client = !self.is_peer;
                 let is_large =
                     is_client && answer.as_ref().is_ok_and(|answer| answer.size_within(INLINE_BYTES).is_none());
@@ -235,8 +239,8 @@ impl Drop for Recipient {
     }
 }
 
-/// Logs a panic while a reply is sent. Unwind safe: nothing of the call is used after a panic, and dropping its
-/// [`DeferredReply`] sends a reply in any case.
+/// Runs `send`, and logs any panic in it. This is unwind safe, because no state of the call is used after a panic. The
+/// client still gets a reply, because dropping the [`DeferredReply`] sends one.
 fn log_panic(send: impl FnOnce()) {
     if let Err(cause) = panic::catch_unwind(AssertUnwindSafe(send)) {
         error!("sending a response panicked: {}; this is a bug", panic_message(&*cause));
@@ -244,7 +248,7 @@ fn log_panic(send: impl FnOnce()) {
 }
 
 fn encode(i8: I8, answer: Outcome) -> Reply {
-    // Fits most responses, and is small enough for the allocator's thread cache.
+    // This capacity fits most responses, and is small enough for the allocator's thread cache.
     let mut out = Vec::with_capacity(1000);
     let encoded = answer.and_then(|answer| answer.respond(i8, &mut out).map_err(cannot_encode));
     if let Err(fault) = encoded {
@@ -338,13 +342,15 @@ pub(super) fn outcome(answer: Result<impl Answer + 'static, Fault>) -> Outcome {
     Ok(Box::new(answer?))
 }
 
-/// Executes a plan step by step. Steps that follow a result from the driver run on the driver's current thread.
+/// Executes a method's plan step by step. When a step needs a result from the driver, the following steps run on
+/// whichever thread is running the driver.
 fn execute(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipient) {
     let own = Arc::clone(handle);
     match plan {
         Plan::Answer(answer) => to.answer(handle, answer),
         Plan::Ask { ask, deadline_ticks, then } => {
-            // The step after a proposal only formats the chosen value.
+            // Once the proposal is made, the remaining step only formats the chosen value. It can be skipped like a
+            // read if the budget is spent.
             if let (Ask::Propose(_), Some(share)) = (&ask, &mut to.share) {
                 share.is_read = true;
             }
@@ -355,7 +361,8 @@ fn execute(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipient)
             );
         }
         Plan::Act { act, disk_full_result } => {
-            // The result is charged at once, because it is delivered only after all mutations of the batch have run.
+            // Charge the result to the budget as soon as it exists. Charging on delivery would be too late, because
+            // results are delivered only after all mutations of the batch have run.
             let share = to.share.take();
             let act = move |host: &mut _, out: &mut _| match share {
                 None => act(host, out),
@@ -377,7 +384,8 @@ fn execute(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipient)
         }
         Plan::Watch { topic, ticks, watcher } => {
             to.call = None;
-            // The driver checks the watcher, and the thread that notices a disconnect cancels it.
+            // Two threads share the watcher: the driver polls it, and the thread that notices a client's disconnect
+            // cancels it.
             let is_cancellable = watcher.is_cancellable();
             let watcher = Arc::new(Mutex::new(watcher));
             let on_disconnect = is_cancellable.then(|| -> OnDisconnect {
@@ -498,7 +506,8 @@ fn wait_or_cancel(
     }
 }
 
-/// Adds advice about `heal` to a lab node's fault, because unresponsive peers may be up behind cut links.
+/// On a lab node, adds a hint about `heal` to a fault, because peers that do not respond may be running behind cut
+/// links.
 fn with_link_advice(handle: &Handle, fault: Fault) -> Fault {
     let timeouts = [UNAVAILABLE, UNKNOWN, HALF_WRITTEN, NOT_REACHED, NOT_CONFIRMED];
     if !handle.node_info.lab || timeouts.iter().all(|kind| kind.code != fault.code) {
@@ -510,7 +519,8 @@ fn with_link_advice(handle: &Handle, fault: Fault) -> Fault {
     let heal = format!("{} is cut off from {}: 'heal' the partition", handle.node_info.id, cut.join(", "));
     let string = match fault.string.rsplit_once(START_NODES).filter(|_| fault.code == UNAVAILABLE.code) {
         Some((before, after)) if is_cut_off => format!("{before}{heal}{after}"),
-        // Only the sender knows of a link fault, so incoming links may still be faulty.
+        // A link fault is known only to the sending node. Even if this node has none, the links from its peers may be
+        // faulty.
         Some((before, after)) => format!("{before}start any crashed nodes, 'heal' any faulty links{after}"),
         None if is_cut_off => format!("{}; {heal}", fault.string),
         None => return fault,
@@ -518,7 +528,8 @@ fn with_link_advice(handle: &Handle, fault: Fault) -> Fault {
     Fault { string, ..fault }
 }
 
-/// A recovering node rejects many calls. Extends their faults with a description of the lost state and the remedy.
+/// Adds a description of the lost state and its remedy to a fault, if this node is rejecting calls because it is still
+/// recovering.
 fn with_recovery_advice(handle: &Handle, fault: Fault) -> Fault {
     let may_be_related = [UNAVAILABLE, NOT_REACHED, NOT_NOW].iter().any(|kind| kind.code == fault.code);
     match handle.lost_state().filter(|_| may_be_related) {

@@ -46,7 +46,7 @@ pub(crate) struct Service {
     multicall: multicall::Limits,
     /// The number of calls that have panicked.
     panics: AtomicU64,
-    /// The lock of a [`DecoderGuard`].
+    /// Held while a large request is decoded, so that only one is decoded at a time. See [`DecoderGuard`].
     decoder: Mutex<()>,
 }
 
@@ -160,15 +160,16 @@ impl Service {
         }
     }
 
-    /// Serializes the decoding of large requests: one with many small structs takes up to 35 MiB until it is rejected,
-    /// in blocks that the allocator cannot return to the system. A peer is exempt, once its secret or an earlier
-    /// message has identified it.
+    /// Takes the lock that lets only one large request be decoded at a time. A request with many small structs can use
+    /// up to 35 MiB before it is rejected, and the allocator cannot return those blocks to the system. Peers skip the
+    /// lock once their secret or an earlier message has identified them.
     fn lock_decoder(&self, body: &[u8], auth: &Principal) -> DecoderGuard<'_> {
         let waits = body.len() > LARGE_REQUEST_BYTES && auth.grant != Grant::Role(Role::Peer) && !is_peer_connection();
         waits.then(|| self.decoder.try_lock().unwrap_or_else(|| while_blocked(|| self.decoder.lock())))
     }
 
-    /// Starts a call, and releases the decoder lock before this thread runs the driver, which may wait for the disk.
+    /// Starts a call, and releases the decoder lock before this thread runs the driver. The driver may wait for the
+    /// disk, and must not hold up other decoders meanwhile.
     fn start_and_unlock<T>(&self, guard: DecoderGuard<'_>, start: impl FnOnce() -> T) -> T {
         if guard.is_none() {
             return start();
@@ -236,7 +237,8 @@ impl Service {
 
     /// Starts the calls of a multicall together, so that the driver takes them in one batch.
     ///
-    /// Only calls that fetch values from other nodes start in groups, each after the previous one has completed.
+    /// Calls that fetch values from other nodes are the exception. They start in groups, and a group starts only after
+    /// the previous group has completed.
     fn start_multicall(
         &self,
         calls: Vec<Result<OneCall, Fault>>,
@@ -383,8 +385,8 @@ impl Service {
     }
 }
 
-/// Builds the wire response to a message. If the message was ignored, a lab client gets a fault; a peer gets this
-/// node's generation, and continues.
+/// Builds the wire response to a protocol message. If this node ignored the message, a lab client gets a fault. A peer
+/// gets a normal response with this node's generation instead.
 pub(super) fn wire_response(refusal: Refusal, is_peer: bool, response: PeerResponse) -> Result<Answer, Fault> {
     if let (None, Some(reason), false) = (&response.message, response.ignored, is_peer) {
         return Err(IGNORED.fault(format!("ignored: {reason}; nothing was changed")));
@@ -404,7 +406,7 @@ pub(super) fn wire_response(refusal: Refusal, is_peer: bool, response: PeerRespo
         match response.link_fault {
             FaultAction::Passes => {}
             FaultAction::Late(delay) => answer.late_ms = Some(u32::try_from(delay.as_millis()).unwrap_or(u32::MAX)),
-            // The peer discards a response without a generation.
+            // Simulate a lost response by sending an empty one. It has no generation, so the peer discards it.
             FaultAction::Lost => answer = Answer::default(),
         }
     }
@@ -425,7 +427,8 @@ fn catch_panic<T>(panics: &AtomicU64, run: impl FnOnce() -> Result<T, Fault>) ->
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
-/// The decoding limits for calls. They leave enough depth to nest any valid value in a multicall or a peer message.
+/// The decoding limits for calls. The depth limit is high enough for any valid value, even inside a multicall or a peer
+/// message.
 fn call_limits() -> Limits {
     if !synod_protocol::mutant!(NoDepthHeadroom) { Limits::CALL } else { Limits::default() }
 }

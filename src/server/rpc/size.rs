@@ -22,7 +22,7 @@ struct SizeEstimator {
     left: usize,
 }
 
-/// The error means that the bound is exceeded.
+/// `Err` means that the estimated size has exceeded the bound.
 type SizeResult = Result<(), fmt::Error>;
 
 impl SizeEstimator {

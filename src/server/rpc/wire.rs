@@ -45,7 +45,7 @@ pub struct Envelope {
     /// How many batches the sender has synced. A node of an earlier release leaves it out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<u64>,
-    /// Whether the sender is a lab node. A node of an earlier release leaves it out.
+    /// Whether the sender is a lab node. Earlier releases omit this member.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lab: bool,
 }
@@ -64,7 +64,7 @@ impl Envelope {
     }
 }
 
-/// Reassembles an identity, whose parts are separate members on the wire.
+/// Rebuilds a sender's `Identity` from the separate members that carry it on the wire.
 pub(super) fn identity(
     life: Option<Arc<Identity>>,
     cluster: Option<Cluster>,
@@ -102,7 +102,8 @@ pub(super) fn call(message: &Message, envelope: Envelope) -> Option<(&'static st
     Some((method, params))
 }
 
-/// One result of a `system.multicall`: an array of one, a fault, or, as some servers send it, the bare result.
+/// One result of a `system.multicall`. It is normally a one-element array or a fault. Some servers send the bare result
+/// instead, which is accepted too.
 #[derive(Debug)]
 pub(super) struct Item(pub(super) Result<Answer, xmlrpc::Fault>);
 

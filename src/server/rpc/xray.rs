@@ -16,7 +16,7 @@ pub struct Report<'a> {
     pub links: Option<&'a [LinkRow]>,
 }
 
-/// The cluster that these reports describe. A node without a report is down.
+/// Builds the x-ray's view of the cluster from the nodes' reports. A node without a report counts as down.
 #[must_use]
 pub fn observe(reports: &[Report<'_>], instance: &Instance) -> Cluster {
     let statuses = || reports.iter().map(|report| report.status);

@@ -53,7 +53,8 @@ pub(super) fn assemble(
 ) -> Result<(Arc<Handle>, Driver), NodeError> {
     let Settings { id, members, join, new, generation, data, seal, lab, parent, .. } = settings;
     let Settings { trace, decided_files, access, tls, calling, paxos, strong, .. } = settings;
-    // A node with state uses the member list only for addresses. An empty node needs `--join` to skip the bootstrap.
+    // A node that has state and is missing from its own member list is treated as joining, because it uses the list
+    // only for addresses. An empty node must pass `--join` explicitly to skip the bootstrap.
     let join = join || !new && !members.contains_key(&id) && data.join("node.db").exists();
     let members: BTreeMap<NodeId, String> =
         members.into_iter().filter(|(member, _)| !(join && *member == id)).collect();

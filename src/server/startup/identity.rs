@@ -27,8 +27,8 @@ pub(super) struct Start<'a> {
     pub(super) was_empty: bool,
 }
 
-/// Refuses the first start of a restored directory whose contacts are not its members. Each node has then probably been
-/// restored as a cluster of its own.
+/// Refuses the first start from a restored directory if the contacts in the start options differ from the restored
+/// members. Such a mismatch usually means that each node was mistakenly restored as a separate cluster.
 pub(super) fn check_restored(dir: &Path, durable: &Durable, contacts: &Membership) -> Result<(), NodeError> {
     let recovery = &durable.recovery;
     let is_restored = recovery.life.start == 0 && recovery.is_founded && recovery.damages.is_empty();
@@ -50,7 +50,8 @@ pub(super) fn startup_record(dir: &Path, durable: &Durable, start: Start<'_>) ->
     if recovery.is_founded && start.was_empty {
         stored.cluster.initial = listed;
     } else if stored.cluster.initial.is_none() && recovery.is_founded {
-        // A directory of an earlier release. The member list of a node that has lost state cannot be trusted.
+        // An earlier release wrote this directory and did not store the initial members in it. Use the legacy file, or
+        // else the member list from the start options. That list cannot be trusted if the node has lost state.
         let trusted = listed.filter(|_| recovery.forgotten.is_empty());
         stored.cluster.initial = legacy_members(dir)?.unwrap_or(trusted);
     }
@@ -59,13 +60,13 @@ pub(super) fn startup_record(dir: &Path, durable: &Durable, start: Start<'_>) ->
         stored.addresses.retain(|node, _| initial.contains(*node));
         stored.generation = durable.generation;
     }
-    // The file must exist before the log depends on it.
+    // Write the record even if it is empty, because its file must exist before the log depends on it.
     Ok((stored != recovery.cluster || stored == Stored::default())
         .then(|| Record::Recovery(RecoveryRecord::Cluster(Box::new(stored)))))
 }
 
-/// The contacts, without the node itself if it holds intact state and yet does not know the initial members. It joined with an
-/// earlier release, and must not count itself among them.
+/// Removes this node from the contacts if it joined the cluster under an earlier release, because such a node is not an
+/// initial member. The sign of this is that the node has intact state but does not know the initial members.
 pub(super) fn without_self_if_joined(id: NodeId, contacts: Membership, durable: &Durable) -> Membership {
     let recovery = &durable.recovery;
     let has_joined = recovery.is_founded && recovery.forgotten.is_empty() && recovery.cluster.cluster.initial.is_none();
@@ -87,7 +88,7 @@ fn legacy_members(dir: &Path) -> Result<Option<Option<Members>>, NodeError> {
 mod tests {
     use super::*;
 
-    /// The initial members after the node starts with the member list 1, 2.
+    /// Starts a node with the member list 1, 2, and returns the stored initial members as text.
     fn initial(mut durable: Durable, legacy: Option<&str>, joins: bool) -> String {
         let dir = tempfile::tempdir().unwrap();
         legacy.into_iter().for_each(|text| fs::write(dir.path().join(LEGACY_FILE), text).unwrap());

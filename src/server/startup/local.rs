@@ -1,7 +1,7 @@
 //! A node's Unix socket, for programs on the same machine.
 //!
 //! The file mode is the credential: any client that can open the socket is an administrator. By default only the
-//! account that runs the node can, and it could read the node's state and secrets anyway.
+//! account that runs the node can open it. That account could read the node's state and secrets anyway.
 
 use std::fs::{self, Metadata, Permissions};
 use std::io::{self, ErrorKind};
@@ -18,7 +18,7 @@ pub struct LocalSocket {
     file: SocketFile,
 }
 
-/// Identifies a file: its device, inode and modification time, since inodes are reused.
+/// Identifies a file by its device, inode and modification time. The time is included because inode numbers are reused.
 type Identity = (u64, u64, i64, i64);
 
 /// The file of a Unix socket.
@@ -44,7 +44,8 @@ impl LocalSocket {
         let listener = UnixListener::bind(path).map_err(refused)?;
         let file = SocketFile { path: path.to_owned(), identity: identity(&fs::metadata(path).map_err(refused)?) };
         fs::set_permissions(path, Permissions::from_mode(mode)).map_err(refused)?;
-        // Until now the file had the default mode, so drop any client that has already connected.
+        // The socket file had the default mode until now, so an unauthorised client may have connected. Drop all
+        // pending connections.
         listener.set_nonblocking(true).map_err(refused)?;
         while listener.accept().is_ok() {}
         Ok(Self { listener, file })
@@ -82,7 +83,7 @@ fn identity(file: &Metadata) -> Identity {
 
 impl Drop for SocketFile {
     fn drop(&mut self) {
-        // Another process may have replaced the socket.
+        // Remove the file only if it is still this node's socket. Another process may have replaced it.
         if fs::symlink_metadata(&self.path).is_ok_and(|file| identity(&file) == self.identity)
             && let Err(error) = fs::remove_file(&self.path)
         {

@@ -40,7 +40,8 @@ pub(super) fn retire(handle: &Handle) {
             busy_at = Instant::now();
             return false;
         }
-        // A peer's heartbeat may overtake its last forwarded call, which waits for the previous request on another connection.
+        // Stay idle for a few round trips before stopping, because a forwarded call may still be on its way. Heartbeats
+        // use a separate connection, so a peer's heartbeat can arrive before its last forwarded call.
         busy_at.elapsed() >= handle.peers.after_round_trips(4, 3 * TICK)
     });
 }

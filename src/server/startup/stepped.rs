@@ -116,7 +116,8 @@ impl SteppedNode {
         self.driver.next_tick().saturating_duration_since(clock::now())
     }
 
-    /// Runs one turn of the driver. `observe` first sees the messages that it will handle.
+    /// Runs one turn of the driver. Before the turn, calls `observe` with each message that the driver is about to
+    /// handle.
     ///
     /// # Errors
     /// The store has failed, which ends the process.
@@ -160,16 +161,18 @@ impl SteppedNode {
 
 impl Drop for SteppedNode {
     fn drop(&mut self) {
-        // Queued calls refer to the handle that owns the queue.
+        // Empty the input queue to break a reference cycle: queued calls refer to the handle, and the handle owns the
+        // queue.
         while !self.handle.inputs.batch().is_empty() {}
     }
 }
 
-/// The driver's messages with their times; `None` is the flush at a tick.
+/// The messages that the driver has sent, each with its virtual send time. `None` stands for the flush of the
+/// connections at a tick.
 type Outbox = Arc<Mutex<VecDeque<(Instant, Option<Outgoing>)>>>;
 
-/// Holds each message until its virtual send time. A turn runs instantly although its sync takes virtual time, and the
-/// messages that follow the sync must not leave before it ends.
+/// A transport that holds each message until its virtual send time. A driver turn runs instantly, but its disk sync
+/// takes virtual time. Messages that depend on the sync must not leave before that time has passed.
 struct TimedTransport {
     peers: Arc<Peers>,
     outbox: Outbox,

@@ -136,7 +136,7 @@ struct Success {
     status: u16,
     /// A sentence for the user.
     message: String,
-    /// A side effect that the page reports even where it does not show `message`.
+    /// A notice about a side effect. The page shows it even in cases where it hides `message`.
     notice: Option<String>,
     /// The path of a new post.
     location: Option<String>,
@@ -195,7 +195,8 @@ impl<'a> Route<'a> {
 pub(super) fn answer(web: &Web, request: &Request<'_>, caller: &Caller) -> Reply {
     debug_assert_eq!(request.method, Method::Post);
     match dispatch(web, request, caller) {
-        // No page shows the result of a lookup.
+        // Show the result of an overlay lookup on a page of its own instead of redirecting, because no regular page
+        // displays it.
         Ok(success) if wants_html(request) && Route::of(request.path) == Some(Route::Overlay) => {
             html::reply(200, page::notice("Overlays", &success.message, &success.back_to))
         }
@@ -215,7 +216,8 @@ pub(super) fn answer(web: &Web, request: &Request<'_>, caller: &Caller) -> Reply
     }
 }
 
-/// The topic of the stage page from which a form was sent. All topics share the fault controls.
+/// The topic of the stage page that sent the form. All topics use the same fault forms, so the form itself does not
+/// identify the topic.
 fn referring_view(request: &Request<'_>) -> Option<Topic> {
     let name = request.headers.value("Referer")?.split(['?', '&']).find_map(|pair| pair.strip_prefix("show="))?;
     Topic::ALL.into_iter().find(|topic| topic.name() == name)
@@ -256,7 +258,7 @@ fn post(web: &Web, caller: &Caller, board: Board, form: &Form) -> Result<Success
     })
 }
 
-/// Calls the node in the field `on`, or else this one.
+/// Calls a board method on the node named in the form field `on`, or on this node if the field is absent.
 fn call_board<T: DeserializeOwned>(
     web: &Web,
     caller: &Caller,
@@ -312,7 +314,8 @@ fn propose(web: &Web, caller: &Caller, form: &Form) -> Result<Success, Failure> 
     outcome(&value, proposed).map(back_to_stage)
 }
 
-/// The node's message if the user's value was chosen. Otherwise a 409, because that message would read like a success.
+/// Returns the node's message if the user's value was chosen. If another value was chosen, fails with status 409,
+/// because the node's message alone would read like a success.
 fn outcome(wanted: &Value, proposed: Proposed) -> Result<String, Failure> {
     if proposed.outcome == Whose::Yours {
         return Ok(proposed.message);
@@ -349,7 +352,7 @@ fn overlay(web: &Web, caller: &Caller, form: &Form) -> Result<Success, Failure> 
     Ok(Success { status: 200, message, notice: None, location: None, back_to: "/overlays".to_owned() })
 }
 
-/// The value in a field.
+/// Parses the value in a form field.
 fn value(form: &Form, field: &str) -> Result<Value, Failure> {
     let text = form.value(field).filter(|text| !text.is_empty());
     let text = text.ok_or_else(|| bad_request(&format!("The field {field} is missing or empty; nothing was done.")))?;
@@ -416,7 +419,7 @@ fn scenario(nodes: &Nodes, caller: &Caller, name: &str) -> Result<Success, Failu
     Ok(Success { back_to, notice: Some(played.notices.join(" ")), ..back_to_stage(ending.unwrap_or_default()) })
 }
 
-/// Keeps the line in which a race reports a reset.
+/// A race observer that stores the notice that the race has reset the instance.
 struct ResetNotice(Option<String>);
 
 impl Observer for ResetNotice {
@@ -448,7 +451,8 @@ fn lab(nodes: &Nodes, caller: &Caller, form: &Form) -> Result<Success, Failure> 
     }))
 }
 
-/// Fails with the fault of the lab's methods, unless this is a lab and the user may control it.
+/// Checks that this is a lab node and that the user may control it. Otherwise fails with the same fault as the `lab.*`
+/// methods.
 fn require_lab_admin(nodes: &Nodes, caller: &Caller) -> Result<IgnoredAny, Failure> {
     Ok(nodes.call_local(caller, "lab.link.list", &())?)
 }
@@ -457,13 +461,13 @@ fn back_to_stage(message: String) -> Success {
     Success { status: 200, message, notice: None, location: None, back_to: page::STAGE.to_owned() }
 }
 
-/// The node in a field.
+/// Parses the node ID in a form field.
 fn node(nodes: &Nodes, form: &Form, field: &str) -> Result<NodeId, Failure> {
     let node = form.value(field).and_then(|node| node.parse().ok()).filter(|node| nodes.all().contains(node));
     node.ok_or_else(|| bad_request(&format!("The field {field} must name a member of this cluster; nothing was done.")))
 }
 
-/// The calls that a form about links or an election needs, and the sentence for the user.
+/// Translates a form about links or an election into the RPC calls to make, and a confirmation for the user.
 fn plan_lab_calls(nodes: &Nodes, form: &Form) -> Result<(Vec<Call>, String), Failure> {
     let members = Vec::from_iter(nodes.all());
     let link = |field: &str| node(nodes, form, field);
@@ -554,7 +558,7 @@ fn call_all(nodes: &Nodes, caller: &Caller, calls: Vec<Call>) -> Result<(), Fail
         match nodes.call::<_, IgnoredAny>(*node, caller, method, params) {
             Ok(_) => {}
             Err(CallError::Fault(fault)) if calls.len() == 1 => return Err(fault.into()),
-            // A node that is down has no links to break or heal.
+            // Ignore a node that is down, because it has no links to cut or heal.
             Err(error) if error.is_refused() && calls.len() > 1 => {}
             Err(error) => {
                 unreachable.insert(*node);

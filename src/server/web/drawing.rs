@@ -36,7 +36,8 @@ impl Render for Scene<'_> {
 }
 
 impl Scene<'_> {
-    /// The scene with a label for each of its wires, in their order. The arcs are higher, and a response runs below its request.
+    /// Renders the scene with `labels[i]` on wire `i`. The arcs are drawn higher than usual, and a response is drawn
+    /// below its request.
     #[doc(hidden)]
     #[must_use]
     pub fn labelled(&self, labels: &[&str]) -> Markup {
@@ -214,7 +215,8 @@ pub fn value(text: &str) -> Markup {
     html! { bdi class={ "value " (colour) } title=(short(text)) { (short(text)) } }
 }
 
-/// A ballot as two compartments, round and node. Copied text keeps the dot, as the shell and the API write it.
+/// Renders a ballot as two boxes, for the round and the node. Copying the text still yields `round.node`, as the shell
+/// and the API write it.
 #[must_use]
 pub fn ballot(text: &str) -> Markup {
     let Some((round, node)) = text.split_once('.') else { return html! { (text) } };
@@ -264,7 +266,7 @@ pub fn divide_ballots(picture: &mut Picture) {
     }
 }
 
-/// Splits a string into words, and each word into the ballot that it starts with and the rest.
+/// Splits a string into words. For each word, yields the ballot at its start, if any, and the rest of the word.
 fn split_ballots<'a>(text: &'a str, nodes: &[u32]) -> impl Iterator<Item = (Option<&'a str>, &'a str)> {
     text.split_inclusive([' ', '(']).map(move |word| {
         let start = word.trim_end_matches([' ', ',', '.', ':', ';', ')', '?']);

@@ -20,11 +20,11 @@ pub(super) enum FormError {
 }
 
 impl Form {
-    /// Reads `a=1&b=2`. A field without `=` is empty.
+    /// Parses `a=1&b=2`. A field without `=` has an empty value.
     ///
     /// # Errors
-    /// The form has too many fields, has a duplicate field, or is not UTF-8. Accepting it would mean guessing the
-    /// user's intent, or altering the input with replacement characters.
+    /// The form has too many fields, has a duplicate field, or is not UTF-8. A duplicate would force a guess about
+    /// which value the user meant, and invalid UTF-8 could only be accepted by altering the input.
     pub(super) fn read(bytes: &[u8]) -> Result<Self, FormError> {
         let mut fields: Vec<(String, String)> = Vec::new();
         for pair in bytes.split(|&byte| byte == b'&').filter(|pair| !pair.is_empty()) {

@@ -93,7 +93,7 @@ fn element(tag: &Tag<'_>, anchor: Option<String>, content: Markup, in_table_head
             Tag::Link { dest_url, .. } => @match guide::linked_chapter(dest_url) {
                 Some(chapter) => a href={ "/guide/" (chapter.name) } { (content) },
                 None => {
-                    // A node does not serve its source.
+                    // Show a source file's path instead of a link, because a node does not serve its source code.
                     @if let Some(path) = guide::linked_source(dest_url) {
                         (content) " (" (path) ")"
                     } @else {

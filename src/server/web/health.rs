@@ -15,7 +15,8 @@ use crate::rpc::http::{Reply, Request};
 
 /// The node counts as not serving if its driver does not report its state within this time.
 const DRIVER_TIMEOUT: Duration = Duration::from_secs(1);
-/// A read at a follower takes four messages, each of which may wait for an earlier request on its connection.
+/// The number of round trips that the readiness probe allows for a read. A read at a follower takes four messages, and
+/// each message may wait for an earlier request on its connection.
 const READ_ROUND_TRIPS: u32 = 6;
 /// No node is ready once the leader has had pending entries for this long without committing one.
 const MAX_COMMIT_STALL: Duration = Duration::from_secs(3);
@@ -74,8 +75,9 @@ fn is_ready(nodes: &Nodes) -> Result<(), String> {
         Ok(Err(_)) => Err(format!("the leader {leader} did not confirm its leadership within {} s", timeout.as_secs())),
         Err(_) => Err("the node is stopping, or its driver is stuck".to_owned()),
     }?;
-    // Reads need no new entry, so they succeed while writes are stuck. Only the leader knows of entries that reach no
-    // follower. If it does not report a number, as older releases do not, the read has to suffice.
+    // A read needs no new log entry, so it succeeds even while writes are stuck. Only the leader knows whether its
+    // entries fail to reach the followers, so ask it how long commits have stalled. Older releases do not report that;
+    // for them the successful read has to suffice.
     let reported = || nodes.fetch(leader, &format!("/readyz?{STALL_QUERY}"))?.trim().parse().ok();
     let stall =
         if leader == handle.node_info.id { commit_stall } else { Duration::from_millis(reported().unwrap_or(0)) };
@@ -85,7 +87,7 @@ fn is_ready(nodes: &Nodes) -> Result<(), String> {
     Ok(())
 }
 
-/// The node is alive if this succeeds.
+/// Fetches the status from the driver. The liveness probe passes if this succeeds.
 fn status(handle: &Handle) -> Result<Snapshot, String> {
     let stuck = |_| "the node is stopping, or its driver is stuck".to_owned();
     handle.status(None, 0).recv_timeout(DRIVER_TIMEOUT).map_err(stuck)

@@ -14,8 +14,9 @@ pub(super) fn reply(status: u16, markup: Markup) -> Reply {
     Reply::new(status, "text/html; charset=utf-8", serialize(markup))
 }
 
-/// The text to send. Also escapes the two characters that maud passes through and an HTML parser changes: it turns a
-/// bare carriage return into a line feed, and drops or replaces NUL. The templates themselves contain neither.
+/// Converts markup to the response text, and escapes carriage returns and NUL characters. Maud leaves both unescaped,
+/// but an HTML parser turns a bare carriage return into a line feed, and drops or replaces NUL. The templates contain
+/// neither character, so only spliced values are affected.
 pub(super) fn serialize(markup: Markup) -> String {
     markup.into_string().replace('\r', "&#13;").replace('\0', "\u{fffd}")
 }
@@ -39,7 +40,7 @@ pub(super) fn document(title: &str, head: Markup, body: Markup) -> Markup {
     }
 }
 
-/// A document without scripts or navigation. `class` is that of its body.
+/// Renders a document without scripts or navigation. `class` is the CSS class of the `body` element.
 pub(super) fn static_page(title: &str, class: &str, content: Markup) -> Markup {
     document(title, Markup::default(), html! { body class=(class) { main { (content) } } })
 }

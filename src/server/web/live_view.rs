@@ -59,14 +59,15 @@ pub(super) struct LiveView {
     trace_feed: TraceFeed,
 }
 
-/// The state of the last refresh, which the next one needs.
+/// The data that one refresh of the view keeps for the next refresh.
 #[derive(Default)]
 struct RefreshState {
     at: BTreeMap<bool, Instant>,
     /// The services' state, and the version at which it was read.
     services: Option<(StateVersion, Arc<Services>)>,
     eventual: Option<Eventual>,
-    /// The instances at the last refresh, to find the one that has changed.
+    /// Each node's instances at the last refresh. The next refresh compares against them to find the instance that has
+    /// changed.
     rows: Option<BTreeMap<NodeId, Vec<InstanceRow>>>,
     current: Instance,
 }
@@ -89,7 +90,7 @@ struct Peers {
     rings: BTreeMap<NodeId, RingAnswer>,
     /// The failing links; only administrators see them.
     links: BTreeMap<NodeId, Vec<LinkRow>>,
-    /// Fetched with the links.
+    /// Each node's state for the stage's topic views. It is fetched together with `links`.
     states: BTreeMap<NodeId, NodeState>,
     links_at: Option<Instant>,
 }
@@ -116,7 +117,7 @@ struct Trace {
 /// A client's position in the updates, as encoded in an event ID.
 #[derive(Clone, Copy, Default)]
 struct Cursor {
-    /// The highest version of a panel.
+    /// The highest panel version that the client has received.
     version: u64,
     /// The number of the last trace event, or 0.
     traced: u64,
@@ -175,8 +176,8 @@ impl LiveView {
                 version: *version,
             })
             .collect();
-        // In the order of their versions, so that a page whose connection breaks between two panels has seen everything
-        // up to its last id.
+        // Send the panels in version order. If the connection breaks between two panels, the page has then received
+        // every change up to its last event ID.
         changed.sort_unstable_by_key(|update| update.version);
         let id = self.id(Cursor { version: panels.version.max(after), traced });
         Updates { id, panels: changed, trace: Trace { boot_id: self.boot_id.clone(), events } }
@@ -233,7 +234,8 @@ impl LiveView {
         // On an error the panels stay as they are, and the page shows when they were last refreshed.
         let Ok(view) = self.view(caller, &mut state, None) else { return };
         state.at.insert(is_admin, Instant::now());
-        // The panels that the caller may not see stay as they are, because their data was not requested.
+        // Skip the panels that this caller may not see. Their data was not fetched, so they keep their previous
+        // content.
         let visible = Panel::ALL.into_iter().filter(|panel| caller.principal.grant.includes(panel.role()));
         let htmls: Vec<_> = visible.map(|panel| (panel, serialize(panels::draw(panel, &view, &self.token)))).collect();
         let mut panels = self.panels.lock();
@@ -346,8 +348,8 @@ pub(super) struct Events {
 }
 
 impl Events {
-    /// Whether a reload has changed the caller's credentials. Then the stream ends, and the client's next request is
-    /// authorized like any other.
+    /// Whether a reload of the credentials file has changed this caller's credentials. If so, the stream ends, and the
+    /// client has to authenticate again with its next request.
     fn is_revoked(&self) -> bool {
         self.live_view.nodes.handle.access.refresh(&self.caller.principal).as_ref() != Some(&self.caller.principal)
     }

@@ -106,7 +106,8 @@ fn disk(out: &mut Exposition, handle: &Handle, snapshot: &Snapshot) {
 fn network(out: &mut Exposition, handle: &Handle, snapshot: &Snapshot) {
     let (traffic, log) = (handle.peers.traffic(), snapshot.strong.as_ref());
     out.family("synod_network_active_peers", GAUGE, "Whether a peer is reachable in both directions.");
-    // A connection may outlast the membership, and must not keep an alert firing.
+    // Report only current members. A connection to a removed member may still exist, and its metrics must not keep an
+    // alert firing.
     for peer in traffic.keys().filter(|peer| snapshot.members.contains_key(peer)) {
         let hears = log.is_some_and(|log| log.hears.contains(peer));
         out.sample(
@@ -206,7 +207,8 @@ fn paxos(out: &mut Exposition, snapshot: &Snapshot) {
     }
 }
 
-/// The metrics of the process. Those read from `/proc` are left out where it does not exist, as on macOS.
+/// Appends the standard process metrics. Metrics that come from `/proc` are omitted on systems without it, such as
+/// macOS.
 fn process(out: &mut Exposition, handle: &Handle) {
     let started = SystemTime::now().checked_sub(handle.since.elapsed());
     if let Some(started) = started.and_then(|started| started.duration_since(UNIX_EPOCH).ok()) {

@@ -127,7 +127,8 @@ impl Panel {
         }
     }
 
-    /// The role that a user needs to see the panel, which is the role for the methods behind it.
+    /// The role that a user needs to see the panel. It is the role required by the methods that supply the panel's
+    /// data.
     pub(super) const fn role(self) -> Role {
         match self {
             Self::Stage | Self::Controls | Self::View(_) | Self::Xray | Self::Faults => Role::Admin,
@@ -136,8 +137,8 @@ impl Panel {
     }
 }
 
-/// A panel under its heading, if this node has it and the user may see it. On the stage page it also has a container
-/// for its state at the selected step, which hides its elements of the class `current`.
+/// Renders a panel with its heading, if this node offers the panel and the user may see it. On the stage page, adds a
+/// container that shows the panel at the selected replay step. That container hides the elements of class `current`.
 pub(super) fn section(panel: Panel, view: &View, context: &Context<'_>, selection: Option<&Selection<'_>>) -> Markup {
     let exists = match panel {
         Panel::Eventual => view.eventual.is_some(),

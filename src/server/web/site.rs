@@ -63,7 +63,8 @@ impl Site {
         }
     }
 
-    /// An asset or a page of the guide; these need no node.
+    /// Serves an asset or a page of the guide, neither of which needs a running node. Returns `None` for any other
+    /// path.
     #[must_use]
     pub fn static_content(self, request: &Request<'_>) -> Option<Reply> {
         assets::asset(request).or_else(|| guide::page(request.path, self).map(|page| markup::reply(200, page)))

@@ -174,7 +174,7 @@ pub(super) fn controls(view: &View, token: &str) -> Markup {
     }
 }
 
-/// Without scripts, links replace the player.
+/// Renders links that step through the replay, for browsers without scripts.
 fn step_links(selection: &Selection<'_>, step: Option<usize>, context: &Context<'_>) -> Markup {
     let count = selection.run.frames.len();
     let at = step.unwrap_or(count);

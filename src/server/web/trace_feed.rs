@@ -44,7 +44,8 @@ struct Cursor {
     next: u64,
     /// The node's clock at its last response. It goes back when the node restarts.
     uptime_us: u64,
-    /// This node's clock minus the other's. Network delay only adds to an estimate, so the smallest one is kept.
+    /// The estimated offset of this node's clock from the polled node's clock. Network delay can only increase an
+    /// estimate, so the smallest estimate is kept.
     offset_us: i64,
 }
 

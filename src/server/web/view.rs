@@ -66,7 +66,7 @@ impl Services {
         let limited = || ReadOptions { limit: Some(ROWS), ..local() };
         let newest = ReadOptions { newest: Some(true), ..limited() };
         let keys: Listed = match nodes.call_local(caller, "kv.list", &("", limited())) {
-            // A diverged node serves none of this, and the rest of the page explains why.
+            // A node whose state has diverged refuses these calls. Show no data; other panels explain the problem.
             Err(fault) if fault.code == synod_protocol::faults::UNAVAILABLE.code => return Ok(Self::default()),
             keys => keys?,
         };
@@ -115,9 +115,10 @@ pub(super) struct EntryRow {
 /// The members of the result of `board.eventual.status` that are used here.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub(super) struct BoardStatus {
-    /// For each server, the clock up to which the node has all its operations.
+    /// The node's version vector: for each server, the clock up to which this node has received all of that server's
+    /// operations.
     pub(super) versions: BTreeMap<String, u64>,
-    /// Equal on nodes with the same content.
+    /// A hash of the board. Nodes with the same content have the same digest.
     pub(super) digest: String,
 }
 
@@ -164,8 +165,8 @@ pub(super) enum Replication {
 }
 
 impl View {
-    /// Fetches the current instance from the nodes whose status omits it, since a status lists only the first
-    /// instances.
+    /// Fetches the state of the current instance from every node whose status omits it. A status lists only a limited
+    /// number of instances.
     pub(super) fn fetch_current_instance(&mut self, nodes: &Nodes, caller: &Caller) {
         for status in self.others.values_mut().flatten().chain([&mut self.here]) {
             let is_partial = status.counters.get("instances").is_some_and(|&all| all > status.instances.len() as u64);
@@ -228,8 +229,8 @@ impl View {
         self.logs().map(|log| log.committed).max().unwrap_or(0)
     }
 
-    /// How far a post on the replicated board has spread. The board shows only committed posts, so a majority always
-    /// has it.
+    /// How far a post on the replicated board is replicated. The board shows only committed posts, so at least a
+    /// majority has the post.
     pub(super) fn committed_replication(&self, post: &PostRow) -> Replication {
         let applied =
             |status: Option<&Status>| status.and_then(|status| status.log.as_ref()).map_or(0, |log| log.applied);

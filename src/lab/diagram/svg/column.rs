@@ -40,7 +40,7 @@ pub(super) struct Column<'a> {
 }
 
 impl<'a> Column<'a> {
-    /// A column with this distance between its lanes, or more if their names need it.
+    /// Creates a column whose lanes are `lane` units apart. The spacing grows if the node names need more space.
     pub(super) fn new(picture: &'a Picture, lane: f64) -> Self {
         let name = (0..picture.nodes.len()).map(|lane| width_of(&picture.name(lane), 19.0)).fold(0.0, f64::max);
         let label_width = picture.rows.iter().map(|row| {
@@ -58,13 +58,14 @@ impl<'a> Column<'a> {
         }
     }
 
-    /// A column whose width depends on neither the nodes nor the labels.
+    /// Creates a fixed-width column for small screens. The number of nodes and the length of the labels do not affect
+    /// its width.
     pub(super) fn narrow(picture: &'a Picture) -> Self {
         let (lane, label_width) = (NARROW / picture.nodes.len().max(1) as f64, NARROW - NARROW_LABELS - 10.0);
         Self { picture, left: lane / 2.0, lane, label_width, stretch: 1.0, is_narrow: true }
     }
 
-    /// Moves the lanes apart towards this width, but at most to twice their distance.
+    /// Increases the lane spacing so that the column approaches `width`. The spacing at most doubles.
     pub(super) fn widen(&mut self, width: f64) {
         self.lane += ((width - self.width()) / self.gap_count()).clamp(0.0, self.lane);
     }
@@ -108,7 +109,7 @@ impl<'a> Column<'a> {
         format!("<g class=\"heads\">{}{names}</g>\n", rect("paper", (0.0, 0.0), (self.width(), HEADER), 0.0))
     }
 
-    /// The names, the lanes, and a group of class `r` for each row.
+    /// Renders the node names, the lane lines, and one SVG group of class `r` per row.
     pub(super) fn draw(&self, rows: Range<usize>) -> String {
         let mut out = self.names();
         if self.picture.cut && rows.start == 0 && !self.is_narrow {
@@ -122,7 +123,7 @@ impl<'a> Column<'a> {
             let middle = top + heading.midpoint(height);
             out += &format!("\n<g class=\"r\" data-step=\"{at}\"><g class=\"{}\">", class_of(row.tone));
             if self.is_narrow {
-                // Keeps the lanes from crossing the label.
+                // Paint the background behind the label, so that the lane lines do not run through its text.
                 out += &rect("paper", (0.0, top), (self.width(), heading), 0.0);
             }
             out += &rect("focus", (0.0, top), (self.width(), height), 6.0);

@@ -33,7 +33,7 @@ const SHAPES: [(&str, &str); 17] = [
     (".later", "visibility:hidden"),
 ];
 
-/// Selectors with a property, and its colour in the light and in the dark theme.
+/// The colour rules. An entry holds the CSS selectors, the property, and its colours in the light and the dark theme.
 const COLOURS: [(&[&str], &str, [&str; 2]); 13] = [
     (&[".paper", ".hollow"], "fill", ["#ffffff", "#14171c"]),
     (&[".inverse"], "stroke", ["#ffffff", "#14171c"]),

@@ -56,7 +56,7 @@ pub(super) fn shaft(from: Point, (x, y): Point, delivery: Delivery) -> String {
     path(class, from, &format!("L{x:.1} {y:.1}"))
 }
 
-/// The arrowhead at `at` of a message from `from`.
+/// Draws the arrowhead of a message that travels from the point `from` to the point `at`.
 pub(super) fn head(from: Point, at: Point, delivery: Delivery) -> String {
     let class = match delivery {
         Delivery::Lost => return path("line cross", at, "m-5 -5l10 10m0 -10l-10 10"),
@@ -69,7 +69,7 @@ pub(super) fn head(from: Point, at: Point, delivery: Delivery) -> String {
     path(class, at, &format!("{}{}z", corner(5.5), corner(-5.5)))
 }
 
-/// A legend symbol starting at a point, and its width.
+/// Draws a legend symbol at the given point. Returns the SVG and the symbol's width.
 pub(super) fn sample(symbol: Symbol, (x, y): Point) -> (String, f64) {
     let centre = (x + 10.0, y);
     match symbol {

@@ -64,7 +64,8 @@ fn b_wins(race: &Race, acceptors: &Acceptors, run: &mut Schedule<'_, impl Nodes>
     let row = [vec![p1], without(&acceptors.up, &[p1, p2]), vec![p2]].concat();
     let majority = acceptors.majority();
     let (only_first, shared) = row[..majority].split_at(row.len() - majority);
-    // If both majorities are the same nodes, the value would be chosen once all of them accept.
+    // If both majorities consist of the same nodes, not all of them may accept yet, or the first value would already be
+    // chosen.
     let early = if needs_all(acceptors) { &row[majority - 2..majority - 1] } else { shared };
     let first = run.deliver(p1, Accept, early)?;
     run.narrate(format!("Its Accept reaches only {}. That is not a majority, so '{v1}' is not chosen.", list(early)));
@@ -140,7 +141,8 @@ fn retry(
     run.deliver(proposer, Commit, &acceptors.all).map(drop)
 }
 
-/// The two proposers pre-empt each other: each Prepare comes before the other's Accepts, until one of them is slow.
+/// Plays a livelock: each proposer's Prepare arrives before the other proposer's Accepts. The livelock ends when one
+/// proposer is slow to retry.
 fn livelock<'a>(
     race: &'a Race,
     rounds: Rounds,

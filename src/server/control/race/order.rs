@@ -19,7 +19,7 @@ use synod_protocol::types::Instance;
 struct SortKey {
     broadcast: usize,
     part: Part,
-    /// The index of its cause among the recorded events.
+    /// The index of the recorded event that caused this event: a call to a proposer, or the release of a message.
     cause: usize,
 }
 
@@ -65,7 +65,7 @@ pub fn trace_in(merged: &Trace) -> Option<Trace> {
         let mut turn = None;
         for &event in own.rsplit(|event| is_restart(event)).next().unwrap_or_default() {
             turn = Turn::from_mark(event).or(turn);
-            // A node that is down has missed the restart after an earlier race.
+            // A node that is down may have missed the lab restart, so it can still hold events of an earlier race.
             if is_race_event(event) && turn.is_none_or(|turn| turn.race == race) {
                 in_turns.push((turn.map(|turn| turn.number), event));
             }
@@ -84,8 +84,8 @@ pub fn trace_in(merged: &Trace) -> Option<Trace> {
     Some(arrange(nodes, &down, &recorded).0)
 }
 
-/// Builds the race's trace, and returns it with the index in `recorded` of each event's cause. In `recorded`, the
-/// causes must be in order, and so must each node's events.
+/// Builds the race's trace. Also returns, for each event of the trace, the index of its cause in `recorded`. `recorded`
+/// must list the causes in order, and each node's events in order.
 pub(super) fn arrange(nodes: Vec<u32>, down: &[u32], recorded: &[Event]) -> (Trace, Vec<Option<usize>>) {
     let mut keyed = with_sort_keys(recorded);
     keyed.sort_by_key(|(sort_key, _)| *sort_key);
@@ -108,7 +108,8 @@ fn with_sort_keys(recorded: &[Event]) -> Vec<(SortKey, &Event)> {
         releases.extend(event.message.as_ref().map(|id| (id, sort_key)));
     }
     let (mut keyed, mut sends) = (Vec::new(), BTreeMap::new());
-    // For each node, the keys of its last step and of its last release. Two threads record these, in either order.
+    // Track the sort keys of each node's last protocol step and last message release separately. Different threads
+    // record these two, so they can appear in either order.
     let (mut steps, mut requests) = (BTreeMap::new(), BTreeMap::new());
     for (at, event) in recorded.iter().enumerate() {
         let released = event.message.as_ref().and_then(|id| releases.get(id)).copied();
@@ -140,7 +141,7 @@ fn with_sort_keys(recorded: &[Event]) -> Vec<(SortKey, &Event)> {
     keyed
 }
 
-/// Renumbers clocks and IDs as if the trace contained the only events that ever happened.
+/// Renumbers the clocks and IDs as if no events outside this trace had ever happened.
 fn renumber(trace: &mut Trace) {
     let nodes = &trace.header.nodes;
     let mut clocks = vec![vec![0; nodes.len()]; nodes.len()];

@@ -15,7 +15,8 @@ use super::{Acceptors, Line, Observer, timed_out};
 use crate::api::{MAX_EVENTS, Released, TracePage};
 use crate::control::{Error, Nodes, STEP_TIMEOUT, poll};
 
-/// The TTL of the gates, in case the controlling process is killed. A long race renews them.
+/// The gates open by themselves after this time, in case the controlling process is killed. A long race renews the
+/// timeout.
 const GATE_MS: u32 = 40_000;
 const RENEWAL: Duration = Duration::from_secs(5);
 /// The approximate number of recent events that an endless livelock keeps.
@@ -38,7 +39,7 @@ pub(super) struct Schedule<'a, N: Nodes> {
     switched_on: Vec<NodeId>,
     /// The nodes' trace events, in the order in which they were read.
     events: Vec<Event>,
-    /// The narration; each line with the number of events that had been read.
+    /// The lines of the narration. Each is paired with the number of events that had been read when the line was added.
     lines: Vec<(String, usize)>,
 }
 
@@ -84,15 +85,16 @@ impl<'a, N: Nodes> Schedule<'a, N> {
         self.wait_for(node, &format!("node {node} to begin a ballot"), |event| event.kind == TraceKind::Call).map(drop)
     }
 
-    /// Delivers a proposer's oldest held message of a kind to each of these acceptors, and each response back. Its own
-    /// acceptor comes first, and gets only Accepts. Returns the ballot of the messages.
+    /// Delivers a proposer's oldest held message of one kind to each of the given acceptors, and delivers their
+    /// responses. The proposer's own acceptor is served first, and receives only Accepts. Returns the ballot of the
+    /// messages.
     pub(super) fn deliver(&mut self, from: NodeId, kind: Kind, to: &[NodeId]) -> Result<String, Error> {
         let own = (kind == Kind::Accept && to.contains(&from)).then_some(from);
         self.deliver_each(from, kind, own.into_iter().chain(to.iter().copied().filter(|to| *to != from)))
     }
 
-    /// Like [`Self::deliver`], for Accepts that will be rejected. The proposer's own acceptor comes last: a diagram
-    /// does not show its Reject, so the ballot would seem to end for no reason.
+    /// Like [`Self::deliver`], for Accepts that will be rejected. The proposer's own acceptor is served last. A diagram
+    /// does not show that acceptor's Reject, so if it came first, the ballot would seem to end for no reason.
     pub(super) fn deliver_too_late(&mut self, from: NodeId, to: &[NodeId]) -> Result<String, Error> {
         let own = to.contains(&from).then_some(from);
         self.deliver_each(from, Kind::Accept, to.iter().copied().filter(|to| *to != from).chain(own))
@@ -144,7 +146,8 @@ impl<'a, N: Nodes> Schedule<'a, N> {
     fn close_gates(&mut self) -> Result<(), Error> {
         self.renewed = Instant::now();
         for &from in &self.acceptors.up {
-            // A learner polls its peers on a timer, and would learn the chosen value at a random moment.
+            // Hold Learn messages too. A learner polls its peers on a timer, and would otherwise learn the chosen value
+            // at a random moment.
             let kinds = [Kind::Learn, Kind::Prepare, Kind::Accept, Kind::Commit];
             for kind in if self.proposers.contains(&from) { &kinds } else { &kinds[..1] } {
                 for to in self.acceptors.all.iter().filter(|to| **to != from || *kind == Kind::Accept) {
@@ -155,7 +158,8 @@ impl<'a, N: Nodes> Schedule<'a, N> {
         Ok(())
     }
 
-    /// Marks in a proposer's trace that it acts next, for other readers of the traces.
+    /// Writes a mark into a proposer's trace to record that this proposer acts next. Other readers of the traces use
+    /// the marks to order the race's events.
     fn give_turn(&mut self, node: NodeId) -> Result<(), Error> {
         if self.acting.replace(node) != Some(node) {
             self.turn.number += 1;
@@ -167,18 +171,19 @@ impl<'a, N: Nodes> Schedule<'a, N> {
     fn deliver_each(&mut self, from: NodeId, kind: Kind, to: impl Iterator<Item = NodeId>) -> Result<String, Error> {
         if self.renewed.elapsed() > RENEWAL {
             self.close_gates()?;
-            // The nodes keep only their last events.
+            // Read the traces now, because a node keeps only its most recent events.
             self.acceptors.up.iter().try_for_each(|&node| self.read(node))?;
         }
         let mut ballot = None;
         for to in to {
             ballot = self.deliver_one(from, kind, to)?.about.ballot;
         }
-        // The only node of a cluster sends no Prepare.
+        // In a single-node cluster the proposer sends no Prepare, so no message reveals its ballot. Assume round 1.
         Ok(ballot.unwrap_or_else(|| format!("1.{from}")))
     }
 
-    /// Returns the response event, or the loss event if the receiver is down.
+    /// Delivers one held message. Returns the trace event of the response, or the event of the message's loss if the
+    /// receiver is down.
     fn deliver_one(&mut self, from: NodeId, kind: Kind, to: NodeId) -> Result<Event, Error> {
         self.give_turn(from)?;
         let name = kind.name();
@@ -192,7 +197,8 @@ impl<'a, N: Nodes> Schedule<'a, N> {
             self.read(from)?;
             return self.wait_for(to, &what, |event| event.is(TraceKind::Send, "Committed"));
         }
-        // Skip the unread events in which the node received messages as an acceptor.
+        // Ignore the sender's events until it has released this message. Earlier unread events come from its role as an
+        // acceptor.
         let mut has_left = to == from;
         let end = self.wait_for(from, &what, |event| {
             has_left |= event.kind == TraceKind::Release;
@@ -231,7 +237,7 @@ impl<'a, N: Nodes> Schedule<'a, N> {
 
     /// Reads the events of a node, including all effects of the messages that it has received.
     fn read_all(&mut self, node: NodeId) -> Result<(), Error> {
-        // A barrier: the driver responds only after it has carried out its earlier steps.
+        // The `status` call acts as a barrier: the driver responds only after it has carried out all earlier steps.
         let _: IgnoredAny = self.call(node, "status", &(Instance::default(),))?;
         self.read(node)
     }
@@ -264,7 +270,7 @@ impl<'a, N: Nodes> Schedule<'a, N> {
 
 impl<N: Nodes> Drop for Schedule<'_, N> {
     fn drop(&mut self) {
-        // A node that does not respond has no gates, or they will expire.
+        // Errors are ignored. A node that does not respond is either down and has no gates, or its gates will expire.
         for &node in &self.acceptors.up {
             _ = self.call::<IgnoredAny>(node, "lab.gate.clear", &());
         }

@@ -17,7 +17,8 @@ const SUSHI: &str = "Bob: sushi?";
 const FORWARDS: &str = "A follower forwards each write to the leader.";
 const AT_ONCE: &str = "The node applies it at once, and then sends it to the others.";
 
-/// Deletes the visible posts of earlier scenarios, and no others. A deletion may bring an older one into view.
+/// Deletes the visible posts that earlier scenarios created, and keeps all other posts. Only the newest posts are
+/// visible, so a deletion may reveal an older post.
 pub(super) fn clear(run: &Run<'_>) -> Result<(), Error> {
     let board = if run.topic == Topic::Eventual { Topic::Eventual } else { Topic::Board };
     run.lab.poll("earlier posts to be deleted", || {
@@ -124,7 +125,7 @@ pub(super) fn replicated_conflict(run: &mut Run<'_>) -> Result<(), Error> {
     narrate_end(run, "All nodes apply both writes in the same order.")
 }
 
-/// Delays Ann's write on its way to the leader until Bob's is applied. Returns whether hers succeeds.
+/// Delays Ann's write on its way to the leader until Bob's write is applied. Returns whether Ann's write succeeds.
 fn reorder_edits(run: &mut Run<'_>, leader: NodeId, [ann, bob]: [Edit; 2]) -> Result<bool, Error> {
     let lab = run.lab.clone();
     lab.hold("log.forward", ann.node, &lab.members)?;
@@ -191,10 +192,10 @@ pub(super) fn eventual_conflict(run: &mut Run<'_>) -> Result<(), Error> {
     narrate_end(run, "A delete beats every change. Ann's change was confirmed, and is lost.")
 }
 
-/// Makes two edits before either node knows of the other's, and then lets them spread.
+/// Makes two edits at different nodes before either node learns of the other edit. Then lets both edits replicate.
 fn edit_concurrently(run: &mut Run<'_>, edits: [Edit; 2]) -> Result<(), Error> {
     let (lab, authors) = (run.lab.clone(), edits.each_ref().map(|edit| edit.node));
-    // Anti-entropy would fetch the edits.
+    // Hold the anti-entropy messages too, or the nodes would fetch each other's edits too early.
     lab.members.iter().try_for_each(|&node| lab.hold("eventual.ask", node, &authors))?;
     for edit in &edits {
         lab.hold("eventual.spread", edit.node, &lab.members)?;

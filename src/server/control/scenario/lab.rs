@@ -116,7 +116,8 @@ impl<'a> Lab<'a> {
         self.poll(what, || Ok(Some(self.states()?).filter(&holds)))
     }
 
-    /// Like [`Self::wait`], for a condition that an unplanned election can prevent.
+    /// Like [`Self::wait`], with a short timeout. Use it for a condition that may never hold if an unplanned election
+    /// occurs.
     pub(super) fn wait_briefly(&self, holds: impl Fn(&Cluster) -> bool) -> Result<Cluster, Error> {
         let began = Instant::now();
         self.wait("the nodes", |cluster| holds(cluster) || began.elapsed() > BRIEF_TIMEOUT)

@@ -21,7 +21,8 @@ pub(super) fn failover(run: &mut Run<'_>) -> Result<(), Error> {
     let witness = followers[0];
     run.lab.hold("log.accept", leader, &followers[1..])?;
     if followers.len() == 2 {
-        // Two of three are a majority, so the leader must not receive the acknowledgement.
+        // In a three-node cluster, the leader and this follower would form a majority. Cut the link, so that the leader
+        // gets no acknowledgement and cannot commit.
         run.lab.cut(witness, leader)?;
     }
     let write = narrate_append(run, leader, "milk", &format!("Only the message to {witness} will arrive in time."))?;
@@ -66,7 +67,7 @@ pub(super) fn catch_up(run: &mut Run<'_>) -> Result<(), Error> {
     narrate_end(run, "The same entries in the same order give the same file.")
 }
 
-/// Starts with an empty file. Returns the leader and the followers.
+/// Prepares a log scenario with an empty file. Returns the leader and the followers.
 fn begin(run: &mut Run<'_>) -> Result<(NodeId, Vec<NodeId>), Error> {
     let (leader, followers) = run.prepare()?;
     run.lab.try_write(leader, &Write::new("files.delete", json!([NAME])))?;

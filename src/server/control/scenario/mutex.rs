@@ -54,7 +54,7 @@ pub(super) fn crash(run: &mut Run<'_>) -> Result<(), Error> {
     free_lock(run)
 }
 
-/// Starts with a free lock. Returns the followers.
+/// Prepares a lock scenario in which the lock is free. Returns the followers.
 fn begin(run: &mut Run<'_>) -> Result<Vec<NodeId>, Error> {
     let (leader, followers) = run.prepare()?;
     free_lock(run)?;
@@ -63,7 +63,7 @@ fn begin(run: &mut Run<'_>) -> Result<Vec<NodeId>, Error> {
     Ok(followers)
 }
 
-/// Releases the lock for all its clients, outside the recording.
+/// Releases the lock on behalf of all its clients. These calls are not part of the recorded scenario.
 fn free_lock(run: &Run<'_>) -> Result<(), Error> {
     run.lab.poll(&format!("the lock '{NAME}' to be free"), || {
         let settled = run.converge()?;

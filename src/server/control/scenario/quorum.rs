@@ -1,4 +1,5 @@
-//! Scenarios of the quorum register: a write reaches the lowest nodes, and a read the highest.
+//! Scenarios of the quorum register. A write reaches the nodes with the lowest IDs, and a read queries those with the
+//! highest IDs.
 
 use std::collections::BTreeSet;
 
@@ -59,7 +60,7 @@ fn write_and_read(run: &mut Run<'_>, [writer, reader]: [NodeId; 2], read: usize,
     let response = lab.rpc(reader, "register.read", json!([NAME]))?;
     let value = response["value"].as_str().unwrap_or_default();
     if value == "new" {
-        // The read has written the value back.
+        // The read writes the newest value back to its quorum. Wait until the nodes' states show that.
         lab.wait_briefly(|cluster| cluster.values().is_sorted_by(|one, next| one.register == next.register))?;
     }
     run.collect()?;

@@ -38,7 +38,7 @@ pub(super) struct Run<'a> {
 }
 
 impl<'a> Run<'a> {
-    /// Checks the lab, and changes nothing.
+    /// Creates a run after checking that the lab is suitable. Does not change the lab.
     pub(super) fn new(
         nodes: &'a impl Nodes,
         topic: Topic,
@@ -61,8 +61,8 @@ impl<'a> Run<'a> {
         Ok(Self { lab, topic, page_node, setting, events, notices, cursors, began: Instant::now() })
     }
 
-    /// Ends all faults, starts all nodes, and selects the topic's election. Returns the leader, which can be crashed unless the
-    /// topic is Bully, and the other nodes.
+    /// Clears all faults, starts all nodes, and selects the election algorithm for the topic. Returns the leader and
+    /// the other nodes. Except in the Bully topic, the leader is a node that the scenario may crash.
     pub(super) fn prepare(&mut self) -> Result<(NodeId, Vec<NodeId>), Error> {
         control::end_faults(&self.lab)?;
         let before = self.lab.states()?;
@@ -106,7 +106,8 @@ impl<'a> Run<'a> {
             let leader = leader.filter(|(_, leader)| {
                 cluster.values().all(|state| match self.topic {
                     Topic::Eventual => state.eventual == leader.eventual,
-                    // Registers are repaired only by reads and writes.
+                    // Registers do not converge by themselves, since only reads and writes repair them. So there is
+                    // nothing to wait for.
                     Topic::Quorum => true,
                     _ => {
                         let is_applied = state.entries.iter().all(|entry| entry.progress == Progress::Applied);
@@ -182,7 +183,7 @@ impl<'a> Run<'a> {
         self.collect()?;
         self.events.push(Event { kind: Kind::Start, ..self.caption(Some(node), "started", what, why) });
         control::start(&self.lab, node)?;
-        // The caption replaces the node's own first event.
+        // Skip the restarted node's first trace event, because the caption already reports the start.
         self.cursors.insert(node, 1);
         Ok(())
     }

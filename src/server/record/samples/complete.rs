@@ -18,14 +18,16 @@ macro_rules! kinds {
         fn kind(message: &Message) -> &'static str {
             match message {
                 $($kind => stringify!($kind),)+
-                // Each registered protocol checks its own messages, in its own directory.
+                // Messages of registered protocols need no sample here. Each such protocol tests its messages in its
+                // own directory.
                 Message::Registered(_) => "a message of the registry's protocols",
             }
         }
     };
 }
 
-// A message that is missing here does not compile. Add it, and then its sample.
+// This list must name every kind of message, or it does not compile. After adding a new kind here, add a sample for it
+// too.
 kinds! {
     Message::Paxos(Paxos::Prepare { .. }),
     Message::Paxos(Paxos::Promise { .. }),
@@ -133,7 +135,8 @@ kinds! {
 #[test]
 fn every_message_has_a_sample() {
     let responses = paxos_responses().into_iter().map(|(_, response)| response);
-    // `Elsewhere` is never sent: it is derived from a response of a later generation.
+    // `Elsewhere` has no sample because it is never sent. A node derives it from a response that reports a later
+    // generation.
     let all = paxos().into_iter().chain(responses).chain(others()).chain([Message::Elsewhere]);
     let known: BTreeSet<&str> = all.map(|message| kind(&message)).collect();
     let missing: Vec<&&str> = KINDS.iter().filter(|kind| !known.contains(*kind)).collect();

@@ -197,7 +197,7 @@ pub fn make_cluster_secret(path: &Path, tell: impl FnOnce() -> io::Result<()>) -
     let written = file.write_all(format!("{secret}\n").as_bytes()).and_then(|()| file.sync_all()).map_err(io);
     let reported = written.and_then(|()| tell().map_err(AccessError::Untold));
     if reported.is_err() {
-        // The operator does not know of the file, so it must not stay.
+        // Remove the file, because the operator does not know that it exists.
         _ = fs::remove_file(path);
     }
     reported
@@ -220,9 +220,11 @@ pub(super) fn read_entries(path: &Path) -> Result<Entries, AccessError> {
     Ok(entries)
 }
 
-/// A file that is replaced as a whole: the new content is written to a temporary file beside it, which is then renamed.
-/// If `path` is a symbolic link, the file behind it is replaced, and keeps its mode, owner and group. Until this value
-/// is dropped, it locks out other writers that use this type, so that no change is lost.
+/// A file that is replaced atomically: the new content is written to a temporary file in the same directory, which is
+/// then renamed. If `path` is a symbolic link, its target is replaced. The file keeps its mode, owner and group.
+///
+/// This value holds a lock until it is dropped, so concurrent writers that use this type cannot lose each other's
+/// changes.
 struct AtomicFile {
     path: PathBuf,
     target: PathBuf,
@@ -244,7 +246,8 @@ impl AtomicFile {
             Ok(lock) => Some(lock),
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(io(error)),
             Err(error) => {
-                // Some file systems have no locks, and some directories can be written but not read.
+                // Continue without the lock. Some file systems do not support locks, and some directories are writable
+                // but cannot be opened for reading.
                 synod_base::warn!("cannot lock {} against concurrent writers: {error}", directory.display());
                 None
             }
@@ -261,10 +264,11 @@ impl AtomicFile {
         name.push(format!(".new-{}", std::process::id()));
         let temporary = self.target.with_file_name(name);
         let replaced = self.write(&temporary, &text).and_then(|()| {
-            // Call `tell` before the new file takes effect, since it can fail.
+            // Call `tell` before the rename, so that the old file stays in effect if `tell` fails.
             tell().map_err(AccessError::Untold)?;
             match fs::rename(&temporary, &self.target) {
-                // A file that is a mount point of its own, as in containers, can only be written in place.
+                // A rename cannot replace a file that is itself a mount point, as is common in containers. Overwrite
+                // such a file in place.
                 Err(error) if error.kind() == io::ErrorKind::ResourceBusy => {
                     fs::copy(&temporary, &self.target).and_then(|_| fs::remove_file(&temporary)).map_err(io)
                 }

@@ -36,8 +36,8 @@ use super::{Denied, Secret};
 const MAX_WAITING: usize = 64;
 /// The maximum number of calls that share one hash computation.
 const MAX_SHARING: usize = 64;
-/// The number of wrong secrets after which an address is throttled. Many programs may share an address, and each may
-/// hold an old secret.
+/// The number of wrong secrets after which an address is throttled. The limit is generous, because many programs may
+/// share an address, and each of them may still use an outdated secret.
 const FREE_GUESSES: u32 = 32;
 const MIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
@@ -75,16 +75,17 @@ pub(super) struct Hashing {
 
 #[derive(Default)]
 struct Queue {
-    /// The first is being verified. The others wait in arrival order.
+    /// The queued attempts. The first one is being verified, and the others wait in arrival order.
     attempts: VecDeque<Arc<Attempt>>,
     failures: FailedLogins,
 }
 
 impl Queue {
-    /// Queues an attempt. If the queue is full, evicts one whose address has sent more wrong secrets.
+    /// Queues an attempt. If the queue is full, evicts an attempt from an address that has sent more wrong secrets.
     ///
     /// # Errors
-    /// The queue is full, or the address already holds as many slots as are free, which limits it to half of them.
+    /// The queue is full, or the address already holds as many slots as remain free. The second rule limits one address
+    /// to half of the queue.
     fn add(&mut self, attempt: &Arc<Attempt>) -> Result<(), Denied> {
         let wrong = self.failures.count(attempt.from);
         let is_ahead = |other: &&Arc<Attempt>| self.failures.count(other.from) <= wrong;
@@ -104,7 +105,8 @@ impl Queue {
         Ok(())
     }
 
-    /// Removes the first attempt, and moves the one with the fewest failures to the front.
+    /// Removes the finished attempt from the front. The waiting attempt whose address has sent the fewest wrong secrets
+    /// goes next.
     fn advance(&mut self) {
         self.attempts.pop_front();
         let waiting = self.attempts.iter().enumerate();
@@ -131,8 +133,8 @@ impl fmt::Debug for Hashing {
 }
 
 impl Hashing {
-    /// Checks a secret with `verify`, which runs once this attempt is first in the queue, and gets the Argon2 buffer.
-    /// It does not run if the caller shares another's computation, or is refused.
+    /// Checks a secret by calling `verify` with the Argon2 buffer, once this attempt is first in the queue. `verify` is
+    /// not called if the attempt is refused, or if it shares the result of an identical attempt.
     pub(super) fn check(
         &self,
         from: IpAddr,
@@ -171,7 +173,8 @@ impl Hashing {
         let mut queue = self.queue.lock();
         queue.failures.admit(from, Instant::now())?;
         if let Some(same) = queue.attempts.iter().find(|attempt| attempt.has_credentials(name, secret)) {
-            // The queue and each caller hold one reference.
+            // The reference count shows how many callers share the attempt: the queue holds one reference, and each
+            // caller holds one.
             if Arc::strong_count(same) > MAX_SHARING {
                 return Err(Denied::Busy);
             }
@@ -186,7 +189,7 @@ impl Hashing {
         let (name, secret) = (name.to_owned(), Secret(secret.to_owned()));
         let attempt = Arc::new(Attempt { from, name, secret, verdict: OnceLock::new() });
         queue.add(&attempt)?;
-        // Wakes an attempt that this one has evicted.
+        // Adding this attempt may have evicted another. Wake the waiters, so that the evicted one returns.
         self.next.notify_all();
         while !queue.attempts.front().is_some_and(|first| Arc::ptr_eq(first, &attempt)) {
             if let Some(&verdict) = attempt.verdict.get() {
@@ -194,7 +197,8 @@ impl Hashing {
             }
             self.next.wait(&mut queue);
         }
-        // Others from this address may have guessed wrong meanwhile.
+        // Check the throttle again, because other clients at this address may have sent wrong secrets while this
+        // attempt waited.
         let admitted = queue.failures.admit(from, Instant::now());
         drop(queue);
         let turn = Turn { hashing: self, attempt: &attempt };
@@ -286,7 +290,8 @@ impl FailedLogins {
         guesses.last = now;
     }
 
-    /// Removes the expired addresses, or else the oldest of those with the fewest wrong secrets.
+    /// Frees space in the table by removing the expired addresses. If none has expired, removes the address with the
+    /// fewest wrong secrets, choosing the oldest in a tie.
     fn evict(&mut self, now: Instant) {
         self.0.retain(|_, guesses| !guesses.is_expired(now));
         if self.0.len() >= MAX_ADDRESSES {
@@ -298,7 +303,8 @@ impl FailedLogins {
     }
 }
 
-/// The key for throttling: an IPv4 address, or an IPv6 /64 network, since a host can take any address in it.
+/// The key by which an address is throttled. An IPv4 address is its own key. An IPv6 address is reduced to its /64
+/// network, because a host can use any address in that network.
 fn network_of(address: IpAddr) -> IpAddr {
     const HOST_BITS: u32 = 64;
     match address.to_canonical() {

@@ -14,7 +14,7 @@ pub(in crate::rpc) struct Permit {
 }
 
 impl Permit {
-    /// `None` if no reload can affect the caller.
+    /// Creates a permit for a call. Returns `None` if no reload of the credentials can affect the caller.
     pub(in crate::rpc) fn new<'a>(
         caller: &Principal,
         role: Role,
@@ -38,7 +38,8 @@ impl Permit {
             Role::Reader => {
                 Err(FORBIDDEN.fault("forbidden: your access was revoked during the call; nothing was read"))
             }
-            // Fault 115 is definite, and a write may have been applied.
+            // Fault 115 promises that the call had no effect. A write may already have been applied, so it needs an
+            // indefinite fault instead.
             _ => {
                 Err(UNKNOWN.fault("outcome unknown: your access was revoked during the call; it may have been applied"))
             }

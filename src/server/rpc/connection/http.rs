@@ -14,7 +14,7 @@ pub(super) fn request_head(address: &str, authorization: Option<&str>) -> String
     format!("POST /RPC2 HTTP/1.1\r\nHost: {address}\r\nContent-Type: text/xml\r\n{authorization}Content-Length: ")
 }
 
-/// A whole request.
+/// Builds a complete request from the shared head and a body.
 pub(super) fn request(head: &str, body: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(head.len() + 16 + body.len());
     bytes.extend_from_slice(head.as_bytes());
@@ -75,7 +75,8 @@ impl ResponseReader {
                 }
             }
             if !self.bytes.is_empty() {
-                // A peer that sends single bytes must not hold the connection longer than one that sends nothing.
+                // Check the timeout after every partial read, so that a peer cannot evade it by sending one byte at a
+                // time.
                 check_timeout().map_err(ReadError::Broken)?;
             }
             let read = match stream.read(&mut self.chunk) {
@@ -106,7 +107,7 @@ mod tests {
         let mut reader = ResponseReader::new();
         let mut all = Vec::new();
         loop {
-            // One byte at a time: a response may be split anywhere.
+            // Feed the reader one byte at a time, because the network may split a response at any point.
             let next = reader.next(OneByOne(&mut bytes), || Ok(()));
             let is_last = next.is_err();
             all.push(next.map(|response| (response.body, response.is_last)));

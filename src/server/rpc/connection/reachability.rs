@@ -25,7 +25,7 @@ pub(in crate::rpc) struct Reachability {
     timing: Mutex<Timing>,
 }
 
-/// A peer whose last response is older has no influence on timeouts.
+/// If a peer's last response is older than this, its round-trip time is ignored when timeouts are computed.
 const STALE: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
@@ -79,7 +79,8 @@ impl Reachability {
         self.timing.lock().delay = delay;
     }
 
-    /// The typical round trip of recent calls, with the peer's sync; `None` if the peer has not responded lately.
+    /// The typical round-trip time of recent calls, including the peer's disk sync. `None` if the peer has not
+    /// responded recently.
     pub(in crate::rpc) fn round_trip(&self) -> Option<Duration> {
         let timing = self.timing.lock();
         timing.last.filter(|last| clock::since(*last) < STALE).map(|_| timing.round_trips.typical() + timing.delay)

@@ -9,17 +9,17 @@ use super::http::ReadError;
 use super::{PeerConnection, Thread, forbids_retry};
 use crate::rpc::client::CallError;
 
-/// The network's end of a connection to a peer.
+/// The simulator's handle to a node's connection to one peer.
 #[derive(Clone)]
 pub struct Link(Arc<PeerConnection>);
 
-/// A request to a peer. The link sends no other until it gets a response or an error.
+/// A request to a peer. The link sends no further request until this one gets a response or fails.
 pub struct PeerRequest {
     /// The link on which it is pending.
     pub link: Link,
     /// The XML-RPC call.
     pub body: Vec<u8>,
-    /// Whether it has a message that must not arrive twice.
+    /// Whether the request contains a message that must not be delivered twice.
     pub is_sent_once: bool,
 }
 

@@ -18,8 +18,9 @@ const READ_TIMEOUT: Duration = Duration::from_millis(500);
 pub(super) struct Stream {
     socket: TcpStream,
     session: Option<Session>,
-    /// The `Host` of requests. Without TLS it is the IP address, because a node that is being added does not know yet by which
-    /// name the members call it. With TLS, its certificate has that name.
+    /// The value of the `Host` header in requests. With TLS it is the peer's name, which the peer's certificate
+    /// contains. Without TLS it is the IP address, because a joining peer does not yet know the name under which the
+    /// members address it.
     pub(super) host: String,
 }
 
@@ -83,7 +84,8 @@ impl Read for &Stream {
     }
 }
 
-/// Blocking I/O on a non-blocking socket. A read ends once `gives_up` holds, a write after [`PEER_TIMEOUT`].
+/// Emulates blocking I/O on a non-blocking socket. A read stops waiting when `gives_up` returns `true`. A write stops
+/// waiting after [`PEER_TIMEOUT`].
 struct Blocking<'a> {
     socket: &'a TcpStream,
     gives_up: &'a dyn Fn() -> bool,
@@ -121,7 +123,7 @@ mod tests {
     fn a_send_to_a_peer_that_does_not_read_returns_and_completes_later() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let stream = Arc::new(Stream::connect(&listener.local_addr().unwrap()).unwrap());
-        // More than the buffers of both ends hold.
+        // This exceeds the combined socket buffers of the sender and the receiver.
         const BYTES: usize = 64 << 20;
         stream.send(vec![0; BYTES]);
         drop(stream);

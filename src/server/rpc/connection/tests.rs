@@ -103,7 +103,8 @@ impl Peer {
         Self(stream)
     }
 
-    /// Reads the next call, and returns its methods, the outermost first; returns nothing if the connection ends.
+    /// Reads the next call and returns its method names, with an enclosing `system.multicall` first. Returns an empty
+    /// list if the connection ends.
     fn receive(&mut self) -> Vec<String> {
         let mut bytes = Vec::new();
         let mut byte = [0];
@@ -209,7 +210,7 @@ fn peer_crash_is_detected_immediately() {
     peer.receive();
     peer.respond(&promise());
     fixture.assert_arrivals(1);
-    // No request is in flight, and no message follows.
+    // The peer crashes while the connection is idle, so the node must notice without sending a message.
     drop((listener, peer));
     assert!(matches!(fixture.next(), Input::Disconnected(peer) if peer == node(8001)));
 }

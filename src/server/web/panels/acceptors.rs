@@ -68,7 +68,8 @@ pub(in crate::web) fn table(rows: Markup) -> Markup {
     }
 }
 
-/// One acceptor's columns. `running` is the ballot that it proposes, and `chosen` the one that a majority accepted.
+/// Renders the table cells of one acceptor. `running` is the ballot that the node is proposing, and `chosen` is the
+/// ballot that a majority has accepted.
 pub(in crate::web) fn columns(cells: &Cells, running: Option<Ballot>, chosen: Option<&str>) -> Markup {
     let number = |text: &Option<String>| ballot(text.as_deref().unwrap_or("none"));
     let value = |text: &Option<String>| short(text.as_deref().unwrap_or("none"));

@@ -96,7 +96,8 @@ fn item(board: &str, path: &str, post: &Post<'_>, token: &str) -> Markup {
     };
     let fields = html! {
         label class="sr" for=(key) { "Text of post " (id) }
-        // Browsers drop the first newline in a `textarea`.
+        // Start with an extra newline. Browsers drop the first newline in a `textarea`, which would otherwise alter a
+        // post that begins with one.
         textarea id=(key) name="entry" rows="2" { "\n" (text) }
         div class="buttons" {
             button name="delete" value="0" { "Save" }

@@ -113,7 +113,8 @@ fn summary(view: &View) -> Markup {
     }
 }
 
-/// The number of nodes that the leader reaches, itself included. Without a known leader, this node's number.
+/// The number of nodes that the leader reaches, including itself. If no leader is known, the number that this node
+/// reaches.
 fn connected_count(view: &View, leader: Option<NodeId>) -> usize {
     let center = leader.unwrap_or(view.here.node);
     let log_of = |status: Option<&Status>| status.and_then(|status| status.log.as_ref()).map(|log| log.hears.len() + 1);

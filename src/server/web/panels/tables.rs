@@ -17,7 +17,7 @@ pub(super) fn locks(view: &View) -> Markup {
     let columns = ["Lock", "Mode", "Owner", "Token", "Held for", "Time left", "Waiting"];
     let rows = html! {
         @for (at, lock) in locks.iter().enumerate().take(ROWS_SHOWN) {
-            // A lock may have several holders, or none yet.
+            // A lock has one row per holder, so its name may repeat. It may also have no holder yet.
             @let is_repeated = locks[..at].last().is_some_and(|previous| previous.name == lock.name);
             @let key = if is_repeated { format!("{} {}", lock.name, lock.token) } else { lock.name.clone() };
             @let left = lock.session.map_or_else(|| seconds(lock.expires_in_ms), |id| format!("with session {id}"));
@@ -71,7 +71,7 @@ pub(super) fn changes(view: &View) -> Markup {
     let rows = html! {
         @for (at, change) in changes.iter().rev().take(ROWS_SHOWN).enumerate() {
             @let value = change.value.as_ref().map_or_else(|| "(deleted)".to_owned(), |value| short(&shown(value)));
-            // A transaction may change one key twice.
+            // A transaction may change one key twice, so each row key includes an index to stay unique.
             @let index = changes.iter().rev().take(at).filter(|later| later.counter == change.counter).count();
             @let key = format!("{} {index}", change.counter);
             (row(&key, &change.counter, &[&short(&change.key), &value, &change.version]))
@@ -123,8 +123,9 @@ fn replica(view: &View, table: Markup) -> Markup {
     html! { (staleness(view)) (table) }
 }
 
-/// Warns if this node's copy of replicated data may be stale. The outer element is always present, so that the script
-/// keeps the elements after it, with any typed text.
+/// Renders a warning if this node's copy of replicated data may be stale. The outer element is rendered even without a
+/// warning. Otherwise the page's script would replace the elements that follow it, and lose any text that the user has
+/// typed there.
 pub(super) fn staleness(view: &View) -> Markup {
     html! {
         div {
@@ -178,7 +179,7 @@ fn waiting(lock: &LockRow) -> String {
     if lock.queue.is_empty() { "none".to_owned() } else { short(&lock.queue.join(", ")) }
 }
 
-/// A row of a table. The script recognises it by `key` when the table changes.
+/// Renders a table row. The page's script uses `key` to match the row with its previous version when the table changes.
 pub(super) fn row(key: &dyn Display, name: &dyn Display, cells: &[&dyn Display]) -> Markup {
     html! {
         tr data-key=(key) {

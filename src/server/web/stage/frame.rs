@@ -18,7 +18,7 @@ use super::super::view::View;
 use super::topic;
 use super::tracer::Topic;
 
-/// In a larger cluster, healthy links are not drawn.
+/// The largest cluster size for which healthy links are drawn.
 const MAX_MESH: usize = 9;
 
 /// The frame of the acceptors' live state.
@@ -73,7 +73,7 @@ fn live_frame(
         (_, 0, Some(invitation)) => invitation.to_owned(),
         (_, down, _) => format!("{} of {} nodes are up", nodes.len() - down, nodes.len()),
     };
-    // One line between two sides of a partition stands for all links between them.
+    // Draw a single line between two sides of a partition, instead of one line per cut link.
     let mut wires = Vec::new();
     for side in &xray.sides {
         let pairs = side.nodes.iter().flat_map(|&from| side.nodes.iter().map(move |&to| (from, to)));
@@ -123,8 +123,8 @@ pub(in crate::web) fn cells_now(view: &View, node: NodeId) -> Cells {
     }
 }
 
-/// The cluster after one of the steps, and the question to ask before it. `row` is the same step in the diagram, and
-/// `wanted` has the value that each proposer has been asked for by then.
+/// Renders the cluster after one step, and the quiz question to ask before that step. `row` is the step's row in the
+/// diagram. `wanted` holds the value that each proposer's client has proposed so far.
 pub(super) fn draw_step(
     steps: &[Step],
     moments: &[Moment],

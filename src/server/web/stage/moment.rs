@@ -1,4 +1,5 @@
-//! The panels under the stage at one step of a replay. They use the same [`Step`] as its frame, so the two agree.
+//! Renders the panels under the stage for one step of a replay. The panels and the stage's frame are built from the
+//! same [`Step`], so they always agree.
 
 use std::collections::BTreeSet;
 
@@ -62,7 +63,7 @@ fn verdict(step: &Step) -> Markup {
     }
 }
 
-/// Which nodes hold each ballot as their promise, and as their accepted proposal.
+/// Shows, for each ballot, which nodes have promised it and which nodes have accepted it.
 fn votes(step: &Step) -> Markup {
     let ballots = step.nodes.iter().flat_map(|cells| [&cells.promised, &cells.accepted_ballot]).flatten();
     let ballots: BTreeSet<(usize, &String)> = ballots.map(|number| (number.len(), number)).collect();

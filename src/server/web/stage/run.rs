@@ -19,7 +19,7 @@ use super::tracer::{Topic, Tracer};
 use super::{frame, moment};
 use crate::control::race::trace_in;
 
-/// The maximum age of the events. All open stages share them.
+/// How long fetched events are reused before the nodes are polled again. All open stage pages share the fetched events.
 const MAX_AGE: Duration = Duration::from_millis(250);
 /// The maximum number of steps in a run; a longer one is truncated at its start.
 const MAX_STEPS: usize = 200;
@@ -37,9 +37,9 @@ pub(in crate::web) struct Runs {
 
 /// One operation, ready to be shown.
 pub(in crate::web) struct Run {
-    /// Stable for the duration of the operation.
+    /// Identifies the operation. It stays the same while the operation gains events.
     id: String,
-    /// Changes with every event of the operation.
+    /// Identifies the current content of the run. It changes whenever the operation gains an event.
     pub(in crate::web) version: String,
     /// Whether a client still waits for its response.
     is_open: bool,
@@ -103,14 +103,15 @@ impl Runs {
         }
         trace.events = start.map(|at| events_from(&trace.events, at)).unwrap_or_default();
         let first = trace.events.iter().find(|event| !event.clock.is_empty());
-        // The apparent order of two proposers may change between polls, but the ID of their race does not.
+        // Identify a race by its ID instead of by its first event, because the apparent order of two proposers may
+        // change between polls.
         let race =
             trace.events.iter().filter(|event| is_race_mark(event)).filter_map(|mark| mark.about.note.clone()).min();
         let is_race = race.is_some();
         let id = race.map_or_else(|| fingerprint(first.map(|event| (event.node, &event.clock))), fingerprint);
         end_before_faults(&mut trace.events);
         arrange_race(&mut trace);
-        // Leave out the events' times, which are estimates.
+        // Exclude the events' times from the version, because they are estimates that change between polls.
         let events = Vec::from_iter(trace.events.iter().map(|event| (event.node, event.kind, &event.clock)));
         let version = fingerprint((&id, &trace.header.nodes, events));
         self.cached(&trace, topic, id, version, is_race)
@@ -151,7 +152,8 @@ impl Run {
         Self { id, version, is_open, picture, frames, steps, moments, topic, ending }
     }
 
-    /// The diagram with one step marked, the same as text, and the frames as templates for the script.
+    /// Renders the diagram with one step marked, the same diagram as plain text, and the frames as templates for the
+    /// page's script.
     pub(in crate::web) fn draw(&self, marked: Option<usize>) -> Markup {
         html! {
             div id="run" data-id=(self.id) data-version=(self.version) data-open=(self.is_open) {
@@ -188,7 +190,7 @@ impl Run {
     }
 }
 
-/// In a race, the proposers are called A and B, as on its button.
+/// Renders the summary of the outcome. In a race, the summary calls the proposers A and B, as the race's button does.
 fn ending(outcome: &Outcome, is_race: bool) -> Markup {
     let name = |node: u32| match outcome.proposers.iter().position(|proposer| *proposer == node) {
         Some(at @ (0 | 1)) if is_race => ["A", "B"][at].to_owned(),
@@ -216,11 +218,12 @@ fn fingerprint(value: impl Hash) -> String {
     format!("{:016x}", hasher.finish())
 }
 
-/// If the trace begins with a race, puts that into the order in which the shell shows it. Later proposals follow it.
+/// If the trace begins with a race, reorders the race's events as the shell shows them. The events of later proposals
+/// stay after the race.
 fn arrange_race(trace: &mut Trace) {
     let all = trace.events.len();
     let proposals: Vec<usize> = (0..all).filter(|&at| is_proposal(&trace.events[at])).collect();
-    // A race has one or two proposals.
+    // A race has one or two proposals, so try both possible ends, the longer first.
     for end in [2, 1].map(|count| proposals.get(count).copied().unwrap_or(all)) {
         if let Some(mut race) = trace_in(&Trace { header: trace.header.clone(), events: trace.events[..end].to_vec() })
         {
@@ -256,7 +259,7 @@ fn keep_instance(events: &mut Vec<Event>, instance: Option<&Instance>) {
     let instance = instance.map(ToString::to_string).or_else(last);
     let has_races = instance.as_deref() == Some(Instance::default().as_str());
     events.retain(|event| has_races || !is_race_mark(event));
-    // A response does not name its instance.
+    // A response to a client does not name its instance, so match each response to a pending proposal.
     let mut pending = PendingProposals::default();
     events.retain(|event| (event.about.instance.is_none() || event.about.instance == instance) && pending.track(event));
 }
@@ -291,8 +294,8 @@ fn last_burst(events: &[Event]) -> Option<usize> {
     Some(events[..=last].windows(2).rposition(is_silence).map_or(0, |before| before + 1))
 }
 
-/// The events from `start` on, preceded by each node's last state and by the crashes of the nodes that are down by
-/// then.
+/// Returns the events from `start` on. They are preceded by the context at that point: each node's last state, and a
+/// crash event for each node that is down.
 fn events_from(events: &[Event], start: usize) -> Vec<Event> {
     let (before, after) = events.split_at(start);
     let last_of_each: BTreeMap<_, _> = before.iter().map(|event| (event.node, event)).collect();

@@ -31,7 +31,7 @@ pub(super) fn fill(card: &mut Card<'_>, topic: Topic, now: &Moment, before: &Mom
     let (state, earlier) = (now.states.get(&node), before.states.get(&node).map(|state| state.fields(topic)));
     card.is_acceptor = false;
     card.cells.leads = !matches!(topic, Topic::Eventual | Topic::Quorum) && state.is_some_and(NodeState::leads);
-    // On a narrow screen the fields are listed apart from the node's name.
+    // Repeat the node's name as a field, because a narrow screen lists the fields separately from the card's heading.
     card.fields = vec![Field { name: "node", content: Some(html! { (node) }), is_changed: false }];
     for (at, (name, lines)) in state.cloned().unwrap_or_default().fields(topic).into_iter().enumerate() {
         let is_changed = state.is_some() && earlier.as_ref().is_some_and(|earlier| earlier[at].1 != lines);

@@ -18,7 +18,7 @@ use crate::api::{MAX_EVENTS, Status, TracePage};
 use crate::rpc::client::CallError;
 use crate::rpc::topics::States;
 
-/// The maximum number of events per fetch from a node, and kept per node and topic.
+/// The maximum number of events in one fetch from a node. It is also the number of events kept per node and topic.
 const CAPACITY: usize = 2000;
 /// The time of this node's start, in microseconds. It is not 0 because other nodes may have started earlier.
 const START_US: u64 = 1 << 50;
@@ -30,7 +30,8 @@ pub(in crate::web) enum Topic {
     Paxos,
     /// Elections, the log, the eventual board and the registers.
     Replication,
-    /// The last scenario of another topic; for Bully also a later election.
+    /// The last scenario of a topic other than Paxos. For the Bully topic, this also covers an election after the
+    /// scenario.
     View(topics::Topic),
 }
 
@@ -69,7 +70,8 @@ struct NodeTrace {
     next: u64,
     /// The node's clock at its last response. It goes back when the node restarts.
     uptime_us: u64,
-    /// The node's start time on this node's clock. Network delay only adds to an estimate, so the smallest one is kept.
+    /// The estimated start time of the node, on this node's clock. Network delay can only make an estimate too late, so
+    /// the earliest estimate is kept.
     origin_us: u64,
     /// The incarnation and the boot count, which identify the process.
     process_id: Option<(u64, u64)>,
@@ -107,7 +109,8 @@ impl Tracer {
                 _ => {}
             }
         }
-        // A node that is down misses a restart, which still invalidates its events.
+        // Use the highest generation of any node. A lab restart also invalidates the events of a node that was down and
+        // missed it.
         let generation = self.traces.values().map(|trace| trace.generation).max().unwrap_or_default();
         for node in crashed {
             self.record_crash(node, generation);
@@ -155,18 +158,20 @@ impl Tracer {
             next = if page.events.is_empty() { last } else { page.next };
             rows.extend(page.events);
         }
-        // Production nodes refuse this call.
+        // Fetch the state changes only in a lab, because production nodes refuse the call.
         if let Some(first) = rows.first().filter(|_| nodes.handle.node_info.lab)
             && let Ok(States { changes, .. }) = nodes.call(node, caller, "lab.state", &(first.seq,))
         {
             interleave(&mut rows, &changes, next, uptime_us);
         }
-        // Read after the events, so that no event is of a later generation.
+        // Read the generation after the events, so that no fetched event belongs to a later generation than the one
+        // recorded.
         let generation = status().map(|status| (status.generation, status.restarts, status.resets.unwrap_or(0)))?;
         Ok(Fetched { next, uptime_us, origin_us, process_id, generation, rows })
     }
 
-    /// Records a crash, which the node cannot do itself, just after its last known activity.
+    /// Adds a crash event for a node that has stopped responding, because a crashed node cannot record one. The event
+    /// is placed just after the node's last known activity.
     fn record_crash(&mut self, node: NodeId, generation: Generation) {
         let rows = self.traces.values().flat_map(|trace| trace.rows.values().flatten());
         let received = rows.filter(|row| row.kind == Kind::Receive && row.peer == Some(node.number()));
