@@ -26,7 +26,7 @@ pub use self::local::LocalSocket;
 use self::local::SocketFile;
 use crate::node::NodeError;
 use crate::node::input::Input;
-use crate::node::snapshot_writer::in_threads;
+use crate::node::snapshot_writer::thread_spawner;
 use crate::rpc::access::Access;
 use crate::rpc::client::{Calling, PEER_TIMEOUT};
 use crate::rpc::handle::Handle;
@@ -194,7 +194,7 @@ impl Node {
             store: &|store| Box::new(store),
             transport: &|peers| peers,
             has_sockets: true,
-            spawn: in_threads(id),
+            spawn: thread_spawner(id),
         };
         let (handle, driver) = assemble(settings, format, address, platform)?;
         let inputs = Arc::clone(&handle.inputs);

@@ -475,7 +475,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn denials_carry_retry_after() {
+    fn busy_and_throttled_denials_include_retry_after_header() {
         for (denied, status, retry_after) in [
             (Denied::Unknown, 401, None),
             (Denied::Busy, 503, Some("1")),
@@ -491,7 +491,7 @@ mod tests {
     }
 
     #[test]
-    fn the_401_names_the_scheme_of_this_node() {
+    fn unauthorized_reply_suggests_https_url_only_with_tls() {
         for (is_tls, address) in [(false, " http://NAME:SECRET@"), (true, " https://NAME:SECRET@")] {
             let reply = denial(Denied::Unknown, is_tls, Reply::line);
             assert!(str::from_utf8(&reply.body).unwrap().contains(address), "{address}");

@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn an_event_takes_few_bytes() {
+    fn encoded_send_event_takes_under_90_bytes() {
         let mut buffer = EventBuffer::default();
         let about = Description {
             name: Some(Cow::Borrowed("log.accept")),

@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn ring_evicts_oldest_events_and_readers_resume() {
+    fn full_ring_evicts_oldest_events_and_reads_resume_from_a_cursor() {
         let ring = Ring::new(true);
         let mut clocks = Clocks::new(node(1));
         for _ in 0..CAPACITY + 10 {
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn row_describes_message_and_truncates_value() {
+    fn trace_row_describes_its_message_and_truncates_long_values() {
         let ring = Ring::new(true);
         let (me, stamp) = (node(1), Clocks::new(node(1)).tick());
         let value = Value::new(&format!("<string>{}</string>", "é".repeat(1 << 19)));

@@ -15,7 +15,7 @@ fn path_of(chapter: &Chapter) -> String {
 }
 
 #[test]
-fn every_page_is_a_chapter_that_the_readme_lists() {
+fn every_docs_page_is_a_chapter_and_is_listed_in_the_readme() {
     let pages: BTreeSet<String> = markdown_files().into_iter().filter(|file| file.starts_with("docs/")).collect();
     assert_eq!(pages, CHAPTERS.iter().map(path_of).collect());
     let readme = fs::read_to_string(root().join("README.md")).unwrap();
@@ -38,7 +38,7 @@ fn released_chapter_names_still_resolve() {
 }
 
 #[test]
-fn chapters_use_only_what_every_renderer_supports() {
+fn chapters_use_only_markdown_that_every_renderer_supports() {
     for chapter in CHAPTERS {
         for event in chapter.parse() {
             match event {
@@ -151,7 +151,7 @@ fn each_source_link_names_an_item_of_its_file() {
 }
 
 #[test]
-fn a_call_or_comment_is_not_a_definition() {
+fn source_link_check_ignores_calls_and_comments() {
     let source = "impl Log {\n    // fn old()\n    fn append(&self) { flush() }\n}";
     let items = ["Log::append", "append", "Log::old", "Log::flush", "Bully::append"];
     assert_eq!(items.map(|item| defines(source, item)), [true, true, false, false, false]);
@@ -171,7 +171,7 @@ fn chapters_fit_a_terminal() {
 }
 
 #[test]
-fn a_terminal_shows_blocks_as_text() {
+fn markdown_blocks_render_as_plain_terminal_text() {
     let markdown = "# A *b*\n\nSee `c` in [d e][log].\n\n1. one\n2. two\n   - in it\n\n| `f` | g | h |\n|---|---|---|\n| `i \\| j` | \
                     `k` | l |\n\n```text\n  m\n\nn\n```\n\n[log]: log.md\n";
     let text = terminal::draw(Parser::new_ext(markdown, Options::ENABLE_TABLES));

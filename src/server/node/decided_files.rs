@@ -129,7 +129,7 @@ impl FileWriter {
     }
 
     /// Queues the job of a batch whose records the store has written.
-    pub(crate) fn hand_over(&mut self, mut job: Job) {
+    pub(crate) fn submit(&mut self, mut job: Job) {
         let Some((jobs, _)) = &self.running else { return (job.then)() };
         let next_number = self.shared.archive.as_ref().map_or(0, |archive| archive.last()) + 1;
         let archived = std::mem::replace(&mut self.next_number, next_number)..next_number;
@@ -435,7 +435,7 @@ mod tests {
     /// Submits the tasks as one job, and waits until it is done.
     fn run(writer: &mut FileWriter, tasks: Vec<Task>) {
         let (respond, response) = channel();
-        writer.hand_over(Job { tasks, then: Box::new(move || respond.send(()).unwrap()) });
+        writer.submit(Job { tasks, then: Box::new(move || respond.send(()).unwrap()) });
         response.recv_timeout(Duration::from_secs(60)).unwrap();
     }
 
@@ -452,7 +452,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_write_delays_nothing_else_and_is_retried() {
+    fn failed_file_write_is_retried_without_blocking_other_files() {
         let dir = tempfile::tempdir().unwrap();
         let path = |instance: &str| dir.path().join(format!("{instance}.txt"));
         ["a", "c"].into_iter().for_each(|blocked| fs::create_dir(path(blocked)).unwrap());
@@ -499,7 +499,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stop_abandons_the_backlog_and_the_rebuild() {
+    fn stopping_writer_abandons_backlog_and_rebuild() {
         let dir = tempfile::tempdir().unwrap();
         let (files, shared) = (DecidedFiles::open(dir.path()).unwrap(), Arc::<Shared>::default());
         shared.stop_at.set(Instant::now()).unwrap();

@@ -246,7 +246,7 @@ impl Driver {
             self.step(input);
         }
         let due = self.ticks_due();
-        self.batch_queues.take(self.demand(due > 0), &mut batch);
+        self.batch_queues.take(self.queues_to_drain(due > 0), &mut batch);
         // Set the clock again for the calls just taken, because a TTL must not start before its call was sent.
         self.set_clock();
         for input in batch.drain(..) {
@@ -285,7 +285,7 @@ impl Driver {
         }
         Ok(match stopping || self.host.rejected_by().is_some() {
             true => TurnOutcome::Stop,
-            false if self.batch_queues.listen(self.demand(false)) => TurnOutcome::Wait,
+            false if self.batch_queues.listen(self.queues_to_drain(false)) => TurnOutcome::Wait,
             false => TurnOutcome::More,
         })
     }
@@ -325,7 +325,7 @@ impl Driver {
     /// Decides which batch queues to drain. Commands stay queued while the log is writing a batch, reads while the
     /// leader is confirming its leadership, and proposals while earlier proposals are in flight. At a tick, all queues
     /// are drained. See [`super::batch_queue`].
-    fn demand(&self, ticked: bool) -> Demand {
+    fn queues_to_drain(&self, ticked: bool) -> Demand {
         let log = self.host.strong().map(Strong::log);
         let commands = ticked || !log.is_some_and(Log::is_writing);
         let reads = ticked || !log.is_some_and(Log::is_confirming);
@@ -690,7 +690,7 @@ impl Driver {
             after_files.into_iter().for_each(|action| self.execute(action));
         } else {
             let respond = move || after_files.into_iter().for_each(respond_without_host);
-            self.file_writer.hand_over(Job { tasks, then: Box::new(respond) });
+            self.file_writer.submit(Job { tasks, then: Box::new(respond) });
         }
         Ok(())
     }
@@ -830,7 +830,7 @@ impl Driver {
         self.records.clear();
         self.tasks.clear();
         // Submit an empty job, which makes the file writer fetch the previously saved values from the archive.
-        self.file_writer.hand_over(Job { tasks: Vec::new(), then: Box::new(|| ()) });
+        self.file_writer.submit(Job { tasks: Vec::new(), then: Box::new(|| ()) });
         self.disk_space = DiskSpace::Exhausted { next_try: clock::now() + DISK_RETRY };
         self.collect(None);
         let pending = std::mem::take(&mut self.actions);

@@ -28,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn follows_a_lasting_change_and_ignores_one_outlier() {
+    fn estimate_tracks_sustained_change_but_ignores_one_outlier() {
         let mut recent = LatencyEstimator::default();
         let estimates = [1, 1, 900, 1, 500, 500, 1, 1, 1, 1].map(|ms| {
             recent.add(Duration::from_millis(ms));

@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn allows_one_line_per_interval() {
+    fn limiter_allows_one_log_line_per_interval() {
         let (mut limiter, start) = (RateLimiter::default(), Instant::now());
         let allowed = [0, 1, 999, 1000, 1001, 1999, 2500, 3499, 3500]
             .map(|ms| (ms, limiter.allows(start + Duration::from_millis(ms))))

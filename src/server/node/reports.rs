@@ -14,7 +14,7 @@ use synod_protocol::strong::Strong;
 use synod_protocol::types::{Ballot, NodeId};
 
 use super::rate_limiter::RateLimiter;
-use super::status::left_behind;
+use super::status::describe_stale_generation;
 
 /// A synced transaction that takes longer is reported.
 const SLOW_SYNC: Duration = Duration::from_millis(100);
@@ -40,7 +40,7 @@ impl Reports {
     /// Logs changes of leader and membership, and peers in a later generation or another cluster.
     pub(super) fn observe(&mut self, host: &Host) {
         if let Some(later) = host.later_generation().filter(|later| self.later_generation != Some(*later)) {
-            warn!("{}", left_behind(host.id(), host.generation(), later));
+            warn!("{}", describe_stale_generation(host.id(), host.generation(), later));
             self.later_generation = Some(later);
         }
         if let Some((node, theirs)) = host.foreign()
@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn membership_changes_name_node_and_address() {
+    fn membership_change_log_line_includes_node_and_address() {
         let members = |all: &[(u32, &str)]| -> Addresses {
             all.iter().map(|(id, address)| (NodeId::new(*id).unwrap(), Arc::from(*address))).collect()
         };

@@ -69,7 +69,7 @@ impl SnapshotWriter {
 }
 
 /// Runs each job in a thread of low priority.
-pub(crate) fn in_threads(id: NodeId) -> Spawn {
+pub(crate) fn thread_spawner(id: NodeId) -> Spawn {
     Box::new(move |run| {
         let run = move || {
             // Lower the priority only on Linux, where each thread has its own priority. On other systems the call would

@@ -176,7 +176,7 @@ impl RecoveryStatus {
     pub(super) fn describe_lost_state(&self, host: &Host) -> Option<Arc<str>> {
         let me = host.id();
         if let Some(later) = host.later_generation() {
-            return Some(left_behind(me, host.generation(), later).into());
+            return Some(describe_stale_generation(me, host.generation(), later).into());
         }
         if self.whole {
             return None;
@@ -216,7 +216,7 @@ impl RecoveryStatus {
 }
 
 /// Explains why a node without state is cut off from peers in a later generation, and the remedy.
-pub(super) fn left_behind(me: NodeId, generation: u64, later: u64) -> String {
+pub(super) fn describe_stale_generation(me: NodeId, generation: u64, later: u64) -> String {
     format!(
         "{me} has no state and is in generation {generation}, but other nodes are in generation {later} because their \
          cluster was restored from a backup; if this node belongs to it, restart it with --generation {later}"

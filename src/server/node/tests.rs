@@ -29,7 +29,7 @@ use super::combining_queue::CombiningQueue;
 use super::decided_files::{FileWriter, Stored};
 use super::driver::Driver;
 use super::input::{Completion, Input};
-use super::snapshot_writer::{SnapshotWriter, in_threads};
+use super::snapshot_writer::{SnapshotWriter, thread_spawner};
 use super::{NodeError, Transport};
 use crate::rpc::client::Calling;
 use crate::rpc::peers::Peers;
@@ -119,7 +119,7 @@ impl SingleNode {
             thread::sleep(Duration::from_millis(1));
         }
         let batch_queues = Arc::new(BatchQueues::default());
-        let helpers = (file_writer, SnapshotWriter::new(in_threads(id), inputs.clone()));
+        let helpers = (file_writer, SnapshotWriter::new(thread_spawner(id), inputs.clone()));
         let channels: (_, Arc<dyn Transport>) = (batch_queues.clone(), Arc::new(peers.unwrap()));
         let driver = Driver::new(host, Box::new(store), channels, helpers, (1, ring));
         let drives = inputs.clone();
@@ -278,7 +278,7 @@ fn driver_panic_on_any_thread_stops_the_node() {
 }
 
 #[test]
-fn decided_file_is_pending_once_decision_is_visible() {
+fn status_counts_unwritten_file_of_a_new_decision_as_pending() {
     let single = SingleNode::start();
     let open = single.block_driver();
     let (instance, value) = (Instance::default(), Value::new("<int>5</int>"));
@@ -294,7 +294,7 @@ fn decided_file_is_pending_once_decision_is_visible() {
 }
 
 #[test]
-fn writes_fail_definitely_while_disk_is_full() {
+fn writes_fail_with_a_definite_error_while_disk_is_full() {
     let single = SingleNode::start();
     let node = NodeId::new(8000).unwrap();
     *single.mode.lock() = Mode::DiskFull;

@@ -8,7 +8,7 @@ use crate::rpc::exchange;
 
 /// A method's role, signatures and help.
 fn describe(method: &str) -> String {
-    let mut text = format!("== {method}\nfor {}\n", exchange::callers(method));
+    let mut text = format!("== {method}\nfor {}\n", exchange::describe_access(method));
     for types in exchange::signatures(method) {
         let (result, parameters) = types.split_first().unwrap();
         writeln!(text, "{result} ({})", parameters.join(", ")).unwrap();

@@ -31,7 +31,7 @@ fn envelope(more: &[(&str, &str)]) -> String {
 
 /// Describes how a node decodes a call. If the node accepts the message, the result is the message as this version
 /// encodes it. If not, the result is only the fault code, because the text of a fault may change.
-fn outcome(body: &str) -> String {
+fn describe_decoding(body: &str) -> String {
     match exchange::decode_request(body) {
         Err(code) => format!("refused with fault {code}"),
         Ok((message, sender)) => format!("accepted from {sender}, as\n{}", exchange::encode_request(&[message])),
@@ -102,7 +102,7 @@ fn other_cases() -> Vec<(&'static str, String)> {
 fn unusual_messages_match_golden_file() {
     let mut text = String::new();
     for (what, body) in paxos_cases().into_iter().chain(other_cases()) {
-        writeln!(text, "== {what}\n{body}\n{}\n", outcome(&body)).unwrap();
+        writeln!(text, "== {what}\n{body}\n{}\n", describe_decoding(&body)).unwrap();
     }
     golden("odd_messages.txt", &text);
 }

@@ -137,11 +137,11 @@ impl Proof {
 
 impl Principal {
     /// A caller whose rights do not come from the credentials file.
-    fn permanent(grant: Grant, name: Option<&str>, from: IpAddr) -> Self {
+    fn with_fixed_rights(grant: Grant, name: Option<&str>, from: IpAddr) -> Self {
         Self { grant, name: name.map(Arc::from), rules: None, from, proof: Proof::Permanent }
     }
 
-    fn of_entry(name: Arc<str>, entry: &Entry, from: IpAddr, proof: Proof) -> Self {
+    fn from_entry(name: Arc<str>, entry: &Entry, from: IpAddr, proof: Proof) -> Self {
         Self { grant: Grant::Role(entry.role), name: Some(name), rules: entry.allow.clone(), from, proof }
     }
 
@@ -323,7 +323,7 @@ impl Access {
         from: IpAddr,
     ) -> Result<Principal, Denied> {
         if self.is_open() {
-            return Ok(Principal::permanent(Grant::All, None, from));
+            return Ok(Principal::with_fixed_rights(Grant::All, None, from));
         }
         if let (None, Some(name)) = (authorization, certified) {
             return self.certified_user(name, from);
@@ -333,7 +333,7 @@ impl Access {
             return self.node(&secret).and_then(|_| self.certified_user(user, from));
         }
         if name == NODE_NAME {
-            return Ok(Principal::permanent(Grant::Role(self.node(&secret)?), Some(NODE_NAME), from));
+            return Ok(Principal::with_fixed_rights(Grant::Role(self.node(&secret)?), Some(NODE_NAME), from));
         }
         self.caller(&name, &secret, from)
     }
@@ -348,7 +348,7 @@ impl Access {
         let (name, users) = (known.name.as_ref()?, self.users.read());
         let is_valid = |entry: &&Entry| known.proof == Proof::Certificate || known.proof == Proof::secret_of(entry);
         let entry = users.entries.get(&**name).filter(is_valid)?;
-        Some(Principal::of_entry(Arc::clone(name), entry, known.from, known.proof))
+        Some(Principal::from_entry(Arc::clone(name), entry, known.from, known.proof))
     }
 
     /// Looks up a user that was authenticated by a certificate, here or on the calling node.
@@ -356,7 +356,7 @@ impl Access {
         let users = self.users.read();
         // A certificate must not grant the node identity. Only the cluster secret authenticates a node.
         let entry = users.entries.get(name).filter(|_| name != NODE_NAME).ok_or(Denied::NotInFile)?;
-        Ok(Principal::of_entry(Arc::from(name), entry, from, Proof::Certificate))
+        Ok(Principal::from_entry(Arc::from(name), entry, from, Proof::Certificate))
     }
 
     /// The `Authorization` header for calling another node on behalf of a user who presented a certificate.
@@ -369,9 +369,9 @@ impl Access {
     #[must_use]
     pub fn local(&self, from: IpAddr) -> Principal {
         if self.is_open() {
-            return Principal::permanent(Grant::All, None, from);
+            return Principal::with_fixed_rights(Grant::All, None, from);
         }
-        Principal::permanent(Grant::Role(Role::Admin), Some(LOCAL_NAME), from)
+        Principal::with_fixed_rights(Grant::Role(Role::Admin), Some(LOCAL_NAME), from)
     }
 
     /// The authentication statistics.
@@ -384,7 +384,7 @@ impl Access {
         if self.cluster.as_ref().is_some_and(|cluster| cluster.includes(secret)) {
             return Ok(Role::Peer);
         }
-        self.hashing.count_wrong();
+        self.hashing.count_wrong_secret();
         Err(Denied::Unknown)
     }
 
@@ -394,7 +394,7 @@ impl Access {
         let is_verified = users.verified.read().get(name).is_some_and(|known| known.equals(secret));
         if !is_verified {
             let Some(compared) = entry.or_else(|| users.decoy_for(name)) else {
-                self.hashing.count_wrong();
+                self.hashing.count_wrong_secret();
                 return Err(Denied::Unknown);
             };
             let text = &compared.secret;
@@ -407,7 +407,7 @@ impl Access {
             users.verified.write().insert(name.to_owned(), Secret(secret.to_owned()));
         }
         entry
-            .map(|entry| Principal::of_entry(Arc::from(name), entry, from, Proof::secret_of(entry)))
+            .map(|entry| Principal::from_entry(Arc::from(name), entry, from, Proof::secret_of(entry)))
             .ok_or(Denied::Unknown)
     }
 }
@@ -483,7 +483,7 @@ mod tests {
             assert_eq!(check(&wrong), Err(Denied::Unknown), "{wrong}");
         }
         assert_eq!(access.check(None, None, HERE), Err(Denied::Unknown));
-        assert_eq!(Access::open().check(None, None, HERE), Ok(Principal::permanent(Grant::All, None, HERE)));
+        assert_eq!(Access::open().check(None, None, HERE), Ok(Principal::with_fixed_rights(Grant::All, None, HERE)));
         let text = format!("{access:?} {shared:?}");
         assert!(!text.contains(&secret) && !text.contains(&shared.0), "a secret must not be logged");
     }
@@ -509,7 +509,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_may_call_for_a_user() {
+    fn cluster_secret_lets_a_node_call_on_behalf_of_a_user() {
         let dir = tempfile::TempDir::new().unwrap();
         let (file, cluster) = (dir.path().join("credentials.toml"), dir.path().join("cluster.secret"));
         let secret = add_user(&file, "alice", Role::Reader).unwrap();

@@ -80,7 +80,7 @@ impl Method for Collect {
     type Node = Arc<Handle>;
 
     fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<LeaderlessChunk>, Fault> {
-        let (handle, cursor) = (Arc::clone(handle), cursor(self.from)?);
+        let (handle, cursor) = (Arc::clone(handle), decode_cursor(self.from)?);
         Ok(Plan::Wait(Box::new(move || collect(&handle, cursor))))
     }
 }
@@ -94,7 +94,7 @@ impl Method for ReadLocal {
     type Node = Arc<Handle>;
 
     fn start(self, _: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<LeaderlessChunk>, Fault> {
-        let cursor = cursor(self.from)?;
+        let cursor = decode_cursor(self.from)?;
         let read = move |host: &Host| Ok(LeaderlessChunk { rows: encode(&LocalPage::of(host, &cursor)), next: None });
         Ok(Plan::Look(Box::new(read)))
     }
@@ -165,7 +165,7 @@ fn call_peers(handle: &Handle, nodes: impl Iterator<Item = NodeId>, from: &Bytes
     responses
 }
 
-fn cursor(from: Option<Bytes>) -> Result<Cursor, Fault> {
+fn decode_cursor(from: Option<Bytes>) -> Result<Cursor, Fault> {
     let Some(from) = from else { return Ok(Cursor::default()) };
     decode(&from).ok_or_else(|| BAD_OPTION.fault("invalid cursor; nothing was read; start the backup again"))
 }

@@ -155,7 +155,7 @@ pub(crate) fn methods() -> Vec<&'static str> {
 }
 
 /// Describes which role may call a method, and which kinds of node serve the method.
-pub(crate) fn callers(method: &str) -> String {
+pub(crate) fn describe_access(method: &str) -> String {
     let method = Method::known(method).unwrap();
     let role = format!("{:?}", method.role).to_lowercase();
     format!("{role}, on {} nodes", if method.lab { "lab" } else { "all" })

@@ -513,7 +513,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_table_is_sorted_and_complete() {
+    fn methods_are_sorted_and_each_has_help_and_signatures() {
         assert!(METHODS.windows(2).all(|pair| pair[0].name < pair[1].name));
         for method in METHODS.iter() {
             assert!(std::ptr::eq(Method::named(method.name).unwrap(), method));

@@ -320,7 +320,7 @@ mod tests {
 
     use super::*;
 
-    fn written(results: Vec<Result<Value, Fault>>, output_bytes: usize) -> Vec<Value> {
+    fn respond(results: Vec<Result<Value, Fault>>, output_bytes: usize) -> Vec<Value> {
         let mut out = Vec::new();
         let results = results.into_iter().map(|result| (I8::Everywhere, result.map(|value| Box::new(value) as _)));
         write(results, output_bytes, &mut out).unwrap();
@@ -339,20 +339,20 @@ mod tests {
     }
 
     #[test]
-    fn only_results_over_the_limit_are_omitted() {
+    fn multicall_omits_only_results_that_exceed_the_size_limit() {
         let long = || Value::from("x".repeat(100));
         let results = || vec![Ok(1.into()), Ok(long()), Ok(2.into()), Ok(long()), Ok(3.into())];
-        assert_eq!(written(results(), usize::MAX).len(), 5);
+        assert_eq!(respond(results(), usize::MAX).len(), 5);
         // An encoded number takes about 70 bytes and the long string about 170, so only some results fit into this
         // limit.
-        let found = written(results(), 450);
+        let found = respond(results(), 450);
         let rest = [&found[0], &found[1], &found[2], &found[4]];
         assert_eq!(rest, [&success(1.into()), &success(long()), &success(2.into()), &success(3.into())]);
         assert_eq!(code(&found[3]), &Value::Int(-32603));
-        let found = written(results(), 230);
+        let found = respond(results(), 230);
         assert_eq!([&found[0], &found[2], &found[4]], [&success(1.into()), &success(2.into()), &success(3.into())]);
         assert_eq!([code(&found[1]), code(&found[3])], [&Value::Int(-32603); 2]);
-        assert_eq!(written(results(), 0).iter().map(code).collect::<Vec<_>>(), [&Value::Int(-32603); 5]);
+        assert_eq!(respond(results(), 0).iter().map(code).collect::<Vec<_>>(), [&Value::Int(-32603); 5]);
     }
 
     /// A multicall of two puts with these arguments.
@@ -394,7 +394,7 @@ mod tests {
     fn unencodable_result_fails_only_its_call() {
         let odd = Fault { code: 7, string: "a\u{1}b\u{ffff}".to_owned() };
         let deep = (0..63).fold(Value::Int(1), |inner, _| Value::Array(vec![inner]));
-        let found = written(vec![Ok(Value::Nil), Ok(Value::Double(f64::NAN)), Ok(deep), Err(odd), Ok(1.into())], 1000);
+        let found = respond(vec![Ok(Value::Nil), Ok(Value::Double(f64::NAN)), Ok(deep), Err(odd), Ok(1.into())], 1000);
         assert_eq!(
             found[..4].iter().map(code).collect::<Vec<_>>(),
             [-32603, -32603, -32603, 7].map(Value::Int).each_ref()

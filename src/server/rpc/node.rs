@@ -265,8 +265,8 @@ fn status(handle: &Handle, snapshot: Snapshot) -> Status {
         clock: ClockRow::from(&snapshot.clock),
         formats: formats::all(),
         problems: snapshot.problems,
-        data_dir: absolute(&handle.data),
-        seal_dir: handle.seal.as_deref().and_then(absolute),
+        data_dir: absolute_path(&handle.data),
+        seal_dir: handle.seal.as_deref().and_then(absolute_path),
         counters: [
             ("ballots", counters.ballots),
             ("ballots_running", snapshot.ballots_running as u64),
@@ -285,7 +285,7 @@ fn status(handle: &Handle, snapshot: Snapshot) -> Status {
 }
 
 /// The absolute form of a path; `None` if XML cannot carry it.
-fn absolute(dir: &Path) -> Option<String> {
+fn absolute_path(dir: &Path) -> Option<String> {
     let text = path::absolute(dir).ok()?.into_os_string().into_string().ok()?;
     (!text.contains(|c: char| c.is_control() || matches!(c, '\u{fffe}' | '\u{ffff}'))).then_some(text)
 }

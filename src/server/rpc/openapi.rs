@@ -37,7 +37,7 @@ pub(crate) static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
             "responses": {
                 "problem": {
                     "description": "The call was refused or failed.",
-                    "content": { "application/problem+json": { "schema": reference("problem") } },
+                    "content": { "application/problem+json": { "schema": schema_ref("problem") } },
                 },
             },
         },
@@ -147,8 +147,8 @@ fn schema(kind: &str) -> Json {
         "int" => json!({ "type": "integer" }),
         "double" => json!({ "type": "number" }),
         "struct" => json!({ "type": "object" }),
-        "base64" => reference("base64"),
-        "dateTime.iso8601" => reference("dateTime"),
+        "base64" => schema_ref("base64"),
+        "dateTime.iso8601" => schema_ref("dateTime"),
         BALLOT => json!({ "type": ["string", "integer", "object"] }),
         // A value of any type. Arrays and objects may nest further values, but null is not allowed.
         ANY => json!({ "type": ["string", "number", "boolean", "array", "object"] }),
@@ -157,7 +157,7 @@ fn schema(kind: &str) -> Json {
     }
 }
 
-fn reference(name: &str) -> Json {
+fn schema_ref(name: &str) -> Json {
     json!({ "$ref": format!("#/components/schemas/{name}") })
 }
 

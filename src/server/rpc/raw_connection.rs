@@ -52,15 +52,15 @@ impl RawConnection {
     pub fn open(address: SocketAddr, timeout: Duration) -> io::Result<Self> {
         let stream = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT.min(timeout))?;
         stream.set_nodelay(true)?;
-        Self::of(stream, timeout)
+        Self::from_stream(stream, timeout)
     }
 
     /// Like [`Self::open`], for a Unix socket.
     pub fn open_socket(path: &Path, timeout: Duration) -> io::Result<Self> {
-        Self::of(open_socket(path)?, timeout)
+        Self::from_stream(open_socket(path)?, timeout)
     }
 
-    fn of(stream: TcpStream, timeout: Duration) -> io::Result<Self> {
+    fn from_stream(stream: TcpStream, timeout: Duration) -> io::Result<Self> {
         stream.set_read_timeout(Some(timeout))?;
         stream.set_write_timeout(Some(timeout))?;
         Ok(Self { stream, session: None, buffer: vec![0; BUFFER_BYTES], closing: false })
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_204_needs_no_length() {
+    fn reply_with_status_204_needs_no_content_length() {
         assert_eq!(exchange(&[b"HTTP/1.1 204 No Content\r\n\r\n"]), Err("HTTP 204: ".to_owned()));
     }
 

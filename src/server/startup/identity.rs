@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     /// Starts a node with the member list 1, 2, and returns the stored initial members as text.
-    fn initial(mut durable: Durable, legacy: Option<&str>, joins: bool) -> String {
+    fn initial_members(mut durable: Durable, legacy: Option<&str>, joins: bool) -> String {
         let dir = tempfile::tempdir().unwrap();
         legacy.into_iter().for_each(|text| fs::write(dir.path().join(LEGACY_FILE), text).unwrap());
         let contacts = Members::new(["1", "2"].map(|id| id.parse().unwrap())).unwrap().into();
@@ -102,11 +102,11 @@ mod tests {
     fn stored_initial_members_override_the_start_options() {
         let mut known = Durable::default();
         known.recovery.cluster.cluster = "- 7,8".parse().unwrap();
-        assert_eq!(initial(known, Some("3\n"), false), "- 7,8");
-        assert_eq!(initial(Durable::default(), Some("1 2 3\n"), true), "- 1,2,3");
-        assert_eq!(initial(Durable::default(), Some("joined\n"), false), "- -");
-        assert_eq!(initial(Durable::default(), Some("1 2,3"), false), "- 1,2");
-        assert_eq!(initial(Durable::default(), None, true), "- -");
-        assert_eq!(initial(Durable::empty(), Some("1\n"), false), "- -");
+        assert_eq!(initial_members(known, Some("3\n"), false), "- 7,8");
+        assert_eq!(initial_members(Durable::default(), Some("1 2 3\n"), true), "- 1,2,3");
+        assert_eq!(initial_members(Durable::default(), Some("joined\n"), false), "- -");
+        assert_eq!(initial_members(Durable::default(), Some("1 2,3"), false), "- 1,2");
+        assert_eq!(initial_members(Durable::default(), None, true), "- -");
+        assert_eq!(initial_members(Durable::empty(), Some("1\n"), false), "- -");
     }
 }

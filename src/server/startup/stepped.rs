@@ -217,7 +217,7 @@ mod tests {
     use crate::node::driver::TICK;
 
     #[test]
-    fn watch_timing_out_in_a_compaction_turn_misses_no_change() {
+    fn watch_that_times_out_during_compaction_returns_the_latest_revision() {
         let (id, dir) = (NodeId::new(1).unwrap(), tempfile::tempdir().unwrap());
         let settings = Settings::new(id, [(id, "node:1".to_owned())].into(), dir.path().to_owned());
         clock::set_virtual_time(Some(Duration::ZERO));

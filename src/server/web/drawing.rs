@@ -282,7 +282,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_ballots_of_known_nodes_are_found() {
+    fn text_is_recognised_as_a_ballot_only_for_known_nodes() {
         let text = "Accept(1.8000, '2.8000') after 0.5 s, in 12.8001.";
         let found: Vec<_> = split_ballots(text, &[8000, 8001]).filter_map(|(ballot, _)| ballot).collect();
         assert_eq!(found, ["1.8000", "12.8001"]);

@@ -115,7 +115,7 @@ mod tests {
     use crate::rpc::problem::problem;
 
     #[test]
-    fn each_problem_type_points_to_the_row_of_its_fault() {
+    fn each_problem_type_url_links_to_its_fault_in_the_guide() {
         for kind in FAULTS {
             let body: serde_json::Value = serde_json::from_slice(&problem(&kind.fault("")).body).unwrap();
             let (path, anchor) = body["type"].as_str().unwrap().split_once('#').unwrap();

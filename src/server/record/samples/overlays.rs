@@ -23,7 +23,7 @@ fn set() -> Version {
     Version { stamp: stamp(), value: Some(Value::new("<string>&lt;&amp;\u{e9}</string>")) }
 }
 
-fn removed() -> Version {
+fn removed_version() -> Version {
     Version { stamp: stamp(), value: None }
 }
 
@@ -46,7 +46,7 @@ pub(super) fn dht() -> Vec<Message> {
         chord::Message::Fetch { id, key: key.clone() },
         chord::Message::Held { id, version: Some(set()), room: true, unsure: false },
         chord::Message::Held { id, version: None, room: false, unsure: true },
-        chord::Message::Copies { id: None, items: vec![of(set()), of(removed())] },
+        chord::Message::Copies { id: None, items: vec![of(set()), of(removed_version())] },
         chord::Message::Copies { id: Some(id), items: vec![] },
         chord::Message::Copied { id, kept: true },
         chord::Message::Compare { from: Position(0), to, digest: AT },
@@ -63,7 +63,7 @@ pub(super) fn flood() -> Vec<Message> {
         flood::Message::Welcome { taken: false },
         flood::Message::Query { id, key: key.clone(), time_to_live: 7, route: route.clone() },
         flood::Message::Hit { id, version: set(), route },
-        flood::Message::Hit { id, version: removed(), route: vec![] },
+        flood::Message::Hit { id, version: removed_version(), route: vec![] },
         flood::Message::Forget { id, key, upto: stamp() },
         flood::Message::Forgot { id },
     ];

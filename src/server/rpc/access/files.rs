@@ -73,7 +73,7 @@ pub(super) struct Entry {
 
 impl Entry {
     /// Why the role and the rules are incompatible, if they are.
-    fn conflict(&self, name: &str) -> Option<String> {
+    fn role_conflict(&self, name: &str) -> Option<String> {
         let rules = self.allow.as_deref()?;
         match self.role {
             Role::Admin => Some(format!("{name} has the role admin, which is unrestricted and takes no access rules")),
@@ -124,7 +124,7 @@ pub fn add(
         secret: hash(&secret)?,
         allow: rules.map(Arc::from).or(old_rules),
     };
-    if let Some(what) = entry.conflict(name) {
+    if let Some(what) = entry.role_conflict(name) {
         return Err(AccessError::Malformed { path: path.to_owned(), what: format!("{what}; nothing was changed") });
     }
     entries.insert(name.to_owned(), entry);
@@ -156,7 +156,7 @@ pub fn allow(
     };
     let new: Vec<Rule> = rules.into_iter().filter(|rule| !old.contains(rule)).collect();
     entry.allow = Some(old.iter().cloned().chain(new).collect());
-    if let Some(what) = entry.conflict(name) {
+    if let Some(what) = entry.role_conflict(name) {
         return Err(wrong(&what));
     }
     file.replace(&entries, tell)
@@ -213,7 +213,7 @@ pub(super) fn read_entries(path: &Path) -> Result<Entries, AccessError> {
         if entry.role == Role::Peer {
             return Err(malformed(format!("{name} has the role peer, which is reserved for the cluster secret")));
         }
-        if let Some(what) = entry.conflict(name) {
+        if let Some(what) = entry.role_conflict(name) {
             return Err(malformed(what));
         }
     }
@@ -343,7 +343,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn allow_extends_only_users_that_have_rules() {
+    fn adding_access_rules_requires_a_user_that_already_has_rules() {
         let dir = tempfile::TempDir::new().unwrap();
         let file = dir.path().join("credentials.toml");
         let rules = |texts: &[&str]| -> Vec<Rule> { texts.iter().map(|text| text.parse().unwrap()).collect() };
@@ -390,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn files_are_private_and_checked() {
+    fn credential_files_are_owner_only_and_invalid_entries_are_rejected() {
         use std::os::unix::fs::PermissionsExt;
         let dir = tempfile::TempDir::new().unwrap();
         let file = dir.path().join("credentials.toml");

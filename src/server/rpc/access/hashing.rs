@@ -154,7 +154,7 @@ impl Hashing {
     }
 
     /// Counts a wrong secret that needed no hash.
-    pub(super) fn count_wrong(&self) {
+    pub(super) fn count_wrong_secret(&self) {
         self.wrong.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -383,17 +383,17 @@ mod tests {
         }
 
         /// The number of wrong secrets recorded for [`HERE`].
-        fn guesses(&self) -> u32 {
+        fn failure_count(&self) -> u32 {
             self.hashing.queue.lock().failures.count(HERE)
         }
 
         /// Makes the backoff after the next wrong secret longer than any test.
-        fn expect_long_pause(&self) {
+        fn force_long_backoff(&self) {
             let last = Instant::now().checked_sub(MAX_BACKOFF).unwrap();
             self.hashing.queue.lock().failures.0.insert(HERE, Guesses { wrong: 2 * FREE_GUESSES, last });
         }
 
-        fn refused(&self, from: IpAddr, secret: &str) -> Denied {
+        fn expect_denial(&self, from: IpAddr, secret: &str) -> Denied {
             self.hashing.check(from, "alice", secret, |_| panic!("no hash may be computed")).unwrap_err()
         }
     }
@@ -409,10 +409,10 @@ mod tests {
         thread::scope(|scope| {
             let mut begun = vec![held.begin(scope, HERE, secrets.next().unwrap())];
             begun.extend(secrets.by_ref().take(MAX_WAITING / 2).map(|secret| held.begin(scope, HERE, secret)));
-            assert_eq!(held.refused(HERE, "one more"), Denied::Busy);
+            assert_eq!(held.expect_denial(HERE, "one more"), Denied::Busy);
             let others = (0..).zip(secrets).take(MAX_WAITING / 2);
             begun.extend(others.map(|(number, secret)| held.begin(scope, address(number), secret)));
-            assert_eq!(held.refused(address(1000), "one more"), Denied::Busy);
+            assert_eq!(held.expect_denial(address(1000), "one more"), Denied::Busy);
             wait_for(|| held.hashing.counts().hashes > 0);
             assert_eq!(held.hashing.counts(), Counts { hashes: 1, busy: 2, ..Counts::default() }, "one at a time");
             for (end, thread) in begun {
@@ -425,7 +425,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_with_fewer_wrong_secrets_goes_first() {
+    fn address_with_fewer_failed_logins_is_verified_first() {
         let held = Held::default();
         let failures: Vec<_> = (0..).take(1 + MAX_WAITING).map(address).collect();
         for &guesser in &failures {
@@ -434,7 +434,7 @@ mod tests {
         thread::scope(|scope| {
             let guesses = failures.iter().zip(secrets());
             let mut begun: Vec<_> = guesses.map(|(&from, secret)| held.begin(scope, from, secret)).collect();
-            assert_eq!(held.refused(address(0), "one more guess"), Denied::Busy);
+            assert_eq!(held.expect_denial(address(0), "one more guess"), Denied::Busy);
             let (right, result): (_, Receiver<bool>) = channel();
             let hashing = &held.hashing;
             let honest = scope.spawn(move || hashing.check(HERE, "alice", "right", |_| result.recv().unwrap()));
@@ -472,20 +472,20 @@ mod tests {
                 }
             });
             assert_eq!(held.hashing.counts().hashes, 1);
-            assert_eq!(held.guesses(), u32::from(!is_right), "one secret is one guess");
+            assert_eq!(held.failure_count(), u32::from(!is_right), "one secret is one guess");
         }
     }
 
     #[test]
-    fn only_the_guessing_address_is_throttled() {
+    fn wrong_secrets_throttle_only_the_address_that_sent_them() {
         let held = Held::default();
         for guesses in 1..FREE_GUESSES {
             assert_eq!(held.hashing.check(HERE, "alice", "wrong", |_| false), Err(Denied::Unknown));
-            assert_eq!(held.guesses(), guesses);
+            assert_eq!(held.failure_count(), guesses);
         }
-        held.expect_long_pause();
+        held.force_long_backoff();
         assert_eq!(held.hashing.check(HERE, "alice", "wrong", |_| false), Err(Denied::Unknown));
-        let refused = held.refused(HERE, "right");
+        let refused = held.expect_denial(HERE, "right");
         assert!(matches!(refused, Denied::PutOff(left) if left <= MAX_BACKOFF), "{refused:?}");
         assert_eq!(held.hashing.check(address(1), "alice", "right", |_| true), Ok(()));
         let guesses = u64::from(FREE_GUESSES);
@@ -495,7 +495,7 @@ mod tests {
     #[test]
     fn throttling_applies_to_queued_attempts() {
         let held = Held::default();
-        held.expect_long_pause();
+        held.force_long_backoff();
         thread::scope(|scope| {
             let (end, first) = held.begin(scope, HERE, "wrong");
             let (unused, next) = held.begin(scope, HERE, "wrong, too");
@@ -537,7 +537,7 @@ mod tests {
     }
 
     #[test]
-    fn address_table_is_bounded_and_keeps_worst_offenders() {
+    fn full_address_table_keeps_addresses_with_most_failed_logins() {
         let (mut failures, now) = (FailedLogins::default(), Instant::now());
         (0..FREE_GUESSES).for_each(|_| failures.record_failure(HERE, now));
         let many = u32::try_from(MAX_ADDRESSES).unwrap() * 2;

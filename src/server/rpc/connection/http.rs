@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn truncated_response_is_broken() {
+    fn truncated_response_is_reported_as_broken_connection() {
         let all = read_all(b"HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nab");
         assert!(matches!(&all[..], [Err(ReadError::Broken(_))]), "{all:?}");
     }
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn unexpected_response_is_garbled() {
+    fn malformed_or_non_200_response_is_rejected() {
         for wrong in [
             "SMTP ready\r\n\r\n",
             "HTTP/1.1 401 Unauthorized\r\nContent-Length: 0\r\n\r\n",

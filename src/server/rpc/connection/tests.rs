@@ -247,7 +247,7 @@ fn the_queue_for_a_hung_peer_is_bounded_in_bytes() {
 }
 
 #[test]
-fn a_stream_to_another_node_is_replaced() {
+fn connection_is_reopened_if_the_wrong_node_responds() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let fixture = Fixture::new(listener.local_addr().unwrap().to_string());
     fixture.send(prepare(1));
