@@ -175,7 +175,7 @@ impl Entry<'_> {
     }
 }
 
-/// The node with this number, or the guest.
+/// Converts a stored number to a node ID, or to the ID that stands for a lab client.
 fn node(number: u32) -> NodeId {
     NodeId::new(number).unwrap_or(NodeId::GUEST)
 }
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn an_event_takes_few_bytes() {
+    fn encoded_send_event_takes_under_90_bytes() {
         let mut buffer = EventBuffer::default();
         let about = Description {
             name: Some(Cow::Borrowed("log.accept")),

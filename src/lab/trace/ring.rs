@@ -78,7 +78,7 @@ flattened! {
 pub struct Page {
     /// The events.
     pub rows: Vec<Row>,
-    /// The number to continue from.
+    /// The event number to pass as `since` in the next read.
     pub next: u64,
     /// How many of the requested events were already removed.
     pub lost: u64,
@@ -93,7 +93,7 @@ impl Ring {
         Self { on: AtomicBool::new(on), started: Instant::now(), inner: Mutex::default(), topics: Recorder::default() }
     }
 
-    /// The changes of the node's state, which refer to the numbers of these events.
+    /// The recorder of the node's state changes. Its entries refer to this ring's event numbers.
     #[doc(hidden)]
     #[must_use]
     pub const fn topics(&self) -> &Recorder {
@@ -162,10 +162,11 @@ impl Ring {
     pub fn since(&self, since: u64, limit: usize) -> Page {
         let inner = self.inner.lock();
         let first = inner.next - inner.entries.len() as u64;
-        // A number from before the node's restart, or one not yet reached: start from the oldest event.
+        // A number beyond `next` was never issued by this process; it may date from before a restart. In that case
+        // start from the oldest event.
         let since = if since > inner.next { 0 } else { since };
         let from = since.max(first);
-        // There are never more entries than numbers, so this cannot underflow.
+        // The ring never stores more events than it has numbered, so the subtraction cannot underflow.
         let skipped = usize::try_from(from - first).unwrap_or(usize::MAX);
         let entries = inner.entries.starting_at(skipped).take(limit);
         let rows: Vec<Row> = (from..).zip(entries).map(|(seq, entry)| Row::of(seq, entry)).collect();
@@ -239,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn ring_evicts_oldest_events_and_readers_resume() {
+    fn full_ring_evicts_oldest_events_and_reads_resume_from_a_cursor() {
         let ring = Ring::new(true);
         let mut clocks = Clocks::new(node(1));
         for _ in 0..CAPACITY + 10 {
@@ -290,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn row_describes_message_and_truncates_value() {
+    fn trace_row_describes_its_message_and_truncates_long_values() {
         let ring = Ring::new(true);
         let (me, stamp) = (node(1), Clocks::new(node(1)).tick());
         let value = Value::new(&format!("<string>{}</string>", "é".repeat(1 << 19)));

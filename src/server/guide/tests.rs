@@ -15,7 +15,7 @@ fn path_of(chapter: &Chapter) -> String {
 }
 
 #[test]
-fn every_page_is_a_chapter_that_the_readme_lists() {
+fn every_docs_page_is_a_chapter_and_is_listed_in_the_readme() {
     let pages: BTreeSet<String> = markdown_files().into_iter().filter(|file| file.starts_with("docs/")).collect();
     assert_eq!(pages, CHAPTERS.iter().map(path_of).collect());
     let readme = fs::read_to_string(root().join("README.md")).unwrap();
@@ -38,18 +38,19 @@ fn released_chapter_names_still_resolve() {
 }
 
 #[test]
-fn chapters_use_only_what_every_renderer_supports() {
+fn chapters_use_only_markdown_that_every_renderer_supports() {
     for chapter in CHAPTERS {
         for event in chapter.parse() {
             match event {
                 Event::Start(Tag::CodeBlock(kind)) => {
-                    // Anything else would be compiled as a doctest.
+                    // A code block must use one of these languages, because rustdoc would compile any other block as a
+                    // doctest.
                     let marks = ["console", "python", "rust,no_run", "toml", "text"];
                     let is_marked = matches!(&kind, CodeBlockKind::Fenced(mark) if marks.contains(&&**mark));
                     assert!(is_marked, "{}: {kind:?}", chapter.name);
                 }
                 Event::Start(Tag::Link { dest_url, id, .. }) => {
-                    // Rustdoc finds the target by the label.
+                    // Rustdoc resolves a link between chapters by its label, so the label must name the target chapter.
                     let is_chapter = linked_chapter(&dest_url).is_some_and(|target| target.name == &*id);
                     let is_source = linked_source(&dest_url).is_some();
                     let is_supported =
@@ -72,11 +73,12 @@ fn anchors(markdown: &str) -> Vec<String> {
     events.iter().enumerate().filter_map(anchor_at).collect()
 }
 
-/// The links and images of `markdown`, a file in `directory`, whose label, file or anchor does not exist.
+/// Returns the links and images in `markdown` whose label, file or anchor does not exist. Relative paths are resolved
+/// against `directory`.
 fn broken_links(directory: &Path, markdown: &str) -> Vec<String> {
     let (mut broken, mut targets) = (Vec::new(), Vec::new());
     let undefined = |link: BrokenLink<'_>| {
-        // Brackets alone, as in `[port]`, are text.
+        // Bracketed text without a link target, such as `[port]`, is plain text and not a broken link.
         broken.extend((link.link_type == LinkType::Reference).then(|| link.reference.to_string()));
         None
     };
@@ -149,7 +151,7 @@ fn each_source_link_names_an_item_of_its_file() {
 }
 
 #[test]
-fn a_call_or_comment_is_not_a_definition() {
+fn source_link_check_ignores_calls_and_comments() {
     let source = "impl Log {\n    // fn old()\n    fn append(&self) { flush() }\n}";
     let items = ["Log::append", "append", "Log::old", "Log::flush", "Bully::append"];
     assert_eq!(items.map(|item| defines(source, item)), [true, true, false, false, false]);
@@ -169,7 +171,7 @@ fn chapters_fit_a_terminal() {
 }
 
 #[test]
-fn a_terminal_shows_blocks_as_text() {
+fn markdown_blocks_render_as_plain_terminal_text() {
     let markdown = "# A *b*\n\nSee `c` in [d e][log].\n\n1. one\n2. two\n   - in it\n\n| `f` | g | h |\n|---|---|---|\n| `i \\| j` | \
                     `k` | l |\n\n```text\n  m\n\nn\n```\n\n[log]: log.md\n";
     let text = terminal::draw(Parser::new_ext(markdown, Options::ENABLE_TABLES));

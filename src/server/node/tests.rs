@@ -29,7 +29,7 @@ use super::combining_queue::CombiningQueue;
 use super::decided_files::{FileWriter, Stored};
 use super::driver::Driver;
 use super::input::{Completion, Input};
-use super::snapshot_writer::{SnapshotWriter, in_threads};
+use super::snapshot_writer::{SnapshotWriter, thread_spawner};
 use super::{NodeError, Transport};
 use crate::rpc::client::Calling;
 use crate::rpc::peers::Peers;
@@ -111,14 +111,15 @@ impl SingleNode {
             Peers::start(id, &BTreeMap::new(), &Calling::plain(TIMEOUT), inputs.clone(), (1, ring.clone()), true);
         let file_writer =
             FileWriter::start(DecidedFiles::open(dir.path()).unwrap(), Stored::default(), "files".to_owned()).unwrap();
-        // The rebuild of an empty directory counts as a pending file.
+        // Wait for the startup rebuild of the decided files. It counts as one pending file even if the directory is
+        // empty.
         let deadline = Instant::now() + TIMEOUT;
         while file_writer.pending() > 0 {
             assert!(Instant::now() < deadline, "the rebuild did not finish");
             thread::sleep(Duration::from_millis(1));
         }
         let batch_queues = Arc::new(BatchQueues::default());
-        let helpers = (file_writer, SnapshotWriter::new(in_threads(id), inputs.clone()));
+        let helpers = (file_writer, SnapshotWriter::new(thread_spawner(id), inputs.clone()));
         let channels: (_, Arc<dyn Transport>) = (batch_queues.clone(), Arc::new(peers.unwrap()));
         let driver = Driver::new(host, Box::new(store), channels, helpers, (1, ring));
         let drives = inputs.clone();
@@ -223,7 +224,7 @@ fn bounded_stale_read_never_sees_unsaved_state() {
 fn sending_thread_runs_the_driver() {
     let single = SingleNode::start();
     let me = thread::current().id();
-    // The driver's own thread may run the turn instead, because a tick is due.
+    // Retry until this thread runs the turn. When a tick is due, the driver's own thread may run it instead.
     wait_until("a turn in this thread", || single.inspect(|_| thread::current().id()).recv().unwrap() == me);
     single.inputs.send(Input::Stop).unwrap();
     single.thread.join().unwrap().unwrap();
@@ -238,7 +239,7 @@ fn inputs_sent_together_share_one_turn() {
         single.inputs.send(Input::Status { from: None, limit: 0, reply }).unwrap();
         status.recv_timeout(TIMEOUT).unwrap().counters.batches
     };
-    // A tick may come in between, and take the puts that are already there.
+    // Retry, because a tick may split the batch by taking the puts that are already queued.
     wait_until("twenty puts in one batch", || {
         let before = batches();
         let answers = single.inputs.together(|| [(); 20].map(|()| single.put()));
@@ -255,7 +256,8 @@ fn inputs_queued_while_driver_is_busy_are_processed() {
     let open = single.block_driver();
     let answers: Vec<_> = (0..3000).map(|number| single.inspect(move |_| number)).collect();
     open.send(()).unwrap();
-    // There are more inputs than one turn takes, and no input follows that could start another turn.
+    // The queue holds more inputs than one turn takes, and no later input triggers another turn. All must still get a
+    // response.
     for (number, answer) in answers.into_iter().enumerate() {
         assert_eq!(answer.recv_timeout(TIMEOUT), Ok(number));
     }
@@ -276,7 +278,7 @@ fn driver_panic_on_any_thread_stops_the_node() {
 }
 
 #[test]
-fn decided_file_is_pending_once_decision_is_visible() {
+fn status_counts_unwritten_file_of_a_new_decision_as_pending() {
     let single = SingleNode::start();
     let open = single.block_driver();
     let (instance, value) = (Instance::default(), Value::new("<int>5</int>"));
@@ -292,7 +294,7 @@ fn decided_file_is_pending_once_decision_is_visible() {
 }
 
 #[test]
-fn writes_fail_definitely_while_disk_is_full() {
+fn writes_fail_with_a_definite_error_while_disk_is_full() {
     let single = SingleNode::start();
     let node = NodeId::new(8000).unwrap();
     *single.mode.lock() = Mode::DiskFull;

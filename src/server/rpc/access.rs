@@ -66,10 +66,11 @@ pub use crate::compat::in_rpc_access::*; // public for compatibility: see `compa
 
 /// The name under which nodes call each other.
 pub const NODE_NAME: &str = "synod-node";
-/// The prefix of a user's name when a node calls on that user's behalf. No user name can start with it, because of the
-/// slash.
+/// The prefix of a user's name when a node calls on that user's behalf. It cannot collide with a real user name,
+/// because user names cannot contain a slash.
 const ON_BEHALF_PREFIX: &str = "synod-node/";
-/// The name of Unix socket clients. No user can have it, because of the space.
+/// The caller name given to Unix socket clients. It cannot collide with a real user name, because user names cannot
+/// contain a space.
 const LOCAL_NAME: &str = "unix socket";
 /// A longer `Authorization` header cannot be valid, and is ignored.
 const MAX_HEADER_BYTES: usize = 1024;
@@ -124,7 +125,7 @@ enum Proof {
     Permanent,
     /// By a certificate for a name in the file.
     Certificate,
-    /// By the secret of an entry in the file; this is the checksum of its hash.
+    /// The caller sent the secret of an entry in the credentials file. The value is the checksum of that entry's hash.
     Secret(u64),
 }
 
@@ -136,11 +137,11 @@ impl Proof {
 
 impl Principal {
     /// A caller whose rights do not come from the credentials file.
-    fn permanent(grant: Grant, name: Option<&str>, from: IpAddr) -> Self {
+    fn with_fixed_rights(grant: Grant, name: Option<&str>, from: IpAddr) -> Self {
         Self { grant, name: name.map(Arc::from), rules: None, from, proof: Proof::Permanent }
     }
 
-    fn of_entry(name: Arc<str>, entry: &Entry, from: IpAddr, proof: Proof) -> Self {
+    fn from_entry(name: Arc<str>, entry: &Entry, from: IpAddr, proof: Proof) -> Self {
         Self { grant: Grant::Role(entry.role), name: Some(name), rules: entry.allow.clone(), from, proof }
     }
 
@@ -251,8 +252,8 @@ impl Users {
         Ok(Self { entries, verified: RwLock::default() })
     }
 
-    /// The entry to hash against for an unknown name: always the same one, so that timing does not reveal that the name
-    /// is unknown. `None` if there are no users.
+    /// Picks the entry whose hash is checked when the user name is unknown. A given name always gets the same entry, so
+    /// that response times do not reveal that the name is unknown. `None` if there are no users.
     fn decoy_for(&self, name: &str) -> Option<&Entry> {
         let count = u64::try_from(self.entries.len()).ok()?;
         let at = xxh64(name.as_bytes(), 0).checked_rem(count)?;
@@ -284,11 +285,11 @@ impl Access {
         Ok(Self::of(credentials.map(Path::to_owned), users, cluster))
     }
 
-    /// Reloads the credentials file, and returns the number of users. Only these are served from now on; the cluster
-    /// secret stays the same. Without a credentials file this does nothing, and returns `None`.
+    /// Reloads the credentials file, and returns the number of users in it. From now on, only those users are accepted.
+    /// The cluster secret stays the same. Without a credentials file this does nothing, and returns `None`.
     ///
     /// # Errors
-    /// The file cannot be read, or an entry in it is invalid; then the callers stay the same.
+    /// The file cannot be read, or an entry in it is invalid. The previous users then stay valid.
     pub fn reload(&self) -> Result<Option<usize>, AccessError> {
         let Some(file) = &self.file else { return Ok(None) };
         let new = Users::read(file)?;
@@ -322,7 +323,7 @@ impl Access {
         from: IpAddr,
     ) -> Result<Principal, Denied> {
         if self.is_open() {
-            return Ok(Principal::permanent(Grant::All, None, from));
+            return Ok(Principal::with_fixed_rights(Grant::All, None, from));
         }
         if let (None, Some(name)) = (authorization, certified) {
             return self.certified_user(name, from);
@@ -332,13 +333,13 @@ impl Access {
             return self.node(&secret).and_then(|_| self.certified_user(user, from));
         }
         if name == NODE_NAME {
-            return Ok(Principal::permanent(Grant::Role(self.node(&secret)?), Some(NODE_NAME), from));
+            return Ok(Principal::with_fixed_rights(Grant::Role(self.node(&secret)?), Some(NODE_NAME), from));
         }
         self.caller(&name, &secret, from)
     }
 
-    /// An authenticated caller with the role and rules that it has now; `None` if a reload has removed it or replaced
-    /// the secret that it used.
+    /// Looks up the current role and rules of a caller that authenticated earlier. Returns `None` if a reload has
+    /// removed the user, or has replaced the secret that the caller used.
     #[must_use]
     pub fn refresh(&self, known: &Principal) -> Option<Principal> {
         if !known.is_revocable() {
@@ -347,15 +348,15 @@ impl Access {
         let (name, users) = (known.name.as_ref()?, self.users.read());
         let is_valid = |entry: &&Entry| known.proof == Proof::Certificate || known.proof == Proof::secret_of(entry);
         let entry = users.entries.get(&**name).filter(is_valid)?;
-        Some(Principal::of_entry(Arc::clone(name), entry, known.from, known.proof))
+        Some(Principal::from_entry(Arc::clone(name), entry, known.from, known.proof))
     }
 
     /// Looks up a user that was authenticated by a certificate, here or on the calling node.
     fn certified_user(&self, name: &str, from: IpAddr) -> Result<Principal, Denied> {
         let users = self.users.read();
-        // Only the cluster secret authenticates a node.
+        // A certificate must not grant the node identity. Only the cluster secret authenticates a node.
         let entry = users.entries.get(name).filter(|_| name != NODE_NAME).ok_or(Denied::NotInFile)?;
-        Ok(Principal::of_entry(Arc::from(name), entry, from, Proof::Certificate))
+        Ok(Principal::from_entry(Arc::from(name), entry, from, Proof::Certificate))
     }
 
     /// The `Authorization` header for calling another node on behalf of a user who presented a certificate.
@@ -364,13 +365,13 @@ impl Access {
         self.cluster.as_ref().map(|secret| basic(&format!("{ON_BEHALF_PREFIX}{user}"), secret.first()))
     }
 
-    /// A client of the node's Unix socket, whose file mode controls access.
+    /// The principal of a client on the node's Unix socket. The socket's file mode controls who can connect.
     #[must_use]
     pub fn local(&self, from: IpAddr) -> Principal {
         if self.is_open() {
-            return Principal::permanent(Grant::All, None, from);
+            return Principal::with_fixed_rights(Grant::All, None, from);
         }
-        Principal::permanent(Grant::Role(Role::Admin), Some(LOCAL_NAME), from)
+        Principal::with_fixed_rights(Grant::Role(Role::Admin), Some(LOCAL_NAME), from)
     }
 
     /// The authentication statistics.
@@ -383,7 +384,7 @@ impl Access {
         if self.cluster.as_ref().is_some_and(|cluster| cluster.includes(secret)) {
             return Ok(Role::Peer);
         }
-        self.hashing.count_wrong();
+        self.hashing.count_wrong_secret();
         Err(Denied::Unknown)
     }
 
@@ -393,19 +394,20 @@ impl Access {
         let is_verified = users.verified.read().get(name).is_some_and(|known| known.equals(secret));
         if !is_verified {
             let Some(compared) = entry.or_else(|| users.decoy_for(name)) else {
-                self.hashing.count_wrong();
+                self.hashing.count_wrong_secret();
                 return Err(Denied::Unknown);
             };
             let text = &compared.secret;
             let hash = PasswordHash::new(text).map_err(|_| Denied::Unknown)?;
             let verify = |memory: &mut Vec<_>| hashing::is_hash_of(&hash, secret, memory) && entry.is_some();
-            // The key includes the hash, so that a call cannot share a check against a replaced secret.
+            // Calls with the same key share one verification. The key includes the stored hash, so that a call cannot
+            // reuse a verification against a secret that has since been replaced.
             let key = format!("{name}\n{text}");
             while_blocked(|| self.hashing.check(from, &key, secret, verify))?;
             users.verified.write().insert(name.to_owned(), Secret(secret.to_owned()));
         }
         entry
-            .map(|entry| Principal::of_entry(Arc::from(name), entry, from, Proof::secret_of(entry)))
+            .map(|entry| Principal::from_entry(Arc::from(name), entry, from, Proof::secret_of(entry)))
             .ok_or(Denied::Unknown)
     }
 }
@@ -481,7 +483,7 @@ mod tests {
             assert_eq!(check(&wrong), Err(Denied::Unknown), "{wrong}");
         }
         assert_eq!(access.check(None, None, HERE), Err(Denied::Unknown));
-        assert_eq!(Access::open().check(None, None, HERE), Ok(Principal::permanent(Grant::All, None, HERE)));
+        assert_eq!(Access::open().check(None, None, HERE), Ok(Principal::with_fixed_rights(Grant::All, None, HERE)));
         let text = format!("{access:?} {shared:?}");
         assert!(!text.contains(&secret) && !text.contains(&shared.0), "a secret must not be logged");
     }
@@ -507,7 +509,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_may_call_for_a_user() {
+    fn cluster_secret_lets_a_node_call_on_behalf_of_a_user() {
         let dir = tempfile::TempDir::new().unwrap();
         let (file, cluster) = (dir.path().join("credentials.toml"), dir.path().join("cluster.secret"));
         let secret = add_user(&file, "alice", Role::Reader).unwrap();
@@ -555,7 +557,7 @@ mod tests {
         assert_eq!(Access::open().reload().unwrap(), None);
     }
 
-    /// They are served even while a hash is being computed, and even from a throttled address.
+    /// Cached users and peers are authenticated even while a hash is being computed, and even from a throttled address.
     #[test]
     fn cached_users_and_peers_never_wait_for_a_hash() {
         let dir = tempfile::TempDir::new().unwrap();
@@ -570,7 +572,8 @@ mod tests {
             assert_eq!(role(&shared.header()), Ok(Grant::Role(Role::Peer)));
         };
         served();
-        // This hash ends only when both were served.
+        // The user and the peer authenticate inside the hash callback, so they would deadlock if they waited for the
+        // hash.
         let meanwhile = access.hashing.check(HERE, "alice", "a guess", |_| {
             served();
             false

@@ -37,7 +37,7 @@ pub(crate) static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
             "responses": {
                 "problem": {
                     "description": "The call was refused or failed.",
-                    "content": { "application/problem+json": { "schema": reference("problem") } },
+                    "content": { "application/problem+json": { "schema": schema_ref("problem") } },
                 },
             },
         },
@@ -147,21 +147,21 @@ fn schema(kind: &str) -> Json {
         "int" => json!({ "type": "integer" }),
         "double" => json!({ "type": "number" }),
         "struct" => json!({ "type": "object" }),
-        "base64" => reference("base64"),
-        "dateTime.iso8601" => reference("dateTime"),
+        "base64" => schema_ref("base64"),
+        "dateTime.iso8601" => schema_ref("dateTime"),
         BALLOT => json!({ "type": ["string", "integer", "object"] }),
-        // The value may contain more such values, but not null.
+        // A value of any type. Arrays and objects may nest further values, but null is not allowed.
         ANY => json!({ "type": ["string", "number", "boolean", "array", "object"] }),
-        // The others have the same names in JSON.
+        // The remaining XML-RPC types have the same names in JSON Schema.
         same => json!({ "type": same }),
     }
 }
 
-fn reference(name: &str) -> Json {
+fn schema_ref(name: &str) -> Json {
     json!({ "$ref": format!("#/components/schemas/{name}") })
 }
 
-/// An object with this one member.
+/// The schema of an object that has exactly one member.
 fn single_member_schema(name: &str, schema: &Json) -> Json {
     json!({ "type": "object", "properties": { name: schema }, "required": [name], "additionalProperties": false })
 }

@@ -93,7 +93,7 @@ fn element(tag: &Tag<'_>, anchor: Option<String>, content: Markup, in_table_head
             Tag::Link { dest_url, .. } => @match guide::linked_chapter(dest_url) {
                 Some(chapter) => a href={ "/guide/" (chapter.name) } { (content) },
                 None => {
-                    // A node does not serve its source.
+                    // Show a source file's path instead of a link, because a node does not serve its source code.
                     @if let Some(path) = guide::linked_source(dest_url) {
                         (content) " (" (path) ")"
                     } @else {
@@ -115,7 +115,7 @@ mod tests {
     use crate::rpc::problem::problem;
 
     #[test]
-    fn each_problem_type_points_to_the_row_of_its_fault() {
+    fn each_problem_type_url_links_to_its_fault_in_the_guide() {
         for kind in FAULTS {
             let body: serde_json::Value = serde_json::from_slice(&problem(&kind.fault("")).body).unwrap();
             let (path, anchor) = body["type"].as_str().unwrap().split_once('#').unwrap();

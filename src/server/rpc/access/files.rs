@@ -73,7 +73,7 @@ pub(super) struct Entry {
 
 impl Entry {
     /// Why the role and the rules are incompatible, if they are.
-    fn conflict(&self, name: &str) -> Option<String> {
+    fn role_conflict(&self, name: &str) -> Option<String> {
         let rules = self.allow.as_deref()?;
         match self.role {
             Role::Admin => Some(format!("{name} has the role admin, which is unrestricted and takes no access rules")),
@@ -124,7 +124,7 @@ pub fn add(
         secret: hash(&secret)?,
         allow: rules.map(Arc::from).or(old_rules),
     };
-    if let Some(what) = entry.conflict(name) {
+    if let Some(what) = entry.role_conflict(name) {
         return Err(AccessError::Malformed { path: path.to_owned(), what: format!("{what}; nothing was changed") });
     }
     entries.insert(name.to_owned(), entry);
@@ -156,7 +156,7 @@ pub fn allow(
     };
     let new: Vec<Rule> = rules.into_iter().filter(|rule| !old.contains(rule)).collect();
     entry.allow = Some(old.iter().cloned().chain(new).collect());
-    if let Some(what) = entry.conflict(name) {
+    if let Some(what) = entry.role_conflict(name) {
         return Err(wrong(&what));
     }
     file.replace(&entries, tell)
@@ -197,7 +197,7 @@ pub fn make_cluster_secret(path: &Path, tell: impl FnOnce() -> io::Result<()>) -
     let written = file.write_all(format!("{secret}\n").as_bytes()).and_then(|()| file.sync_all()).map_err(io);
     let reported = written.and_then(|()| tell().map_err(AccessError::Untold));
     if reported.is_err() {
-        // The operator does not know of the file, so it must not stay.
+        // Remove the file, because the operator does not know that it exists.
         _ = fs::remove_file(path);
     }
     reported
@@ -213,16 +213,18 @@ pub(super) fn read_entries(path: &Path) -> Result<Entries, AccessError> {
         if entry.role == Role::Peer {
             return Err(malformed(format!("{name} has the role peer, which is reserved for the cluster secret")));
         }
-        if let Some(what) = entry.conflict(name) {
+        if let Some(what) = entry.role_conflict(name) {
             return Err(malformed(what));
         }
     }
     Ok(entries)
 }
 
-/// A file that is replaced as a whole: the new content is written to a temporary file beside it, which is then renamed.
-/// If `path` is a symbolic link, the file behind it is replaced, and keeps its mode, owner and group. Until this value
-/// is dropped, it locks out other writers that use this type, so that no change is lost.
+/// A file that is replaced atomically: the new content is written to a temporary file in the same directory, which is
+/// then renamed. If `path` is a symbolic link, its target is replaced. The file keeps its mode, owner and group.
+///
+/// This value holds a lock until it is dropped, so concurrent writers that use this type cannot lose each other's
+/// changes.
 struct AtomicFile {
     path: PathBuf,
     target: PathBuf,
@@ -244,7 +246,8 @@ impl AtomicFile {
             Ok(lock) => Some(lock),
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(io(error)),
             Err(error) => {
-                // Some file systems have no locks, and some directories can be written but not read.
+                // Continue without the lock. Some file systems do not support locks, and some directories are writable
+                // but cannot be opened for reading.
                 synod_base::warn!("cannot lock {} against concurrent writers: {error}", directory.display());
                 None
             }
@@ -261,10 +264,11 @@ impl AtomicFile {
         name.push(format!(".new-{}", std::process::id()));
         let temporary = self.target.with_file_name(name);
         let replaced = self.write(&temporary, &text).and_then(|()| {
-            // Call `tell` before the new file takes effect, since it can fail.
+            // Call `tell` before the rename, so that the old file stays in effect if `tell` fails.
             tell().map_err(AccessError::Untold)?;
             match fs::rename(&temporary, &self.target) {
-                // A file that is a mount point of its own, as in containers, can only be written in place.
+                // A rename cannot replace a file that is itself a mount point, as is common in containers. Overwrite
+                // such a file in place.
                 Err(error) if error.kind() == io::ErrorKind::ResourceBusy => {
                     fs::copy(&temporary, &self.target).and_then(|_| fs::remove_file(&temporary)).map_err(io)
                 }
@@ -339,7 +343,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn allow_extends_only_users_that_have_rules() {
+    fn adding_access_rules_requires_a_user_that_already_has_rules() {
         let dir = tempfile::TempDir::new().unwrap();
         let file = dir.path().join("credentials.toml");
         let rules = |texts: &[&str]| -> Vec<Rule> { texts.iter().map(|text| text.parse().unwrap()).collect() };
@@ -386,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn files_are_private_and_checked() {
+    fn credential_files_are_owner_only_and_invalid_entries_are_rejected() {
         use std::os::unix::fs::PermissionsExt;
         let dir = tempfile::TempDir::new().unwrap();
         let file = dir.path().join("credentials.toml");

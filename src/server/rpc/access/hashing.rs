@@ -36,8 +36,8 @@ use super::{Denied, Secret};
 const MAX_WAITING: usize = 64;
 /// The maximum number of calls that share one hash computation.
 const MAX_SHARING: usize = 64;
-/// The number of wrong secrets after which an address is throttled. Many programs may share an address, and each may
-/// hold an old secret.
+/// The number of wrong secrets after which an address is throttled. The limit is generous, because many programs may
+/// share an address, and each of them may still use an outdated secret.
 const FREE_GUESSES: u32 = 32;
 const MIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
@@ -75,16 +75,17 @@ pub(super) struct Hashing {
 
 #[derive(Default)]
 struct Queue {
-    /// The first is being verified. The others wait in arrival order.
+    /// The queued attempts. The first one is being verified, and the others wait in arrival order.
     attempts: VecDeque<Arc<Attempt>>,
     failures: FailedLogins,
 }
 
 impl Queue {
-    /// Queues an attempt. If the queue is full, evicts one whose address has sent more wrong secrets.
+    /// Queues an attempt. If the queue is full, evicts an attempt from an address that has sent more wrong secrets.
     ///
     /// # Errors
-    /// The queue is full, or the address already holds as many slots as are free, which limits it to half of them.
+    /// The queue is full, or the address already holds as many slots as remain free. The second rule limits one address
+    /// to half of the queue.
     fn add(&mut self, attempt: &Arc<Attempt>) -> Result<(), Denied> {
         let wrong = self.failures.count(attempt.from);
         let is_ahead = |other: &&Arc<Attempt>| self.failures.count(other.from) <= wrong;
@@ -104,7 +105,8 @@ impl Queue {
         Ok(())
     }
 
-    /// Removes the first attempt, and moves the one with the fewest failures to the front.
+    /// Removes the finished attempt from the front. The waiting attempt whose address has sent the fewest wrong secrets
+    /// goes next.
     fn advance(&mut self) {
         self.attempts.pop_front();
         let waiting = self.attempts.iter().enumerate();
@@ -131,8 +133,8 @@ impl fmt::Debug for Hashing {
 }
 
 impl Hashing {
-    /// Checks a secret with `verify`, which runs once this attempt is first in the queue, and gets the Argon2 buffer.
-    /// It does not run if the caller shares another's computation, or is refused.
+    /// Checks a secret by calling `verify` with the Argon2 buffer, once this attempt is first in the queue. `verify` is
+    /// not called if the attempt is refused, or if it shares the result of an identical attempt.
     pub(super) fn check(
         &self,
         from: IpAddr,
@@ -152,7 +154,7 @@ impl Hashing {
     }
 
     /// Counts a wrong secret that needed no hash.
-    pub(super) fn count_wrong(&self) {
+    pub(super) fn count_wrong_secret(&self) {
         self.wrong.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -171,7 +173,8 @@ impl Hashing {
         let mut queue = self.queue.lock();
         queue.failures.admit(from, Instant::now())?;
         if let Some(same) = queue.attempts.iter().find(|attempt| attempt.has_credentials(name, secret)) {
-            // The queue and each caller hold one reference.
+            // The reference count shows how many callers share the attempt: the queue holds one reference, and each
+            // caller holds one.
             if Arc::strong_count(same) > MAX_SHARING {
                 return Err(Denied::Busy);
             }
@@ -186,7 +189,7 @@ impl Hashing {
         let (name, secret) = (name.to_owned(), Secret(secret.to_owned()));
         let attempt = Arc::new(Attempt { from, name, secret, verdict: OnceLock::new() });
         queue.add(&attempt)?;
-        // Wakes an attempt that this one has evicted.
+        // Adding this attempt may have evicted another. Wake the waiters, so that the evicted one returns.
         self.next.notify_all();
         while !queue.attempts.front().is_some_and(|first| Arc::ptr_eq(first, &attempt)) {
             if let Some(&verdict) = attempt.verdict.get() {
@@ -194,7 +197,8 @@ impl Hashing {
             }
             self.next.wait(&mut queue);
         }
-        // Others from this address may have guessed wrong meanwhile.
+        // Check the throttle again, because other clients at this address may have sent wrong secrets while this
+        // attempt waited.
         let admitted = queue.failures.admit(from, Instant::now());
         drop(queue);
         let turn = Turn { hashing: self, attempt: &attempt };
@@ -286,7 +290,8 @@ impl FailedLogins {
         guesses.last = now;
     }
 
-    /// Removes the expired addresses, or else the oldest of those with the fewest wrong secrets.
+    /// Frees space in the table by removing the expired addresses. If none has expired, removes the address with the
+    /// fewest wrong secrets, choosing the oldest in a tie.
     fn evict(&mut self, now: Instant) {
         self.0.retain(|_, guesses| !guesses.is_expired(now));
         if self.0.len() >= MAX_ADDRESSES {
@@ -298,7 +303,8 @@ impl FailedLogins {
     }
 }
 
-/// The key for throttling: an IPv4 address, or an IPv6 /64 network, since a host can take any address in it.
+/// The key by which an address is throttled. An IPv4 address is its own key. An IPv6 address is reduced to its /64
+/// network, because a host can use any address in that network.
 fn network_of(address: IpAddr) -> IpAddr {
     const HOST_BITS: u32 = 64;
     match address.to_canonical() {
@@ -377,17 +383,17 @@ mod tests {
         }
 
         /// The number of wrong secrets recorded for [`HERE`].
-        fn guesses(&self) -> u32 {
+        fn failure_count(&self) -> u32 {
             self.hashing.queue.lock().failures.count(HERE)
         }
 
         /// Makes the backoff after the next wrong secret longer than any test.
-        fn expect_long_pause(&self) {
+        fn force_long_backoff(&self) {
             let last = Instant::now().checked_sub(MAX_BACKOFF).unwrap();
             self.hashing.queue.lock().failures.0.insert(HERE, Guesses { wrong: 2 * FREE_GUESSES, last });
         }
 
-        fn refused(&self, from: IpAddr, secret: &str) -> Denied {
+        fn expect_denial(&self, from: IpAddr, secret: &str) -> Denied {
             self.hashing.check(from, "alice", secret, |_| panic!("no hash may be computed")).unwrap_err()
         }
     }
@@ -403,10 +409,10 @@ mod tests {
         thread::scope(|scope| {
             let mut begun = vec![held.begin(scope, HERE, secrets.next().unwrap())];
             begun.extend(secrets.by_ref().take(MAX_WAITING / 2).map(|secret| held.begin(scope, HERE, secret)));
-            assert_eq!(held.refused(HERE, "one more"), Denied::Busy);
+            assert_eq!(held.expect_denial(HERE, "one more"), Denied::Busy);
             let others = (0..).zip(secrets).take(MAX_WAITING / 2);
             begun.extend(others.map(|(number, secret)| held.begin(scope, address(number), secret)));
-            assert_eq!(held.refused(address(1000), "one more"), Denied::Busy);
+            assert_eq!(held.expect_denial(address(1000), "one more"), Denied::Busy);
             wait_for(|| held.hashing.counts().hashes > 0);
             assert_eq!(held.hashing.counts(), Counts { hashes: 1, busy: 2, ..Counts::default() }, "one at a time");
             for (end, thread) in begun {
@@ -419,7 +425,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_with_fewer_wrong_secrets_goes_first() {
+    fn address_with_fewer_failed_logins_is_verified_first() {
         let held = Held::default();
         let failures: Vec<_> = (0..).take(1 + MAX_WAITING).map(address).collect();
         for &guesser in &failures {
@@ -428,7 +434,7 @@ mod tests {
         thread::scope(|scope| {
             let guesses = failures.iter().zip(secrets());
             let mut begun: Vec<_> = guesses.map(|(&from, secret)| held.begin(scope, from, secret)).collect();
-            assert_eq!(held.refused(address(0), "one more guess"), Denied::Busy);
+            assert_eq!(held.expect_denial(address(0), "one more guess"), Denied::Busy);
             let (right, result): (_, Receiver<bool>) = channel();
             let hashing = &held.hashing;
             let honest = scope.spawn(move || hashing.check(HERE, "alice", "right", |_| result.recv().unwrap()));
@@ -466,20 +472,20 @@ mod tests {
                 }
             });
             assert_eq!(held.hashing.counts().hashes, 1);
-            assert_eq!(held.guesses(), u32::from(!is_right), "one secret is one guess");
+            assert_eq!(held.failure_count(), u32::from(!is_right), "one secret is one guess");
         }
     }
 
     #[test]
-    fn only_the_guessing_address_is_throttled() {
+    fn wrong_secrets_throttle_only_the_address_that_sent_them() {
         let held = Held::default();
         for guesses in 1..FREE_GUESSES {
             assert_eq!(held.hashing.check(HERE, "alice", "wrong", |_| false), Err(Denied::Unknown));
-            assert_eq!(held.guesses(), guesses);
+            assert_eq!(held.failure_count(), guesses);
         }
-        held.expect_long_pause();
+        held.force_long_backoff();
         assert_eq!(held.hashing.check(HERE, "alice", "wrong", |_| false), Err(Denied::Unknown));
-        let refused = held.refused(HERE, "right");
+        let refused = held.expect_denial(HERE, "right");
         assert!(matches!(refused, Denied::PutOff(left) if left <= MAX_BACKOFF), "{refused:?}");
         assert_eq!(held.hashing.check(address(1), "alice", "right", |_| true), Ok(()));
         let guesses = u64::from(FREE_GUESSES);
@@ -489,7 +495,7 @@ mod tests {
     #[test]
     fn throttling_applies_to_queued_attempts() {
         let held = Held::default();
-        held.expect_long_pause();
+        held.force_long_backoff();
         thread::scope(|scope| {
             let (end, first) = held.begin(scope, HERE, "wrong");
             let (unused, next) = held.begin(scope, HERE, "wrong, too");
@@ -531,7 +537,7 @@ mod tests {
     }
 
     #[test]
-    fn address_table_is_bounded_and_keeps_worst_offenders() {
+    fn full_address_table_keeps_addresses_with_most_failed_logins() {
         let (mut failures, now) = (FailedLogins::default(), Instant::now());
         (0..FREE_GUESSES).for_each(|_| failures.record_failure(HERE, now));
         let many = u32::try_from(MAX_ADDRESSES).unwrap() * 2;
