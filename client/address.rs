@@ -45,7 +45,7 @@ pub(crate) fn to_listen_address(text: &str) -> Result<String, String> {
         return Err("an IPv6 host needs brackets, as in [::1]:8000".to_owned());
     }
     match to_number(port) {
-        // Leading zeros would make two spellings of one address.
+        // Reject leading zeros in the port, so that each address has only one spelling.
         Some(number) if number <= 65535 && number.to_string() == port => Ok(text.to_owned()),
         _ => Err(format!("the port must be a number up to 65535, not '{port}'")),
     }

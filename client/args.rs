@@ -257,7 +257,7 @@ impl Args {
             check_no_shell_arguments(&matches)?;
         }
         match &args.action {
-            // Help on a subcommand is clap's own `--help`.
+            // For help on a subcommand, print clap's own `--help` output.
             Some(Action::Help { topic }) if topic.first().is_none_or(|name| is_subcommand(name)) => {
                 let words = ["synod"].into_iter().chain(topic.iter().map(String::as_str)).chain(["--help"]);
                 Self::read(words.map(OsString::from).collect::<Vec<_>>())

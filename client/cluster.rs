@@ -60,7 +60,7 @@ pub(crate) struct Member {
     pub(crate) quick: Monitored,
     /// A client for calls to the services, which can fail over to another node.
     pub(crate) service: Client,
-    /// Its process, if this program has started it.
+    /// The node's process, if this program has started the node.
     process: Option<Arc<Process>>,
 }
 
@@ -85,7 +85,7 @@ pub(crate) struct Cluster {
     acceptors: BTreeSet<Port>,
     /// Whether the acceptors are still catching up with a membership change.
     is_in_handoff: bool,
-    /// The cluster that all calls are for.
+    /// The identity of the cluster that all calls expect to reach.
     expected: Arc<ExpectedCluster>,
     /// Nodes that this shell has started and that may still become members.
     joining: BTreeSet<Port>,
@@ -201,7 +201,7 @@ impl Cluster {
         let mut cluster = Self::local(ports, calling, mode);
         cluster.data = Some(data.to_owned());
         cluster.options = options;
-        // The shell makes the directories, so it knows when they are new.
+        // The shell creates the data directories itself, so the cluster is new if none of them exists.
         cluster.is_new = !ports.iter().any(|port| data.join(port.to_string()).join("node.db").exists());
         cluster.start_all()?;
         Ok(cluster)
@@ -254,9 +254,9 @@ impl Cluster {
         self.nodes.get(&port)
     }
 
-    /// The members, in the order in which to call them. One reached through a Unix socket comes first, because the
-    /// others may not authenticate this client. Members at other user-supplied addresses come next, because the rest
-    /// may be unreachable.
+    /// The members, in the order in which to call them. A member behind a Unix socket comes first, because the other
+    /// members may not authenticate this client. Members at user-supplied addresses come next, because the remaining
+    /// addresses may be unreachable from here.
     pub(crate) fn members(&self) -> impl Iterator<Item = (Port, &Member)> {
         let mut ports = self.ports();
         let socket = self.routes.socket().map(|(port, _)| port);
@@ -292,7 +292,7 @@ impl Cluster {
         self.routes.replacements.get(&port).map_or(address, String::as_str)
     }
 
-    /// Whether this given address replaces a member's own.
+    /// Whether this user-supplied address is used instead of a member's listed address.
     pub(crate) fn is_route(&self, address: &str) -> bool {
         self.routes.replacements.values().any(|route| route == address)
     }
@@ -404,7 +404,8 @@ impl Cluster {
             options.extend(["--member".into(), format!("{other}={}", member.address).into()]);
         }
         let Some(member) = self.nodes.get_mut(&port) else { return Ok(()) };
-        // No cluster ID is expected: the process serves whichever cluster its directory belongs to.
+        // This client expects no particular cluster ID, because the process serves whichever cluster its data directory
+        // belongs to.
         let client = || Client::calling(&member.address, &Calling { timeout: QUICK_TIMEOUT, ..self.calling.clone() });
         let process = member.process.get_or_insert_with(|| self.processes.add(port, dir, client()));
         process.set_options(options);
@@ -491,7 +492,8 @@ impl Cluster {
                 }
             }
         }
-        // A minority may be a wiped member that has started a second cluster while the others are down.
+        // Assume a replaced cluster only if a majority of the addresses is foreign. A foreign minority may be a wiped
+        // member that bootstrapped a second cluster while the other members are down.
         match foreign.first() {
             Some(&at) if foreign.len() > unreachable && foreign.len() + unreachable == ports.len() => {
                 Refreshed::Replaced { at }
@@ -626,7 +628,7 @@ impl Nodes for Cluster {
                 .fault(format!("the node is paused; run 'resume {node}' or 'crash {node}' and retry"))
                 .into());
         }
-        // An interrupted race still makes calls, to open its gates. So Ctrl-C ends only those that hang.
+        // An interrupted race must still make calls to open its gates. So Ctrl-C cancels only calls that hang.
         let mut wait = Wait::until(&self.interrupted);
         member.service.call_while(method, params, || wait.keep_waiting(port) || !wait.is_shown())
     }

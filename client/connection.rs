@@ -138,14 +138,14 @@ fn given<T>(matches: &ArgMatches, id: &str, value: Option<T>) -> Option<Given<T>
 }
 
 impl ConnectArgs {
-    /// Whether an option names the cluster, and not only the environment.
+    /// Whether the cluster was selected by a command-line option, as opposed to an environment variable.
     pub(crate) fn is_named_by_option(&self) -> bool {
         let connect = self.connect.as_ref().map(|connect| connect.origin);
         [connect, self.context.as_ref().map(|context| context.origin)].contains(&Some(Origin::Option))
     }
 
-    /// Lets an option for a local cluster override variables that name a running one. Clap's own conflict check does
-    /// not distinguish options from variables.
+    /// Ignores environment variables that select a running cluster if a command-line option selects a local cluster.
+    /// Clap's own conflict check does not distinguish options from variables.
     pub(crate) fn unless_local(&mut self, matches: &ArgMatches) -> Result<(), String> {
         let is_option = |id: &&str| matches.value_source(id) == Some(ValueSource::CommandLine);
         let Some(local) = LocalArgs::OPTIONS.iter().find(|id| is_option(id)) else { return Ok(()) };

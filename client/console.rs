@@ -40,7 +40,7 @@ pub(crate) struct Console {
     colours: bool,
     /// The members of the current command's JSON object, in insertion order.
     object: Map<String, Json>,
-    /// The lines of text that go into that object.
+    /// The current command's lines of text, which become a member of its JSON object.
     lines: Vec<String>,
     /// The last line of output.
     last: String,
@@ -48,7 +48,7 @@ pub(crate) struct Console {
     location: Option<SourceLocation>,
     /// Whether stdout is a closed pipe.
     reader_gone: bool,
-    /// Whether a write of the current command has failed for another reason.
+    /// Whether writing the current command's output has failed for a reason other than a closed pipe.
     unwritten: bool,
 }
 
@@ -167,7 +167,7 @@ impl Console {
         rows: impl IntoIterator<Item = [String; N]>,
         none: &str,
     ) {
-        // Before the layout, because escapes widen a cell.
+        // Escape the cells before laying out the table, because escaping makes a cell wider.
         let cell = |text: &str| self.escaped(&one_line(text));
         let rows: Vec<Vec<String>> = rows.into_iter().map(|row| row.iter().map(|text| cell(text)).collect()).collect();
         if rows.is_empty() {

@@ -20,7 +20,8 @@ const LOCAL_DATA: &str = "data";
 #[derive(Debug)]
 pub(crate) struct DataDir {
     path: PathBuf,
-    /// Why `./data` is used or ignored, if it holds state and is not the default directory.
+    /// A notice that explains why `./data` is used or ignored. Set only if `./data` holds state and is not the default
+    /// directory.
     notice: Option<String>,
 }
 
@@ -59,8 +60,8 @@ impl DataDir {
     }
 }
 
-/// Whether a node has run in this directory. A seal without a database counts: that node must detect that it has lost
-/// state.
+/// Whether a node has run in this directory. A directory with a seal but no database also counts, because its node must
+/// detect that it has lost state.
 pub(crate) fn is_node_dir(dir: &Path) -> bool {
     ["node.db", "seal"].iter().any(|name| dir.join(name).is_file())
 }
@@ -126,8 +127,8 @@ const OWN_FILES: [&str; 8] = ["node.", "state-", "decided", "seal", "reserve", "
 const STICKY: u32 = 0o1000;
 const OTHERS: u32 = 0o077;
 
-/// Removes the group's and others' permissions, which earlier releases left, from a node's directory and files. Logs at
-/// most one line. The node runs even if some cannot be changed.
+/// Removes group and other permissions from a node's directory and files; earlier releases left these permissions set.
+/// Logs at most one line. The node runs even if some permissions cannot be changed.
 fn restrict_to_owner(dir: &Path) {
     let is_own = |path: &PathBuf| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();

@@ -11,7 +11,7 @@ use crate::output::{self, has_colours};
 use crate::status::Status;
 
 pub(crate) fn run(args: &GradeArgs) -> Status {
-    // The grader stops its servers on SIGINT and SIGTERM alike. This records which of them it was.
+    // The grader stops its servers on both SIGINT and SIGTERM. This handler records whether the signal was SIGINT.
     interrupt::install();
     let mut printed = Status::Done;
     match synod_grade::run(args, has_colours(), &mut |report| printed = output::print_styled(report)) {

@@ -20,7 +20,8 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 /// How often a blocked read checks the flag, in case another thread has handled the signal.
 const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
 
-/// How long after the end of a pipe its SIGINT may arrive: the members of a process group are signalled one by one.
+/// How long to wait for a SIGINT after a pipe has ended. The signal may arrive later, because the members of a process
+/// group are signalled one by one.
 const SIGNAL_DELAY: Duration = Duration::from_millis(20);
 
 static INTERRUPTED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
@@ -49,7 +50,7 @@ pub(crate) fn has_occurred() -> bool {
     INTERRUPTED.load(Ordering::SeqCst)
 }
 
-/// Terminates the process by SIGINT. A calling shell continues its loop after any exit code, even 130.
+/// Terminates the process by SIGINT. Exiting with a code, even 130, would not stop a loop in the calling shell.
 pub(crate) fn exit() {
     // The first process of a container is immune to its own SIGINT, and the emulation would then abort.
     if !rustix::process::getpid().is_init() {
@@ -70,7 +71,8 @@ impl Input {
     }
 
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
-        // Opening a FIFO blocks until it has a writer. On Linux, `poll` can do that waiting instead.
+        // Opening a FIFO blocks until it has a writer. On Linux, open it without blocking and wait in `poll`, which
+        // Ctrl-C can interrupt.
         let nonblocking = if cfg!(target_os = "linux") { OFlags::NONBLOCK } else { OFlags::empty() };
         let file = rustix::fs::open(path, OFlags::RDONLY | OFlags::CLOEXEC | nonblocking, Mode::empty())?;
         Ok(Self::new(File::from(file), INTERRUPTED.clone()))

@@ -190,7 +190,8 @@ fn loss_notice_journal(lost: Lost) -> String {
     format!("<{}>{}", priority(Level::Warn), loss_notice_json(lost))
 }
 
-/// Whether systemd reads stderr. A process with redirected output may have inherited the variable.
+/// Whether stderr is connected to the systemd journal. The environment variable alone is no proof, because a process
+/// with redirected output may have inherited it.
 fn is_stderr_the_journal() -> bool {
     let stderr = rustix::fs::fstat(io::stderr()).map(|file| format!("{}:{}", file.st_dev, file.st_ino));
     stderr.is_ok_and(|stderr| env::var("JOURNAL_STREAM") == Ok(stderr))

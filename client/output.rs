@@ -46,7 +46,8 @@ impl<W: Write> Escaping<W> {
         if self.is_terminal { escape_controls(text) } else { Cow::Borrowed(text) }
     }
 
-    /// Writes and flushes text whose ESC characters are all the program's own, and keeps them.
+    /// Writes and flushes text without escaping its ESC characters. All ESC characters in the text must come from this
+    /// program, not from user data.
     pub(crate) fn write_styled(&mut self, text: &str) -> io::Result<()> {
         let parts: Vec<_> = text.split('\x1b').map(|part| self.escape(part)).collect();
         self.stream.write_all(parts.join("\x1b").as_bytes())?;
@@ -90,7 +91,8 @@ pub(crate) fn write_strictly(text: &str) -> io::Result<()> {
     write_all(text)
 }
 
-/// Whether stdout is `/dev/null`. Rust also opens that if stdout was closed at startup.
+/// Whether stdout is `/dev/null`. This is also true if stdout was closed at startup, because the Rust runtime then
+/// opens `/dev/null` for it.
 fn is_dev_null() -> io::Result<bool> {
     let null_device = rustix::fs::stat("/dev/null").map(|found| found.st_rdev);
     Ok(null_device.is_ok_and(|device| device != 0) && rustix::fs::fstat(io::stdout())?.st_rdev == null_device?)
@@ -149,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn colours_are_for_terminals_and_obey_no_color() {
+    fn colours_are_used_only_on_terminals_and_respect_no_color() {
         let os = |text: &'static str| Some(OsStr::new(text));
         assert!(may_colour(true, None, None));
         assert!(may_colour(true, os(""), os("xterm")));

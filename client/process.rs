@@ -138,7 +138,7 @@ fn ticks(stat: &str) -> Option<u64> {
 /// Runs `ps`, and returns its process ID and its output.
 fn ps(args: &[&str]) -> io::Result<(u32, String)> {
     let mut command = Command::new("ps");
-    // In a group of its own, so that Ctrl-C does not cut the table short.
+    // Run `ps` in its own process group, so that Ctrl-C does not truncate its output.
     command.args(args).process_group(0).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
     let child = command.spawn()?;
     let (id, output) = (child.id(), child.wait_with_output()?);
@@ -166,8 +166,8 @@ fn parse_ps_time(text: &str) -> Option<Duration> {
     Duration::try_from_secs_f64(seconds?).ok()
 }
 
-/// Whether this `sh` survives its own SIGHUP, as it does if it inherits the signal as ignored. Asking `sigaction` directly
-/// would need `unsafe`.
+/// Detects whether SIGHUP is ignored: `sh` inherits an ignored signal, and then survives sending SIGHUP to itself.
+/// Calling `sigaction` directly would need `unsafe`.
 fn survives_sighup(sh: &mut Command) -> bool {
     sh.args(["-c", "kill -HUP $$"]).output().is_ok_and(|output| output.status.success())
 }

@@ -70,7 +70,7 @@ pub(crate) struct ShellArgs {
 /// Runs the shell to its end. If Ctrl-C has ended it, the process terminates by SIGINT.
 pub(crate) fn run(args: &ShellArgs) -> Status {
     let mut console = Console::new(args.output);
-    // Opened before any node is started, so that a missing script starts nothing.
+    // Open the script before starting any node, so that no nodes are started if the script is missing.
     let source = args.subcommand.parse().and_then(|command| match command {
         Some(command) => Ok(Source::Command(command)),
         None => Source::choose(&args.command, args.file.as_deref()),
@@ -185,7 +185,7 @@ impl Executor for Lab {
         self.begin_operation(command);
         let ended = match &command.work {
             Work::Lab(work) => work.run(self),
-            // The shell loop handles these itself.
+            // The shell loop handles these kinds of work itself, so they never reach the executor.
             Work::Say(_) | Work::Help(_) | Work::Sleep(_) | Work::History | Work::Leave => Ok(Status::Done),
         };
         self.end_race();

@@ -19,8 +19,8 @@ pub(crate) fn width() -> usize {
     size().map_or(WIDTH, |(columns, _)| columns)
 }
 
-/// Breaks a sentence between words, before the terminal breaks it inside one. A line whose spacing matters, such as a
-/// row of a table, stays as it is, and so does every line in a file or a pipe.
+/// Wraps a sentence at word boundaries, so that the terminal does not break it inside a word. Lines whose spacing
+/// matters, such as table rows, are not wrapped. Nothing is wrapped if stdout is a file or a pipe.
 pub(crate) fn wrapped(line: &str) -> String {
     let is_sentence = || line.trim_start().split(' ').eq(line.split_whitespace());
     match size() {

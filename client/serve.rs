@@ -81,8 +81,8 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
         Some(authorities) => ServerCertificate::read_for_clients_of(cert, key, authorities),
     };
     let tls = tls.map(read).transpose().map_err(|error| usage(error.to_string()))?;
-    // A lab sends the textbook's messages to all nodes, and none without a client call; production nodes avoid what
-    // messages they can.
+    // Lab nodes follow the textbook: they send each message to all nodes, and send none without a client call.
+    // Production nodes omit messages wherever they can.
     let (mut paxos, mut strong) = (paxos::Options::default(), strong::Options::default());
     if !args.lab {
         (paxos, strong) = (paxos.for_service(), strong.for_service());
@@ -132,7 +132,8 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
     running::run(args, &node, reloadable.as_ref(), &requests, reloads.as_ref()).map_err(|error| failure(&error))
 }
 
-/// Invalid settings have their own exit code, on which a service manager does not restart the node.
+/// Maps a node error to a failure. Invalid settings get their own exit code, so that a service manager knows not to
+/// restart the node.
 fn failure(error: &NodeError) -> Failure {
     let status = if matches!(error, NodeError::Settings(_)) { Status::Usage } else { Status::Unavailable };
     (status, error.to_string())
@@ -216,7 +217,8 @@ fn requests(signals: &[i32], until_stdin_closes: bool) -> io::Result<Receiver<Re
         for signal in signals.forever() {
             let request = match signal {
                 SIGINT => Request::Stop("SIGINT"),
-                // The system sends this signal also when a terminal is closed, and then no Ctrl-C can stop the process.
+                // SIGHUP is also sent when the terminal is closed. In that case stop, because the user can no longer
+                // press Ctrl-C.
                 SIGHUP if had_terminal && !io::stdin().is_terminal() => Request::Stop("its terminal was closed"),
                 SIGHUP => Request::Reload,
                 SIGUSR1 => Request::ReopenLog,
@@ -262,7 +264,7 @@ fn try_up(local: &LocalArgs) -> Result<Status, String> {
         ready.push_str(&format!("node {port} listens on http://{}\n", member.address));
     }
     ready.push_str("ready; Ctrl-C stops all\n");
-    // The program that started this may not read its output.
+    // `output::write` tolerates a closed pipe, because the parent program may not read this output.
     if let Err(error) = output::write(&ready) {
         return Ok(output::failed(&error, "; the nodes are stopped"));
     }

@@ -27,7 +27,8 @@ use crate::status::Status;
 const CHUNK: u64 = 2048;
 
 pub(crate) fn run(args: &SimArgs) -> Status {
-    // A protocol that panics is reported as a violation, so it need not also be printed, perhaps a thousand times.
+    // Silence the panic hook. A panic in a protocol is reported as a violation, and the hook could print it a thousand
+    // times.
     let hook = panic::take_hook();
     panic::set_hook(Box::new(|_| {}));
     let mut out = Out { stdout: io::stdout().lock(), failed: false };
@@ -36,7 +37,8 @@ pub(crate) fn run(args: &SimArgs) -> Status {
     match done {
         Ok(status) => status,
         Err(error) if out.failed && error.kind() != io::ErrorKind::BrokenPipe => output::failed(&error, ""),
-        // The verdict on the invariants is unknown in this case.
+        // After any other I/O error it is unknown whether the invariants hold, so report neither success nor a
+        // violation.
         Err(error) => {
             error!("{error}");
             Status::Unavailable
@@ -138,7 +140,7 @@ impl Sum {
     }
 }
 
-/// Runs the seeds, on all threads of this pool, until one fails; returns the lowest that does.
+/// Runs the seeds on all threads of the pool until a seed fails. Returns the lowest failing seed.
 fn run_seeds(seeds: Range<u64>, options: Options) -> Result<Sum, Violation> {
     let bar = progress_bar(seeds.end - seeds.start);
     let mut sum = Sum::default();

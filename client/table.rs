@@ -2,7 +2,7 @@
 
 use unicode_width::UnicodeWidthStr;
 
-/// The widest cell that widens its column. A wider one shifts only the rest of its own row.
+/// The maximum width of a column. A longer cell does not widen its column; it only shifts the rest of its own row.
 const MAX_COLUMN_WIDTH: usize = 120;
 
 const GAP: &str = "   ";
@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_cell_is_complete_and_pads_no_other_row() {
+    fn overlong_cell_is_not_truncated_and_does_not_widen_other_rows() {
         let long = "x".repeat(60_000);
         for long_row in [row(&long, "1"), row("k", &long)] {
             let mut rows = vec![row("k", "1"); 1000];

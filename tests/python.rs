@@ -17,7 +17,7 @@ fn pythons_stock_client_sees_the_documented_interface() {
 }
 
 #[test]
-fn the_manuals_proposer_gets_a_value_chosen() {
+fn example_proposer_from_the_manual_gets_a_value_chosen() {
     let mut nodes = Nodes::lab(5);
     nodes.kill(4);
     run("proposer.py", nodes.ports.all().iter().map(ToString::to_string));

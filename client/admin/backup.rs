@@ -167,7 +167,7 @@ pub(super) fn revision_notice(revision: u64) -> String {
     )
 }
 
-/// `ID=DIR`, or a directory that is named after its node.
+/// Parses a restore target: `ID=DIR`, or a directory whose name is the node's ID.
 fn parse_target(argument: &Path) -> Result<(NodeId, PathBuf), BackupError> {
     let named = argument.to_str().and_then(|text| text.split_once('=')).filter(|(_, dir)| !dir.is_empty());
     match named.and_then(|(id, dir)| Some((id.parse().ok()?, dir.into()))) {
@@ -211,7 +211,8 @@ fn save(args: &BackupArgs, file: &Path) -> Result<String, Failure> {
     Ok(summary(file, &head))
 }
 
-/// Writes the chunks of a cluster's state as they arrive. The node that returns the first one holds the others.
+/// Downloads the cluster's state in chunks, and writes each chunk as it arrives. All chunks come from the node that
+/// returned the first chunk, because only that node holds the snapshot.
 fn fetch(args: &BackupArgs, file: &Path) -> Result<Head, Failure> {
     let connection = Connection::find_or_local(&args.connection)?;
     let mut writer = Writer::create(file)?;
@@ -256,7 +257,8 @@ fn fetch_leaderless(
     }
 }
 
-/// Retries for a while, because the acceptors may be changing or just have started.
+/// Fetches a chunk of the state that is not in the replicated log. Retries for a while, because the acceptors may be
+/// changing or may have just started.
 fn leaderless_chunk(client: &Client, params: &[Bytes]) -> Result<LeaderlessChunk, CallError> {
     let deadline = Instant::now() + Duration::from_secs(5);
     loop {

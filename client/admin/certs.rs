@@ -250,13 +250,13 @@ impl Authority {
         let [path, key_path] = ["pem", "key"].map(|ending| dir.join(format!("{AUTHORITY}.{ending}")));
         let read = |path: &Path| {
             synod_base::text::read_lossy(path)
-                // The PEM parser mistakes a blank line for the end of PEM headers.
+                // Remove blank lines, because the PEM parser mistakes a blank line for the end of PEM headers.
                 .map(|text| text.split_inclusive('\n').filter(|line| !line.trim().is_empty()).collect::<String>())
                 .map_err(|source| CertsError::NoAuthority { path: path.to_owned(), source })
         };
         let (certificate, key) = (read(&path)?, read(&key_path)?);
         let unusable = |path: &Path, what: String| CertsError::Authority { path: path.to_owned(), what };
-        // The parser's message may quote the key.
+        // Do not pass on the parser's error message, because it may quote the private key.
         let invalid_key =
             |_| unusable(&key_path, "invalid key: expected a PKCS#8 private key in PEM format".to_owned());
         let key = KeyPair::from_pem(&key).map_err(invalid_key)?;
@@ -313,7 +313,7 @@ impl Files {
         let write = || -> io::Result<NamedTempFile> {
             let mut file = NamedTempFile::new_in(dir)?;
             file.write_all(text.as_bytes())?;
-            // A node must still be able to read a file that root replaces.
+            // Keep the owner of the old file, so that a node can still read the file after root has replaced it.
             if let Ok(old) = fs::metadata(path)
                 && rustix::process::geteuid().is_root()
             {

@@ -22,12 +22,12 @@ pub(crate) struct CheckArgs {
     pub(crate) budget: u64,
 }
 
-/// The result. Its discriminant is the exit code, which differs from those of other commands.
+/// The result of `synod check`. The discriminant is the exit code; other commands use different codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Outcome {
     Valid = 0,
     Invalid = 1,
-    /// Undecided or not checked; the output distinguishes them.
+    /// The check was inconclusive or did not run. The printed output distinguishes the two cases.
     Undecided = 2,
 }
 
@@ -140,7 +140,8 @@ mod tests {
         History::from_events(events).unwrap()
     }
 
-    /// The budget also limits the shrinking, so a minimal counterexample shows that it took a linear number of steps.
+    /// The step budget also limits the shrinking of the counterexample. So if the counterexample is minimal, shrinking
+    /// needed only a linear number of steps.
     #[test]
     fn a_stale_read_is_explained_in_a_linear_number_of_steps() {
         for (workload, writes) in WORKLOADS.into_iter().flat_map(|workload| [(workload, 1_000), (workload, 10_000)]) {

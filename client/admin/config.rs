@@ -53,7 +53,7 @@ pub(crate) enum ConfigAction {
 /// The options of `synod serve`, all made optional.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NodeConfigArgs {
-    /// The node's arguments, if they are enough to start it.
+    /// The parsed arguments of `synod serve`; `None` if they are not enough to start a node.
     pub(crate) node: Option<ServeArgs>,
     /// All options of the node.
     pub(crate) settings: Vec<Setting>,

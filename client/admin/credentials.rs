@@ -109,7 +109,7 @@ fn try_run(action: &CredentialsAction) -> Result<Status, AccessError> {
             });
             let print = |secret: &str| {
                 let file = file.display();
-                // A closed pipe is an error here, because this is the only copy of the secret.
+                // A closed stdout is an error here, because the printed secret is stored nowhere and would be lost.
                 output::write_strictly(&format!(
                     "{secret}\nAdded {name} to {file}, which stores only a hash of the secret. Nodes read the file at \
                      startup and on SIGHUP; then connect to http://{name}:{secret}@HOST:PORT (https:// with TLS).\n"

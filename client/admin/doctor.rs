@@ -67,7 +67,7 @@ pub(crate) fn run(args: &DoctorArgs) -> ExitCode {
         Some(Severity::Warning) => ("warnings", 1),
         Some(Severity::Error) => ("errors", 2),
     };
-    // These override the status fields of a shell command.
+    // The doctor's result overrides the status fields that every shell command writes to its JSON output.
     lab.console.put("status", json!(word));
     lab.console.put("exit_code", json!(code));
     match lab.console.end("doctor", Status::Done) {
@@ -76,7 +76,7 @@ pub(crate) fn run(args: &DoctorArgs) -> ExitCode {
     }
 }
 
-/// The options that make another command connect in the same way.
+/// Formats the command-line options with which a suggested command connects to the cluster as the doctor did.
 fn options_of(connection: &Connection) -> String {
     let user = connection.user.as_ref().map(|user| format!(" --user {}", shell_word(&user.value)));
     let files = [("tls-ca", &connection.tls_ca), ("client-cert", &connection.client_cert)];

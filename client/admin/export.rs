@@ -19,7 +19,7 @@ use crate::connection::{ConnectArgs, Connection};
 use crate::output;
 use crate::status::Status;
 
-/// The posts per read.
+/// The number of board posts to read per call.
 const PAGE_POSTS: u32 = 1000;
 
 const NEVER_EXPORTED: &str = "locks, sessions, limits, key history, Paxos instances, registers and the eventual board, \
@@ -109,7 +109,8 @@ fn export_keys(caller: &mut Caller, prefix: &str, write: &mut Sink<'_>) -> Resul
             break;
         }
     }
-    // Listings include TTLs since the release that added this method.
+    // Key listings include TTLs since the release that added `kv.delete_prefix`. Without that method, the export lacks
+    // TTLs.
     let methods: Vec<String> = caller.ask("system.listMethods", &())?.answer;
     if !methods.iter().any(|method| method == "kv.delete_prefix") {
         report_left_out("the TTLs and sessions of keys, because the node runs an earlier version");

@@ -87,7 +87,7 @@ fn import(ImportArgs { connection, replace, format, max_mib, max_entries, file }
 /// Carries out a [`Plan`].
 struct Writer {
     caller: Caller,
-    /// Whether different content is replaced.
+    /// Whether the import overwrites existing keys and files whose content differs.
     replaces: bool,
     /// The unit of input positions in messages: line or record.
     unit: &'static str,
@@ -95,10 +95,12 @@ struct Writer {
 
 impl Writer {
     fn write(&mut self, plan: Plan<'_>) -> Result<(), Failed> {
-        // The calls of a batch may be applied in any order, so those that free space have their own batches.
+        // The calls of a batch may be applied in any order. So puts that free space are batched separately from puts
+        // that use more space.
         for puts in plan.puts.chunk_by(|one, next| one.grows() == next.grows()) {
             for batch in key_batches(puts.iter(), |put| put.key) {
-                // After a lost response or a change of leader, some writes fail although the keys have their values.
+                // After a lost response or a change of leader, a put may report failure although it was applied. So
+                // compare the keys again and repeat only the missing puts.
                 self.put(&batch).or_else(|failed| match failed.status {
                     Status::Refused => self.put_again(&batch),
                     Status::Unknown => self.put_again(&batch).map_err(mark_indefinite),
@@ -126,7 +128,7 @@ impl Writer {
         puts.iter().zip(&answers).try_for_each(|(put, answer)| result(&put.key.name, answer).map(drop))
     }
 
-    /// Compares the keys with the cluster again, and puts those that do not have their values.
+    /// Compares the keys with the cluster again, and repeats the puts whose values are still missing.
     fn put_again(&mut self, puts: &[&Put<'_>]) -> Result<(), Failed> {
         let keys: Vec<_> = puts.iter().map(|put| put.key).collect();
         let puts = Planner { caller: &mut self.caller, replaces: self.replaces, unit: self.unit }.puts(&keys)?;

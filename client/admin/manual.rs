@@ -21,7 +21,7 @@ pub(crate) struct ManArgs {
     pub(crate) dir: Option<PathBuf>,
 }
 
-/// Writes the manual pages into a directory, or the first of them to stdout.
+/// Writes all manual pages into a directory. Without a directory, writes the first page to stdout.
 pub(crate) fn write_pages(program: Command, args: &ManArgs) -> Status {
     match &args.dir {
         Some(dir) => match write_all_pages(program, dir) {
@@ -53,7 +53,8 @@ pub(crate) fn write_completions(mut program: Command, shell: Shell) -> Status {
     print(&text)
 }
 
-/// Writes a whole string to stdout: a program that is killed by a closed pipe would leave half of it.
+/// Writes fully generated text to stdout. If the generator wrote to stdout directly, a closed pipe could kill the
+/// program halfway through the text.
 fn print(text: &[u8]) -> Status {
     output::print(&String::from_utf8_lossy(text), "")
 }

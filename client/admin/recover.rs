@@ -40,7 +40,7 @@ pub(crate) struct RecoverArgs {
     pub(crate) yes: bool,
 }
 
-/// The result. Its discriminant is the exit code, which differs from those of other commands.
+/// The result of `synod recover`. The discriminant is the exit code; other commands use different codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Outcome {
     /// Recovery is done or unnecessary.
@@ -72,7 +72,8 @@ pub(crate) fn run(args: &RecoverArgs) -> ExitCode {
     }
 }
 
-/// Root runs the command again as the directory's owner, because the node could not open files that root has created.
+/// If run as root, runs the command again as the directory's owner. Otherwise root would create files that the node
+/// cannot open.
 fn become_owner(dir: &Path) -> Option<io::Error> {
     let owner = fs::metadata(dir).ok().filter(|owner| owner.uid() != 0 && rustix::process::geteuid().is_root())?;
     let again = |program| Command::new(program).args(env::args_os().skip(1)).uid(owner.uid()).gid(owner.gid()).exec();
@@ -168,7 +169,8 @@ fn dry_run(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
     Ok((text, Outcome::DryRun))
 }
 
-/// Suppresses the store's warnings about corrupt or recreated files: they concern a temporary copy.
+/// Runs `examine` with logging suppressed. The store's warnings about corrupt or recreated files would mislead, because
+/// they concern a temporary copy.
 fn without_logs<T>(examine: impl FnOnce() -> T) -> T {
     let level = log::max_level();
     if level == LevelFilter::Warn {
@@ -203,7 +205,7 @@ fn list_losses(losses: &[String]) -> String {
     losses.iter().map(|loss| format!("  - {loss}\n")).collect()
 }
 
-/// The same command line, with `--yes`.
+/// Formats the current command line with `--yes` added, for the user to confirm the recovery.
 fn command(args: &RecoverArgs) -> String {
     // Destructured exhaustively, so that a new option cannot be missed here.
     let RecoverArgs { dir, seal, new_cluster, highest, discard, yes: _ } = args;

@@ -53,7 +53,7 @@ const DIRECTORY: &str = "synod-report";
 type Part = (String, Vec<u8>);
 
 pub(crate) fn run(args: &ReportArgs) -> Status {
-    // Read before any node is queried, because an invalid file is a usage error.
+    // Read the user's files before querying any node, because an invalid file is a usage error.
     let given = match user_files(args) {
         Ok(given) => given,
         Err(why) => {
@@ -111,7 +111,7 @@ fn user_files(args: &ReportArgs) -> Result<Vec<Part>, String> {
             let text =
                 synod_base::text::read_up_to(file, synod_base::text::MAX_DATA_BYTES).map_err(|error| error.to_string());
             let text = text.and_then(|text| redact(&text)).map_err(|why| format!("{}: {why}", file.display()))?;
-            // The original file name may be sensitive.
+            // Use a numbered file name, because the original name may be sensitive.
             Ok(text_file(&format!("{kind}-{}.jsonl", at + 1), text))
         });
         files.collect::<Result<Vec<_>, String>>()

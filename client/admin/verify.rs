@@ -25,7 +25,7 @@ const CORRUPT: u8 = 1;
 const NOT_CHECKED: u8 = 2;
 
 pub(crate) fn run(args: &VerifyArgs) -> ExitCode {
-    // The program that started this may not read its output.
+    // `output::write` tolerates a closed pipe, because the calling program may want only the exit code.
     let code = match verify::verify(&args.dir, args.seal.as_deref()) {
         Ok(report) => {
             if let Err(error) = output::write(&report.to_string()) {

@@ -17,7 +17,7 @@ fn clap_definition_is_consistent() {
 }
 
 #[test]
-fn the_shell_has_defaults() {
+fn shell_options_have_default_values() {
     let args = parse("").unwrap();
     assert!(args.action.is_none());
     let local = LocalArgs { nodes: 5, base_port: 8000, data: "data".into(), given: Vec::new() };
@@ -177,7 +177,8 @@ fn arguments_in_the_guide_and_the_readme_exist() {
     for text in CHAPTERS.iter().map(|chapter| chapter.markdown).chain([include_str!("../../README.md")]) {
         // A trailing backslash continues the line.
         for line in text.replace("\\\n", " ").lines().filter(|line| line.starts_with("$ ")) {
-            // For kubectl, `synod` is a name, except in the command of `exec`.
+            // In a kubectl command, `synod` is a resource name and not this program, except in the command that
+            // `kubectl exec` runs.
             let line = if line.contains("kubectl ") {
                 line.split(';').next().unwrap().split(" -- ").nth(1).unwrap_or_default()
             } else {
@@ -228,7 +229,7 @@ fn a_node_listens_on_one_address_and_one_unix_socket() {
         ("--listen unix:/s", r#"None Some("/s")"#),
         ("--listen unix:/s --listen h:1 --unix-mode 660", r#"Some("h:1") Some("/s")"#),
         ("--listen h:1,unix:s", r#"Some("h:1") Some("s")"#),
-        // A host may have that name.
+        // This is a TCP address, not a socket: a host may be named `unix`.
         ("--listen unix:7001", r#"Some("unix:7001") None"#),
     ] {
         assert_eq!(listen(options).unwrap(), wanted);
@@ -252,7 +253,7 @@ fn until_stdin_closes_is_hidden_from_help() {
 
 #[test]
 fn every_duration_takes_units() {
-    // Each option with a bare number and its equivalent.
+    // Each duration option, with a bare number and the same duration written with a unit.
     const DURATIONS: [(&str, &str, &str); 7] = [
         ("bench --seconds", "120", "2m"),
         ("bench --warm-up", "0.5", "500ms"),

@@ -18,15 +18,15 @@ const UNPREFIXED: [&str; 4] = ["", "serve", "up", "config"];
 /// The options that mean the same in every command.
 const SHARED: [&str; 6] = ["connect", "user", "tls-ca", "client-cert", "context", "output"];
 
-/// The options without a variable, by subcommand. They apply to a single run, and a variable that is still set would
-/// silently apply them to the next one.
+/// The options that have no environment variable, by subcommand. These options are meant for a single run, and a
+/// leftover variable would silently apply them to later runs.
 const SINGLE_RUN_OPTIONS: [(&str, &[&str]); 11] = [
     // The commands and programs to run.
     ("", &["command", "file"]),
     ("grade", &["start", "client", "value", "build", "count"]),
     // Only a node's first start bootstraps its cluster, and only a node that a shell started exits with that shell.
     ("serve", &["new", "until-stdin-closes", "parent-on-stdout"]),
-    // Consent to lose or replace something.
+    // Options by which the user consents to losing or replacing data.
     ("recover", &["yes", "new-cluster", "discard", "highest"]),
     ("import", &["format", "replace"]),
     // The permissions of one user, and the names of one node.
@@ -40,12 +40,12 @@ const SINGLE_RUN_OPTIONS: [(&str, &[&str]); 11] = [
     ("backup", &["data", "seal", "replicated-only"]),
 ];
 
-/// Gives each option of the program a variable.
+/// Assigns an environment variable to a top-level option.
 pub(super) fn add_variable(arg: Arg) -> Arg {
     with_variable(arg, "")
 }
 
-/// Gives each option of a subcommand, and of those below it, a variable.
+/// Assigns an environment variable to each option of a subcommand and of its nested subcommands.
 pub(super) fn add_variables(command: Command) -> Command {
     let name = command.get_name().to_owned();
     add_variables_as(command, &name)
@@ -59,7 +59,8 @@ fn add_variables_as(command: Command, subcommand: &str) -> Command {
     })
 }
 
-/// The variable of an option, if it has one. `RUST_LOG` stands for `--verbose`.
+/// The name of an option's environment variable, if it has one. `--verbose` has none of its own, because `RUST_LOG`
+/// serves that purpose.
 fn name_of(option: &str, subcommand: &str) -> Option<String> {
     let is_single_run = SINGLE_RUN_OPTIONS.iter().any(|(of, options)| *of == subcommand && options.contains(&option));
     if is_single_run || option == "verbose" {
@@ -85,7 +86,8 @@ fn with_variable(arg: Arg, subcommand: &str) -> Arg {
     }
 }
 
-/// Variables that belong to no option: the secret, those of programs that `lock` and `watch` run, and the Debian package's.
+/// Known variables that belong to no option: the secret, the variables that `lock` and `watch` pass to child programs,
+/// and the variables of the Debian package.
 const NON_OPTION_VARIABLES: [&str; 10] = [
     "SECRET",
     "SECRET_FILE",

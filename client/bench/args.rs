@@ -133,7 +133,7 @@ pub(crate) struct LoadArgs {
 }
 
 impl LoadArgs {
-    /// The number of consecutive clients that share their instances.
+    /// The number of consecutive clients that propose in the same Paxos instances.
     pub(super) fn group_size(&self) -> usize {
         self.contenders.unwrap_or(1) as usize
     }

@@ -26,7 +26,8 @@ pub(super) struct Client<'a> {
     pub(super) measured: Measurements,
     /// The outstanding call: its expected reply and its start time.
     pending: Option<(Expected, Instant)>,
-    /// Whether a reply to a write and to a read has been seen. The first of each is fully decoded.
+    /// Whether this client has received a reply to a write, and a reply to a read. The first reply of each kind is
+    /// fully decoded.
     seen: [bool; 2],
     /// Whether other clients propose in the same instances.
     contends: bool,
@@ -74,7 +75,8 @@ impl<'a> Client<'a> {
                 Ok(verdict) => {
                     self.measured.count(Verdict { done: 0, ..verdict }, None);
                     self.work.maintenance_done()?;
-                    // Maintenance may have replaced the requests.
+                    // Set the requests' target address again, because the maintenance call may have replaced the
+                    // requests.
                     self.caller.readdress(self.work.requests());
                 }
                 Err(error) => self.record_failure(&error),

@@ -155,7 +155,7 @@ fn fail_leader(
         Disruption::Term => testbed.signal(leader, Signal::TERM)?,
     }
     let gone = gap_after_loss(testbed, leader, epoch, meter, interrupted);
-    // Also after an error, because a stopped process cannot shut down.
+    // Resume the old leader even after an error, because a process suspended by SIGSTOP cannot shut down.
     if args.how == Disruption::Stop {
         testbed.signal(leader, Signal::CONT)?;
     }
@@ -185,7 +185,8 @@ fn transfer(nodes: &Nodes, leader: usize) -> Result<(), Failure> {
     let next = (leader + 1) % nodes.count();
     let port = nodes.port(next);
     match nodes.client(next).call::<_, StrongStatus>("cluster.transfer", &(port.number(),)) {
-        // This client has a short timeout. The caller checks that the leader has changed.
+        // A timeout is not an error here, because this client's timeout is short. The caller checks that the leader has
+        // changed.
         Ok(_) | Err(CallError::NoAnswer(_)) => Ok(()),
         Err(error) => Err(Failure::Unavailable(format!("cannot transfer leadership to node {port}: {error}"))),
     }
@@ -231,7 +232,7 @@ fn wait_until_caught_up(nodes: &Nodes, late: usize, interrupted: &AtomicBool) ->
     }
 }
 
-/// Compares every client's key with what was acknowledged to it.
+/// Checks that each client's key holds the value of that client's last acknowledged write.
 fn check(nodes: &Nodes, writers: &[Writer], outcome: &mut Outcome, interrupted: &AtomicBool) -> Result<(), Failure> {
     (outcome.acknowledged, outcome.errors) = (0, 0);
     (outcome.lost, outcome.duplicated, outcome.wrong) = (0, 0, 0);
@@ -342,7 +343,7 @@ impl Writer {
     }
 }
 
-/// The longest time without an acknowledged write of any client.
+/// Measures the longest interval in which no client had a write acknowledged.
 struct GapMeter {
     base: Instant,
     /// When the last write was acknowledged, in nanoseconds after the base.

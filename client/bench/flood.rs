@@ -44,9 +44,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The `Authorization` headers of the honest clients.
 struct Credentials {
-    /// For the user whose secret the leader caches before the measurement.
+    /// The header of the user whose secret the leader caches before the measurement.
     known: String,
-    /// For the users that call once each.
+    /// The headers of the users that the leader has not seen yet. Each of these users calls once.
     new: Vec<String>,
 }
 
@@ -56,7 +56,7 @@ pub(super) fn run(args: &FloodArgs, interrupted: &AtomicBool) -> Result<Status, 
         (Kind::Idle, args.idle),
         (Kind::Slow, args.slow),
         (Kind::Guessing, args.guessing),
-        // Last, because a node may hold the resources of a long poll until that ends.
+        // The long-poll flood runs last, because a node may hold a poll's resources until the poll times out.
         (Kind::Polling, args.polling),
     ];
     let most = kinds.iter().map(|&(_, count)| count).max().unwrap_or_default();
@@ -69,7 +69,7 @@ pub(super) fn run(args: &FloodArgs, interrupted: &AtomicBool) -> Result<Status, 
     let (mut credentials, security) =
         Credentials::make(data.path(), calls).map_err(|error| Failure::Unavailable(error.to_string()))?;
     let testbed = Testbed::start_in(data, &args.own, Mode::Production, security)?;
-    // Raised only now, so that the nodes do not inherit the higher limit.
+    // Raise the descriptor limit only after the nodes have started, so that they do not inherit it.
     setrlimit(Resource::Nofile, limit).map_err(|error| {
         Failure::Unavailable(format!("cannot raise the file descriptor limit to {needed}: {error}"))
     })?;

@@ -21,7 +21,8 @@ const MAX_THREADS: usize = 16;
 const REDRAW: Duration = Duration::from_millis(100);
 /// The interval at which the current leader is polled.
 const LEADER_EVERY: Duration = Duration::from_millis(250);
-/// The attempts to write a batch of keys before the load, in case the leader changes; and the pause between them.
+/// How often a batch of initial keys is written before giving up, and the pause between attempts. Retries are needed if
+/// the leader changes.
 const FILL_TRIES: u32 = 5;
 const FILL_PAUSE: Duration = Duration::from_millis(500);
 /// A client thread needs little stack, except to decode an unexpected reply.
@@ -38,7 +39,7 @@ struct Run<'a> {
     interrupted: &'a AtomicBool,
 }
 
-/// Operations of one client so far, for the progress bar; on a cache line of its own, so that counting stays cheap.
+/// A client's operation count, for the progress bar. Each count has its own cache line, to avoid false sharing.
 #[derive(Default)]
 #[repr(align(64))]
 struct Count(AtomicU64);
@@ -118,8 +119,8 @@ pub(super) fn run(nodes: &Nodes, plan: &Plan<'_>, interrupted: &AtomicBool) -> R
 }
 
 impl Run<'_> {
-    /// Drives several clients on one thread. Each in turn receives its reply and sends again, so that all have a
-    /// request outstanding.
+    /// Drives several clients on one thread. The clients take turns to receive a reply and send the next request, so
+    /// every client always has a request outstanding.
     fn run_clients(&self, mut clients: Vec<Client<'_>>) -> Result<Vec<Measurements>, Failure> {
         for client in &mut clients {
             client.connect();

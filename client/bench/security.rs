@@ -13,7 +13,8 @@ use super::failure::Failure;
 
 const CREDENTIALS: &str = "credentials.toml";
 
-/// The nodes' options, and what their clients need. The default has neither credentials nor TLS.
+/// The security options for the nodes, and the matching settings for clients. The default has neither credentials nor
+/// TLS.
 #[derive(Default)]
 pub(super) struct Security {
     pub(super) options: Vec<OsString>,

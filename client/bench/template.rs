@@ -11,7 +11,7 @@ use synod::xmlrpc::{EncodeError, to_call};
 
 /// The placeholder for a number. Nothing else in the arguments may contain it.
 pub(super) const BLANK: &str = "~~~~~~~~";
-/// The count of numbers that fit into a placeholder.
+/// How many different numbers fit into the eight digits of a placeholder.
 pub(super) const NUMBERS: u64 = 100_000_000;
 
 /// An encoded HTTP request, with head and body in one buffer.

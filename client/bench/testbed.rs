@@ -52,7 +52,7 @@ pub(super) struct Testbed {
 pub(super) struct Nodes {
     nodes: Vec<Node>,
     calling: Calling,
-    /// The Unix socket of the only node that is called, because the others may reject this client.
+    /// If set, all calls go to one node through this Unix socket, because the other nodes may reject this client.
     socket: Option<PathBuf>,
     leader: AtomicUsize,
     /// The highest epoch seen, so that a deposed leader's status is ignored.
@@ -61,7 +61,7 @@ pub(super) struct Nodes {
 
 struct Node {
     port: Port,
-    /// The member address, whose host the node's certificate names.
+    /// The node's address in the member list. The node's certificate is issued for this host.
     name: String,
     address: SocketAddr,
     client: Client,
@@ -216,7 +216,7 @@ impl Nodes {
 
     /// The cluster's limits on keys and values, from the first node that responds.
     pub(super) fn limits(&self) -> Result<KvLimits, Failure> {
-        // The short timeout skips a hung node; the long one is for a cluster in which all are slow.
+        // Try the short timeout first, to skip a hung node. Then try the long timeout, in case all nodes are slow.
         let status = (0..self.count())
             .find_map(|node| self.status(node))
             .or_else(|| self.nodes.iter().find_map(|node| node.setup_client.call("bully.status", &()).ok()));
@@ -270,7 +270,7 @@ pub(super) struct Caller<'a> {
     nodes: &'a Nodes,
     timeout: Duration,
     node: usize,
-    /// The last leader that it switched to; `None` if it does not follow the leader.
+    /// The last leader that this connection switched to; `None` if the connection does not follow the leader.
     follows: Option<Option<usize>>,
     connection: Option<RawConnection>,
 }
@@ -327,7 +327,7 @@ impl<'a> Caller<'a> {
         self.receive()
     }
 
-    /// Sends a request, whose reply is to be received before the next is sent.
+    /// Sends a request without waiting. The caller must receive the reply before sending the next request.
     pub(super) fn send(&mut self, request: &Template) -> io::Result<()> {
         self.connection.as_mut().ok_or(io::ErrorKind::NotConnected)?.send(request.bytes())
     }

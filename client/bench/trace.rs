@@ -31,7 +31,7 @@ pub(super) struct Cost {
     /// The operations per second of each slice, with and without tracing.
     pub(super) with: Vec<f64>,
     pub(super) without: Vec<f64>,
-    /// The throughput with tracing relative to that without, per round.
+    /// For each round, the throughput with tracing divided by the throughput without tracing.
     pub(super) ratios: Vec<f64>,
     /// The CPU time of all nodes per operation; `None` if they are not on this machine.
     pub(super) cpu: Option<Cpu>,
@@ -42,7 +42,7 @@ pub(super) struct Cost {
 pub(super) struct Cpu {
     pub(super) with_us: f64,
     pub(super) without_us: f64,
-    /// The CPU time with tracing relative to that without, per round.
+    /// For each round, the CPU time with tracing divided by the CPU time without tracing.
     pub(super) ratios: Vec<f64>,
 }
 

@@ -216,12 +216,13 @@ impl Files {
 }
 
 impl Work {
-    /// All requests, so that the caller can address them.
+    /// All request templates, so that the caller can set their target address.
     pub(super) fn requests(&mut self) -> &mut [Template] {
         &mut self.requests
     }
 
-    /// The unmeasured call that rotates the files, if one is due. It stays due until [`Self::maintenance_done`].
+    /// Returns the call that rotates the files, if rotation is due. This call is not measured. Rotation stays due until
+    /// [`Self::maintenance_done`] is called.
     pub(super) fn maintenance(&mut self) -> Result<Option<Template>, EncodeError> {
         let Some(files) = &self.files else { return Ok(None) };
         if !files.kept.is_empty() && files.lines < files.lines_each {
@@ -366,7 +367,7 @@ pub(super) fn disagreement(decisions: &[Proposed]) -> Option<Verdict> {
     Some(Verdict::failed(1, why))
 }
 
-/// A name that no earlier run on the same cluster had.
+/// Generates a run name that differs from those of earlier runs on the same cluster.
 pub(super) fn run_name() -> String {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     format!("{:x}", since.as_micros())

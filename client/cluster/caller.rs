@@ -47,8 +47,8 @@ impl Caller {
         Ok(Self { failover, fence, interrupted: None })
     }
 
-    /// Gives calls a spinner and lets Ctrl-C cancel them: see [`Wait`]. Callers made by [`Self::fork`] do not inherit
-    /// this.
+    /// Shows a spinner during calls, and lets Ctrl-C cancel the calls: see [`Wait`]. Callers made by [`Self::fork`] do
+    /// not inherit this setting.
     pub(crate) fn until(self, interrupted: &Arc<AtomicBool>) -> Self {
         Self { interrupted: Some(interrupted.clone()), ..self }
     }
@@ -97,7 +97,7 @@ impl Caller {
         self.run(Effect::Read, |failover, wait| failover.call(method, params, Effect::Read, ATTEMPT, wait))
     }
 
-    /// Writes exactly once. Each node may try for `attempt`.
+    /// Makes a write that is applied exactly once. `attempt` is the time limit at each node.
     pub(crate) fn write_within<P: Serialize, T: DeserializeOwned>(
         &mut self,
         attempt: Duration,
@@ -226,7 +226,7 @@ fn in_doubt(first: Failed, request: &str) -> Failed {
     // The node's own verdict and advice are replaced by more specific ones.
     let cause = first.text.replacen("outcome unknown: ", "", 1);
     let cause = cause.split("; ").next().unwrap_or_default();
-    // Only the node knows that it is cut off.
+    // Keep the node's advice about healing, because only the node knows that its links are cut.
     let heal = first.text.split("; ").skip(1).find(|clause| clause.contains("'heal'"));
     let heal = heal.map_or_else(String::new, |advice| format!("; {advice}"));
     let text = format!(

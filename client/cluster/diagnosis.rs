@@ -85,7 +85,7 @@ fn transport_failure(error: &Error, calling: &Calling) -> (String, &'static str)
         Some(TlsError::InvalidMessage(_)) => {
             return ("does not use TLS".to_owned(), "remove --tls-ca, SYNOD_TLS_CA and the context's tls_ca");
         }
-        // Another CA of the same name has another key, so its signatures look forged.
+        // If the trusted CA has the issuer's name but a different key, the TLS library reports a bad signature.
         Some(TlsError::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature)) => {
             return (
                 "presented a certificate from an untrusted CA".to_owned(),

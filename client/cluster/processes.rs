@@ -70,7 +70,7 @@ impl Processes {
     }
 
     fn perform(&self, Request { node, up }: Request) -> Result<(), ClusterError> {
-        // Locked until a node is dead, so that two requests cannot kill the last two nodes.
+        // Hold the lock until the node is dead, so that two concurrent requests cannot kill the last two nodes.
         let all = self.0.lock();
         let process = Port::new(node.number()).and_then(|port| all.get(&port)?.upgrade()).ok_or_else(|| {
             ClusterError::NotOurs(format!(
@@ -146,7 +146,8 @@ impl Process {
                 return Err(ClusterError::NotStarted { port, why });
             };
             drop(state);
-            // Another node may already own the port; ours is then about to exit.
+            // The response may come from another node that already owns the port. In that case the child process is
+            // about to exit.
             let why = match answer {
                 Ok(version) if version.process == expected => return Ok(()),
                 Ok(version) => format!("process {} is listening on its port", version.process),
@@ -217,8 +218,8 @@ fn wait_until_suspended(pid: Pid) {
     }
 }
 
-/// Whether a variable configures this process or another node. A child gets its settings as options and must not inherit
-/// it. `SYNOD_MUTANT` has no option.
+/// Whether an environment variable configures this process or another node. A child node must not inherit such a
+/// variable, because it gets its settings as options. `SYNOD_MUTANT` is inherited, because it has no option.
 fn is_client_setting(name: &OsStr) -> bool {
     name.as_encoded_bytes().starts_with(b"SYNOD_") && name != "SYNOD_MUTANT"
 }

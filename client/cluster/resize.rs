@@ -68,7 +68,7 @@ impl Cluster {
         self.record_size(&dirs.data, Some(size))
     }
 
-    /// Fails at once where waiting for the members would not help.
+    /// Fails immediately if the members have a problem that waiting would not fix.
     fn check_members(&self, dirs: &Directories) -> Result<(), String> {
         if let Some((port, _)) = self.members().find(|(_, member)| member.process.is_none()) {
             return Err(format!("member {port} is not started with the lab, so use 'members add' or 'members remove'"));
@@ -80,7 +80,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// The nodes to remove, from the highest port, or to add, from the lowest.
+    /// Chooses the nodes to remove (highest port first) or to add (lowest port first).
     fn plan(&self, size: usize, dirs: &Directories, lab: &StoredLab) -> Result<Vec<Port>, String> {
         let Some(missing) = size.checked_sub(self.present.len()) else {
             let removed: Vec<Port> = self.ports().into_iter().skip(size).rev().collect();
@@ -182,7 +182,7 @@ impl Cluster {
             .map_err(|source| ClusterError::Io { doing: format!("cannot write {}", file.display()), source })
     }
 
-    /// The file, and the prefix that ties its content to this cluster and generation.
+    /// The file that stores the lab's size, and a prefix for its content that identifies this cluster and generation.
     fn size_file(&self, data: &Path) -> (PathBuf, String) {
         let prefix = format!("{} {} ", self.id().unwrap_or("-"), self.known.0);
         (data.join(format!("lab-{}.size", self.base_port())), prefix)

@@ -19,8 +19,8 @@ use super::{ClusterError, QUICK_TIMEOUT};
 use crate::connection::LOCAL;
 use crate::port::Port;
 
-/// The number of probe connections that detect a load balancer. One that picks randomly between two nodes is mistaken
-/// for a single node with probability 1/256; the other node then counts as down.
+/// The number of probe connections used to detect a load balancer. A balancer that picks randomly between two nodes is
+/// mistaken for a single node with probability 1/256. The second node then counts as down.
 const SAMPLES: usize = 8;
 
 /// The user-supplied addresses that are not in the cluster's member list.
@@ -94,7 +94,7 @@ impl Routes {
         routes
     }
 
-    /// Whether a member is called at a given TCP address, where other nodes may respond too.
+    /// Whether a member is called at a user-supplied TCP address. Other nodes may respond at such an address too.
     pub(super) fn is_indirect(&self, port: Port) -> bool {
         self.replacements.get(&port).is_some_and(|address| !address.starts_with(UNIX))
     }

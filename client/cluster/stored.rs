@@ -25,7 +25,7 @@ pub(super) struct Directories {
 struct NodeDir {
     identity: Identity,
     generation: u64,
-    /// Whether it joined with an earlier release, and so does not know the initial members.
+    /// Whether the node joined under an earlier release, and so does not know the initial members.
     has_joined: bool,
 }
 
@@ -53,7 +53,8 @@ impl Directories {
 
     /// The lab with this base port; `None` if a new one can be started there.
     pub(super) fn lab(&self, local: &LocalArgs) -> Result<Option<StoredLab>, ClusterError> {
-        // Earlier releases resized by overwriting the list in the lowest nodes, so the lowest has the latest.
+        // Earlier releases resized a lab by overwriting the member list in the nodes with the lowest ports. So the node
+        // with the lowest port has the latest list.
         let first = self.nodes.iter().find(|(_, node)| node.base().map(Port::number) == Some(local.base_port));
         let lab = match first {
             Some((&port, first)) => Some(self.lab_of(port, first)),
@@ -115,7 +116,7 @@ impl Directories {
         self.nodes.contains_key(&port)
     }
 
-    /// Whether the node has state that is not known to be of this lab.
+    /// Whether the node's directory holds state that may belong to a different lab.
     pub(super) fn is_foreign(&self, port: Port, lab: &StoredLab) -> bool {
         let pair = self.nodes.get(&port).zip(self.nodes.get(&lab.source));
         !lab.initial.contains(&port) && pair.is_some_and(|(node, own)| node.base().is_none() || node.contradicts(own))

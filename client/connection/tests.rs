@@ -82,7 +82,7 @@ fn options_override_environment_which_overrides_file() {
         let tls_ca = found.tls_ca.map(|Given { value, origin }| Given { value: value.display().to_string(), origin });
         assert_eq!([found.context, connect, found.user, tls_ca], expected, "{args:?}");
     }
-    // The default context is not for commands that write to whichever cluster they find.
+    // Commands that would write to any cluster they find do not use the default context.
     assert_eq!(Connection::choose(&ConnectArgs::default(), &file, false), Ok(Connection::default()));
 }
 
@@ -91,7 +91,7 @@ fn user_option_requires_a_cluster_address() {
     let user = |origin| Some(Given { value: "alice".to_owned(), origin });
     let without_address = Connection { user: user(Origin::Option), ..Connection::default() };
     assert!(without_address.addresses().unwrap_err().to_string().contains("--user applies to a running cluster"));
-    // A variable may be meant for other commands.
+    // An unused environment variable is no error, because it may be meant for other commands.
     let idle = Connection { user: user(Origin::Environment), ..Connection::default() };
     assert_eq!(idle.addresses().unwrap(), None);
 }

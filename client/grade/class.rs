@@ -93,7 +93,8 @@ impl Grader<'_> {
             Some(teacher) => common.servers.copy_limits_from(&teacher.servers),
             None => (graded.cases, graded.deductions) = self.cases(&common).map_err(in_file)?,
         }
-        // In a class, the directory identifies a group, because many groups keep the name from the handout's lab file.
+        // When grading a class, name each group after its directory, because many groups do not change the name in the
+        // handout's lab file.
         if let Some(name) = common.name.take().filter(|_| !self.args.all) {
             graded.name = name;
         }
@@ -158,7 +159,8 @@ fn read(file: &Path) -> Result<(CommonKeys, String), String> {
     Ok((toml::from_str(&text).map_err(|error| format!("{}: {error}", file.display()))?, text))
 }
 
-/// A unique name for each file: the path components that not all files share, or else its directory.
+/// Derives a unique name for each file from the path components that differ between the files. Falls back to the file's
+/// directory.
 fn names(files: &[PathBuf]) -> Vec<String> {
     let parts = |file: &PathBuf| -> Vec<String> {
         let path = std::path::absolute(file).unwrap_or_else(|_| file.clone()).with_extension("");

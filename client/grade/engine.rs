@@ -35,7 +35,7 @@ pub(crate) trait Lab: Sized + 'static {
     /// Parses the text of a lab file. An error names the wrong key.
     fn parse(text: &str, options: Options) -> Result<Self, String>;
 
-    /// Whether a call of the grader gives a server the addresses of the others.
+    /// Whether the grader's calls tell a server the addresses of the other servers.
     fn passes_peers(&self) -> bool;
 
     /// Checks in a handshake that the lab file describes the servers, and returns the function that judges one case.
@@ -56,7 +56,8 @@ pub(crate) struct Case<P> {
     pub(crate) title: &'static str,
     /// The default; a rubric overrides it.
     pub(crate) points: f64,
-    /// Simpler cases that this case includes. If one of them also fails, both failures are attributed to one cause.
+    /// The simpler cases that this case includes. If this case and a simpler case both fail, the two failures are
+    /// attributed to one cause.
     pub(crate) builds_on: &'static [&'static str],
     pub(crate) plan: P,
 }

@@ -114,7 +114,7 @@ fn headline(defect: &Defect<'_>) -> String {
     format!("{} ({kind}costs {} point{plural})", defect.title, defect.cost)
 }
 
-/// The points of a case, where they count towards the score.
+/// The points to display for a case, if they count towards the score.
 fn points(graded: &Grade, case: &CaseResult) -> Option<(f64, f64)> {
     let counts = graded.deductions.is_none() || matches!(case.verdict, Verdict::Skipped(_));
     (counts && graded.stop.is_none()).then(|| (case.score(), case.points))

@@ -46,7 +46,7 @@ pub(crate) struct Failure {
     /// The seed, if the schedule was a random one.
     pub(crate) seed: Option<u64>,
     pub(crate) picture: Option<Picture>,
-    /// Whether it shows two chosen values with one client at a time and every call delivered.
+    /// Whether this failure shows two chosen values without any fault: one client at a time, and every call delivered.
     pub(crate) needs_no_fault: bool,
 }
 
@@ -103,7 +103,7 @@ pub(crate) struct CaseResult {
     pub(crate) title: String,
     /// The points for passing.
     pub(crate) points: f64,
-    /// False if the rubric gives it 0 points.
+    /// False if the rubric gives this case 0 points.
     pub(crate) is_required: bool,
     pub(crate) verdict: Verdict,
 }
@@ -134,7 +134,7 @@ pub(crate) struct Grade {
 }
 
 impl Grade {
-    /// `None` if the submission could not be graded.
+    /// The submission's score; `None` if it could not be graded.
     pub(crate) fn score(&self) -> Option<f64> {
         let score = sum(self.defects().iter().map(|defect| -defect.cost).chain([self.points_run()]));
         self.stop.is_none().then_some(if score > 0.0 { score } else { 0.0 })

@@ -11,7 +11,7 @@ use crate::results::{CaseResult, sum};
 pub(crate) struct Rubric {
     safety: Option<f64>,
     liveness: Option<f64>,
-    /// By case ID. Other cases keep their default points.
+    /// The points of each case, by case ID. Cases that are not listed keep their default points.
     #[serde(flatten)]
     pub(crate) points: BTreeMap<String, f64>,
 }

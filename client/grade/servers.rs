@@ -145,7 +145,7 @@ impl Servers {
         self.routes.insert((from, to), proxy);
     }
 
-    /// Runs another program as this member.
+    /// Sets a different start command for one server.
     pub(crate) fn replace_command(&mut self, node: usize, command: String) {
         self.members[node - 1].command = Some(command);
     }

@@ -64,7 +64,8 @@ impl Explorer {
         Ok(Self::new(session))
     }
 
-    /// If the file has a race that the first value won, this also suggests a path on which the second wins.
+    /// Opens a file in the explorer. If the file holds a race that the first value won, the explorer also suggests a
+    /// path on which the second value wins.
     pub(crate) fn of_file(text: &str) -> Result<Self, String> {
         let (session, notes) = Session::open(text)?;
         let end = session.choices().len();

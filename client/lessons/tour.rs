@@ -10,7 +10,7 @@ use synod::sim::manual::{Choice, FlightView, Handling, Session, Setup, View};
 use synod::sim::{Protocol, museum};
 use synod_server::drawing::Wire;
 
-/// The first is the default.
+/// The chapters of the tour. The first chapter is the default.
 pub(crate) static CHAPTERS: [&Chapter; 3] = [&paxos::CHAPTER, &bully::CHAPTER, &blackboard::CHAPTER];
 
 /// The scenes about one topic, beginning with its normal run.
@@ -57,14 +57,15 @@ pub(crate) enum Subject {
     EventualBoard,
 }
 
-/// One picture of a scene. Its choices are those of the explorer, separated by `; `. In addition, `all KIND` delivers
-/// the messages of that kind that are in flight, and `await KIND` lets time pass until there is one.
+/// One step of a scene, drawn as one picture. Its actions use the explorer's syntax, separated by `; `. There are two
+/// extra actions: `all KIND` delivers all in-flight messages of that kind, and `await KIND` advances time until such a
+/// message is in flight.
 #[derive(Debug)]
 struct Step {
     caption: &'static str,
     /// Whether the step first replays the scene so far on correct nodes.
     corrects: bool,
-    /// Choices that are made first and not drawn, because their messages would distract.
+    /// Actions that run before the step and are not drawn, because their messages would distract.
     hidden: &'static [&'static str],
     shown: &'static str,
 }

@@ -59,13 +59,15 @@ pub(crate) struct Definition {
     pub(crate) forms: &'static [(&'static str, &'static str)],
     /// The long explanation, with examples, for someone who has never seen Paxos.
     pub(crate) help: &'static str,
-    /// Parses the arguments after the name. Any word that it leaves is an unexpected argument.
+    /// Parses the arguments after the command's name. Any word that the parser does not consume is reported as an
+    /// unexpected argument.
     pub(crate) parse: fn(&mut Arguments<'_>) -> Result<Command, UsageError>,
-    /// The completions of the next word. One that requires a further word ends in a space.
+    /// Returns the completions of the next word. A completion ends in a space if another word must follow.
     pub(crate) complete: fn(&Typed<'_>) -> Vec<String>,
-    /// The arguments still missing after these words, which include the name.
+    /// Returns the arguments that are still missing after the given words. The first word is the command's name.
     pub(crate) missing: fn(&Self, &[Word<'_>]) -> String,
-    /// The number of words before free text. In that text quotes are plain characters, unless it starts with one.
+    /// The number of words that precede free text. Within free text, quotes are ordinary characters, unless the text
+    /// starts with a quote.
     pub(crate) text_at: usize,
 }
 
@@ -83,7 +85,7 @@ impl Definition {
         text_at: usize::MAX,
     };
 
-    /// Its first word, in its canonical spelling.
+    /// The command's canonical name, which is the first word of its usage line.
     pub(crate) fn name(&self) -> &'static str {
         self.usage.split(' ').next().unwrap_or_default()
     }
@@ -165,7 +167,7 @@ pub(crate) struct Command {
     pub(crate) reads_stdin: bool,
     /// Whether it has a program after `--`.
     pub(crate) runs_program: bool,
-    /// The likely mistakes in its line, which are printed before it runs.
+    /// Warnings about likely mistakes in the typed line. They are printed before the command runs.
     pub(crate) warnings: Vec<Warning>,
 }
 
@@ -220,7 +222,7 @@ impl Command {
 
     /// A command with any kind of work, usually one that the shell loop handles itself.
     pub(crate) fn of_shell(spelling: impl Into<String>, work: Work) -> Self {
-        // A script sleeps to let its nodes run.
+        // `sleep` needs nodes too, because a script sleeps to let its nodes run.
         let needs_nodes = matches!(work, Work::Lab(_) | Work::Sleep(_));
         Self {
             spelling: spelling.into(),

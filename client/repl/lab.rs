@@ -28,7 +28,7 @@ use crate::repl::trace_cache::TraceCache;
 use crate::repl::watches::Watches;
 use crate::status::Status;
 
-/// How often a prompt for an answer checks for Ctrl-C.
+/// How often the shell checks for Ctrl-C while it waits for the user to answer a prompt.
 const POLL: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
 
 /// The longest answer, in bytes.
@@ -36,7 +36,7 @@ const MAX_ANSWER: usize = 4096;
 
 /// The execution context of commands.
 pub(crate) struct Lab {
-    /// Dropped before the nodes stop, so that the watches report no errors.
+    /// The background watches. They are dropped before the nodes stop, so that they report no connection errors.
     pub(crate) watches: Watches,
     pub(crate) cluster: Cluster,
     pub(crate) console: Console,
@@ -46,7 +46,7 @@ pub(crate) struct Lab {
     pub(crate) pool: rayon::ThreadPool,
     /// The failover client that calls the services.
     pub(crate) caller: Caller,
-    /// Whether a script is read from stdin, which no command may read then.
+    /// Whether the shell reads its script from stdin. If so, no command may read stdin.
     pub(crate) script_on_stdin: bool,
     /// Defers fatal signals, so that the shell outlives a program that runs under a lock.
     pub(crate) guard: Option<SignalGuard>,
@@ -66,7 +66,7 @@ impl Lab {
     ) -> Result<Self, Status> {
         let opened = cluster.and_then(|mut cluster| {
             cluster.interrupted = interrupted.clone();
-            // One for each node, and two for nodes that join.
+            // Use one thread per node, plus two threads for nodes that join later.
             let threads = cluster.ports().len() + 2;
             let pool =
                 rayon::ThreadPoolBuilder::new().num_threads(threads).thread_name(|at| format!("caller {at}")).build();
@@ -146,7 +146,8 @@ impl Lab {
         let refusal = |text| Failed { code: Some(OTHER_CLUSTER.code), ..Failed::refused(text) };
         self.watches.stop(None);
         self.tokens.clear();
-        // The token could equal that of an unrelated grant in the new cluster.
+        // Refuse to switch while running under a lock, because the fencing token could equal that of an unrelated grant
+        // in the new cluster.
         if self.caller.is_fenced() {
             return Err(refusal(format!("{what}, so the lock that this shell runs under is lost; nothing was done")));
         }

@@ -1,7 +1,8 @@
-//! The last operation, which `explain` and `diagram` describe.
+//! Tracks the last operation, which `explain` and `diagram` describe.
 //!
-//! It is this shell's last command, except those that only list state or control links. If the trace shows a later
-//! request from another client, it is that request. An older operation never replaces one that left no events.
+//! The last operation is normally this shell's last command. Commands that only list state or control links do not
+//! count. If the trace shows a later request from another client, that request is the last operation. If the last
+//! operation left no events, the shell does not fall back to an older operation.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -39,7 +40,7 @@ pub(crate) struct Operation {
     pub(crate) explanation: Option<Vec<String>>,
 }
 
-/// The kind of operation that a command is; `None` if the previous operation remains the last.
+/// Classifies a command as an operation. Returns `None` if the command does not count as an operation.
 fn subject(command: &Command) -> Option<Subject> {
     let spelling = command.to_string();
     Some(match Vec::from_iter(spelling.splitn(4, ' '))[..] {
@@ -59,10 +60,11 @@ fn subject(command: &Command) -> Option<Subject> {
 }
 
 impl Lab {
-    /// Makes a command the last operation, if it is one.
+    /// Records a command as the last operation, if the command counts as an operation.
     pub(super) fn begin_operation(&mut self, command: &Command) {
         let Some(subject) = subject(command) else { return };
-        // Recording the trace positions calls every node, and a read of a remote cluster must not wait for the slowest.
+        // Recording the trace positions requires a call to every node. Skip that for a read of a remote cluster, so
+        // that the read does not wait for the slowest node.
         let is_marked = subject != Subject::Read || self.cluster.is_own();
         if is_marked {
             self.begin_run();

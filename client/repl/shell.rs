@@ -87,8 +87,8 @@ impl Source {
     /// The name of the `-c` commands in messages.
     const OPTION: &'static str = "-c";
 
-    /// Whether any of these commands needs nodes. A prompt or a pipe cannot be read ahead, so it is assumed to need
-    /// them.
+    /// Whether any command from this source needs running nodes. A prompt or a pipe cannot be read ahead, so such a
+    /// source always counts as needing nodes.
     pub(crate) fn needs_nodes(&self, commands: &[String], file: Option<&Path>, keep_going: bool) -> bool {
         if let Self::Command(command) = self {
             return command.needs_nodes;
@@ -238,7 +238,7 @@ impl Session<'_> {
         Step::Ran(Some(Status::Usage))
     }
 
-    /// Waits in slices, because the thread that sleeps is also the one that must notice Ctrl-C.
+    /// Sleeps in short intervals, so that this thread can check for Ctrl-C in between.
     fn sleep(&self, duration: Duration) -> Status {
         const SLICE: Duration = Duration::from_millis(20);
         let started = Instant::now();

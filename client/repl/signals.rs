@@ -63,8 +63,8 @@ impl SignalGuard {
             guard.record(signal)?;
         }
         for signal in fatal_on_linux().filter(counts) {
-            // signal-hook does not know the default action of these, or considers it harmless. So the process exits
-            // with the code that shells report for death by that signal.
+            // For these signals, signal-hook does not know the default action or wrongly considers it harmless. So the
+            // handler exits with the code that shells report for death by that signal.
             match flag::register_conditional_shutdown(signal, 128 + signal, guard.by_default.clone()) {
                 Ok(_) => guard.record(signal)?,
                 Err(error) => log::debug!("cannot install a handler for signal {signal}: {error}"),
@@ -83,7 +83,8 @@ impl SignalGuard {
         self.by_default.store(false, Ordering::SeqCst);
     }
 
-    /// Whether a process has sent SIGINT since the last call. Ctrl-C does not count: the terminal signals the program too.
+    /// Whether another process has sent SIGINT since the last call. Ctrl-C does not count, because the terminal already
+    /// delivers that signal to the child program.
     pub(super) fn take_sent_interrupt(&mut self) -> bool {
         // On Linux, only the kernel's signals have a positive code. Other systems do not identify the sender this way.
         let is_sent = |code: i32| if cfg!(target_os = "linux") { code <= 0 } else { !io::stdin().is_terminal() };

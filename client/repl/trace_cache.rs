@@ -119,7 +119,8 @@ impl Lab {
         self.trace_cache.marks.get(&port).copied().unwrap_or(0)
     }
 
-    /// A sequence number well before the last run, but close enough that one fetch still reaches the run.
+    /// The sequence number from which to fetch a node's recent events. It lies well before the last run, but close
+    /// enough that one fetch still includes the run.
     pub(super) fn recent_start(&self, port: Port) -> u64 {
         self.mark(port).saturating_sub(MAX_FETCHED as u64 / 2)
     }
@@ -182,7 +183,8 @@ impl Lab {
             return None;
         }
         let later = self.fetch_all(Vec::new(), |_, port| last.get(&port).map_or(0, |last| last.seq));
-        // Nodes also hold elections by themselves; after a crash, one has not responded.
+        // A later election does not count as an operation, because nodes also hold elections spontaneously. It counts
+        // only after a crash, which shows as a node that did not respond.
         let is_anyone_down = last.len() < self.cluster.all_ports().len();
         let subject = later.ok().and_then(|later| Subject::last_requested(&later).or_else(|| Subject::last(&later)));
         if subject.is_some_and(|subject| subject != Subject::Election || is_anyone_down) {
@@ -211,7 +213,8 @@ impl Lab {
     fn fetch(&self, port: Port, since: u64) -> Option<Part> {
         let client = &self.cluster.member(port).filter(|member| !member.is_paused())?.quick;
         let (mut rows, mut next, mut offset_us) = (Vec::new(), since, 0);
-        // A busy node records events as fast as they are fetched, so the first response fixes the end.
+        // Stop at the last event that the first response reports, because a busy node records new events as fast as
+        // they are fetched.
         let mut end = None;
         while rows.len() < MAX_FETCHED && end.is_none_or(|end| next < end) {
             let page: Result<TracePage, CallError> = client.call("lab.trace", &(next, MAX_EVENTS));

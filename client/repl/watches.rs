@@ -27,7 +27,7 @@ pub(super) struct WatchFlags {
 impl Watches {
     pub(crate) fn set_printer(&mut self, printer: Printer) {
         match &self.printer {
-            // Replaced inside the mutex, so that running watches use the new printer too.
+            // Replace the printer inside the shared mutex, so that running watches use the new printer too.
             Some(known) => *known.lock() = printer,
             None => self.printer = Some(Arc::new(Mutex::new(printer))),
         }

@@ -11,8 +11,8 @@ use crate::address::{to_address, to_number};
 
 const COLUMNS: &str = "NUMBER IP SERVER_PORT LEADER_PORT CLIENT_PORT";
 
-/// The node ID of a server list's number 0, because the ID 0 is reserved. All other numbers are their own IDs. It is a constant,
-/// so that no edit of the list gives a node another ID.
+/// The node ID for the server numbered 0 in a server list, because the ID 0 is reserved. All other servers use their
+/// number as their ID. The value is fixed, so that editing the list never changes a node's ID.
 pub(super) const ID_OF_ZERO: u32 = 1000;
 
 #[derive(Deserialize)]

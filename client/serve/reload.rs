@@ -1,4 +1,5 @@
-//! `synod reload`, and the socket on which a node waits for it. Unlike SIGHUP, it reports the result.
+//! `synod reload`, and the socket on which a node receives reload requests. Unlike SIGHUP, this command reports the
+//! result.
 //!
 //! The request is one byte. The response is an [`Outcome`] in JSON.
 

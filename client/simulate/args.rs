@@ -63,7 +63,7 @@ impl SimArgs {
     pub(crate) fn own_seeds(&self) -> Range<u64> {
         let (first, count) = self.all_seeds();
         let Shard { index, of } = self.shard.unwrap_or(Shard { index: 0, of: 1 });
-        // One formula for both ends: where a shard ends, the next one begins.
+        // Compute both ends with the same formula, so that each shard ends exactly where the next shard begins.
         let start = |index: u64| first + (u128::from(count) * u128::from(index) / u128::from(of)) as u64;
         start(index)..start(index + 1)
     }

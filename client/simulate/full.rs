@@ -19,7 +19,7 @@ use crate::status::Status;
 pub(super) fn run(args: &SimArgs, out: &mut impl Write) -> io::Result<Status> {
     let (seeds, since) = (args.own_seeds(), Instant::now());
     let (count, options) = (seeds.end - seeds.start, Options { nodes: args.nodes, ..Options::default() });
-    // The running seeds finish first, so that their files are deleted.
+    // On Ctrl-C, let the running seeds finish, so that they delete their files.
     let is_interrupted = interrupt::stop_flag()?;
     let goes_on = || !is_interrupted.load(Ordering::Relaxed);
     let (bar, mut campaign, mut last) = (progress_bar(count), Campaign::new(seeds), None);

@@ -20,7 +20,7 @@ pub(super) fn run(nodes: u32, seed: u64, out: &mut impl Write) -> io::Result<Sta
     bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
     let since = Instant::now();
     let progress = |nodes_and_ticks| bar.inc(nodes_and_ticks);
-    // The largest first: it takes longer than all others.
+    // Start with the largest overlay, because it takes longer than all others.
     let mut figures: Vec<Figures> = sizes.into_par_iter().rev().map(|size| measure(size, seed, &progress)).collect();
     figures.reverse();
     bar.finish_and_clear();

@@ -135,7 +135,7 @@ fn a_multicall_limits_concurrent_fetches_from_other_nodes() {
         let results = try_call(&nodes, node, "system.multicall", &json!([calls])).unwrap();
         assert_eq!(results[999]["faultCode"], TOO_LARGE.code, "it was not started");
     }
-    // If the results are small, all are returned, although the calls run in batches.
+    // Small results are all returned, although the node runs the calls in several batches.
     let results = multicall(&nodes, "kv.txn", vec![json!([[], [{"get": "ready"}]]); 50]);
     let is_election = |result: &Value| matches!(result["faultCode"].as_i64(), Some(100 | 102));
     assert!(results.iter().all(|result| result[0]["results"][0]["value"] == 1 || is_election(result)), "{results:?}");

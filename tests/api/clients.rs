@@ -23,7 +23,7 @@ use crate::support::http::{get, post};
 use crate::support::nodes::{Nodes, fault};
 use crate::support::wait_for;
 
-/// Exceeds 32 bits, but is exact as a double.
+/// A number that exceeds 32 bits, but that a double represents exactly.
 const LONG: u64 = 3_000_000_000;
 
 /// The body of a call. Each parameter is the content of a `<value>` element.
@@ -123,7 +123,7 @@ fn assert_round_trip<T: Serialize + DeserializeOwned + PartialEq + Debug>(answer
 }
 
 #[test]
-fn own_clients_decode_large_numbers_in_every_field() {
+fn synod_clients_decode_large_numbers_in_every_field() {
     let freshness = Freshness { applied: Some(LONG), behind: Some(LONG), behind_ms: Some(LONG) };
     let long = Some(LONG);
     let (version, epoch, counter, session, expires_in_ms) = (long, long, long, long, long);
@@ -234,7 +234,7 @@ fn advertised_capabilities_match_behaviour() {
     };
     let names: Vec<&str> = capabilities.keys().map(String::as_str).collect();
     assert_eq!(names, ["faults_interop", "introspect", "introspection", "system.multicall", "xmlrpc"]);
-    // Nil is not advertised, because no value may be nil.
+    // The node does not advertise the nil extension, because stored values may not be nil.
     for (method, params) in
         [("propose", &["<nil/>"][..]), ("kv.put", &["x", "<nil/>"]), ("dht.set", &["x", "<ex:nil/>"])]
     {

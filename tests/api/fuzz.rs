@@ -183,7 +183,8 @@ fn mutate(good: &[Vec<u8>], bad: &[Vec<u8>], first: u8, edits: &[Edit]) -> Vec<u
             Edit::Byte { at, byte } => {
                 let length = document.len();
                 if let Some(old) = document.get_mut(usize::from(at) % length.max(1)) {
-                    // Mostly ASCII, or most of these edits would fail UTF-8 validation.
+                    // Write mostly ASCII bytes, because otherwise most of these edits would already fail UTF-8
+                    // validation.
                     *old = if at < 1 << 13 { byte } else { byte & 0x7f };
                 }
             }
@@ -249,7 +250,7 @@ fn check_call(body: &[u8]) {
         Ok((method, params)) => {
             params.iter().for_each(|param| assert_round_trip(body, param));
             let mut out = Vec::new();
-            // Nil is accepted, but not sent.
+            // The decoder accepts nil, but the encoder refuses it, so encoding may fail here.
             if to_call(&method, &params, &mut out).is_ok() {
                 assert_eq!(read_call(&out).unwrap(), (method, params));
             }

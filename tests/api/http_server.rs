@@ -16,7 +16,8 @@ use tempfile::TempDir;
 /// The timeout after which a test fails.
 const MAX_WAIT: Duration = Duration::from_secs(60);
 const MIB: usize = 1 << 20;
-/// The limit on growth in resident memory, in KiB: once for all attacks together, and again for 1000 connections.
+/// The allowed growth of resident memory, in KiB. It applies once to all attacks together, and once more to 1000 open
+/// connections.
 const MAX_GROWTH_KIB: u64 = 32 << 10;
 
 /// A `synod serve` process, killed on drop.
@@ -338,7 +339,7 @@ fn memory_use_drops_after_a_burst_of_large_invalid_calls() {
     for name in ["propose", "system.multicall"] {
         burst(name, &format!("<array><data>{structs}</data></array>"));
     }
-    // At worst, each of the allocator's two arenas has held all requests and a decoded one.
+    // In the worst case, each of the allocator's two arenas has held all raw requests plus one decoded request.
     let peak = server.status_kib("VmHWM") - before;
     assert!(peak < (2 * (32 * 4 + 35)) << 10, "{peak} KiB");
 }

@@ -86,8 +86,8 @@ fn by_name(method: &Method, arguments: &[Value]) -> Option<Json> {
     (arguments.len() <= names.len()).then(|| Json::Object(pairs.collect()))
 }
 
-/// Asserts that the schema describes each member of a result. Collects in `open` the paths of objects without fixed
-/// members.
+/// Asserts that the schema describes each member of a result. The paths of objects whose schema has no fixed members
+/// are collected in `open`.
 fn check_described(result: &Json, schema: &Json, at: &str, open: &mut BTreeSet<String>) {
     match result {
         Json::Object(members) if schema["properties"].is_object() => {
@@ -153,7 +153,7 @@ fn each_method_returns_the_same_over_json_and_xml() {
 }
 
 #[test]
-fn values_keep_their_types_and_a_watch_waits() {
+fn json_values_keep_their_types_and_a_watch_waits_for_a_change() {
     let nodes = Nodes::production(3);
     let port = nodes.ports.at(1);
     until("a leader", || (call(port, "kv.put", r#"["a", 1]"#).status == 200).then_some(()));

@@ -71,7 +71,7 @@ fn keys_and_instances_keep_typed_values() {
 }
 
 #[test]
-fn a_watch_continues_a_listing_of_many_pages() {
+fn a_watch_resumes_from_the_revision_of_a_paginated_listing() {
     let nodes = Nodes::production(1);
     let client = connect(nodes.ports.at(0));
     for first in (0..1100).step_by(100) {
@@ -149,7 +149,7 @@ fn lock_and_session_guards_auto_renew_and_release_on_drop() {
 }
 
 #[test]
-fn no_two_grants_share_an_owner() {
+fn each_lock_grant_gets_a_distinct_owner_name() {
     let nodes = Nodes::production(1);
     let client = connect(nodes.ports.at(0));
     let owners = [(); 3].map(|()| {
@@ -259,7 +259,8 @@ fn forward(from: u16, to: Vec<u16>, admits: fn(&str) -> bool) {
     });
 }
 
-/// Nodes 1 to 3 on the first three ports. Their member addresses, the next three ports, admit peers and no clients.
+/// Starts nodes 1 to 3 on the first three ports. Their member addresses are the next three ports, which admit only
+/// peers and reject clients.
 fn with_internal_names(ports: &Ports, data: &TempDir) -> [Process; 3] {
     let nodes = [0, 1, 2].map(|node| {
         forward(ports.at(node + 3), vec![ports.at(node)], |head| !head.to_lowercase().contains("synod-cluster:"));

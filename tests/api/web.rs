@@ -241,7 +241,7 @@ fn event_stream_resumes_after_the_last_event_id() {
     let all = poll("0123456789abcdef.99999");
     assert!(panels(&all).len() > 5, "{all}");
     wait_for("quiet", || {
-        // The panel also changes with the leader, so each attempt starts from the latest event.
+        // A change of leader also updates the panel, so each attempt resumes from the latest event.
         let latest = poll(all["id"].as_str().unwrap());
         let news = poll(latest["id"].as_str().unwrap());
         !panels(&news).contains("strong") && panels(&poll(news["id"].as_str().unwrap())).is_empty()
@@ -537,7 +537,7 @@ fn run_view_shows_the_last_proposal_of_any_node_until_a_restart() {
 }
 
 #[test]
-fn a_race_with_too_few_nodes_wipes_nothing() {
+fn a_race_refused_for_too_few_nodes_deletes_no_state() {
     let nodes = lab(2);
     let (port, other) = (nodes.ports.at(0), nodes.ports.at(1));
     nodes.propose(0, "kept", "default");

@@ -58,7 +58,7 @@ fn values_keep_their_types() {
     ];
     for (at, value) in values.into_iter().enumerate() {
         let instance = format!("type {at}");
-        // A slow disk must not end the first ballot.
+        // Use a long ballot timeout, so that a slow disk does not abort the first ballot.
         let options = ProposeOptions { ballot_ms: Some(5000), ..ProposeOptions::default() };
         let proposed: Struct = nodes.call(at % 3, "propose", &(&value, &*instance, options));
         assert_eq!(proposed["value"], value);
@@ -277,7 +277,8 @@ fn guest_proposers_can_call_prepare_and_accept_directly() {
         (&second["promised"], &second["accepted_ballot"], &second["accepted_value"]),
         (&true.into(), &"5.0".into(), &"by hand".into())
     );
-    // A real proposer adopts it with any majority, because two of three have accepted.
+    // Two of three nodes have accepted the guest's value, so a real proposer adopts that value whichever majority it
+    // reaches.
     let proposed = nodes.propose(2, "mine", "default");
     assert_eq!((shown(&proposed.value), proposed.outcome), ("by hand".to_owned(), Whose::Anothers));
     assert!(proposed.ballot > "5.0".parse().unwrap(), "{}", proposed.ballot);
@@ -308,7 +309,7 @@ fn a_commit_that_contradicts_the_accepted_value_is_refused() {
     let refusal = fault(nodes.client(0).call::<_, Struct>("commit", &(9, "blue")));
     assert!(refusal.code == IGNORED.code && refusal.string.contains("accepted in this ballot"), "{refusal}");
     assert!(!nodes.decided(0, "default").decided);
-    // The other two nodes may have chosen it in a later ballot.
+    // The other two nodes may have chosen this value in a later ballot, so the node trusts the commit.
     let _: Struct = nodes.call(0, "commit", &(10, "blue"));
     assert_eq!(nodes.learned(0, "default"), "blue");
 }

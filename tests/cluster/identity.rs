@@ -136,7 +136,8 @@ fn a_replaced_cluster_ends_the_locks_and_watches_of_shells() {
     let holder = Shell::connect(port).start(&format!("lock job 20 -- sh -c 'touch {}; sleep 80'", started.display()));
     wait_for("the program to start", || started.exists());
 
-    // A watch in a script also ends when all nodes are down, so the shell must not observe that outage.
+    // Suspend the shell during the replacement. Otherwise its watch could end because all nodes are down, not because
+    // the cluster changed.
     watcher.process.signal("STOP");
     replace(&mut nodes);
     watcher.process.signal("CONT");
@@ -203,7 +204,7 @@ fn a_shell_keeps_working_after_its_own_lab_is_wiped() {
 }
 
 #[test]
-fn a_member_without_contacts_is_reported_and_a_new_member_proposes() {
+fn a_member_without_contacts_is_reported_and_a_new_member_can_propose() {
     let (nodes, ports, data) = (cluster(1), Ports::take(1), TempDir::new().unwrap());
     let (first, second) = (nodes.ports.at(0), ports.first());
     let _: Wrote = nodes.call(0, "kv.put", &("k", 1));

@@ -114,7 +114,8 @@ impl Load {
 
 fn write_until(stop: &AtomicBool, nodes: &[Client], name: usize) -> u64 {
     let (mut at, mut written) = (name, 0);
-    // A client that is stopped early continues until one write has succeeded or 60 attempts have failed.
+    // After the stop request, a client without any successful write continues until one write succeeds or 60 attempts
+    // have failed.
     while !stop.load(Ordering::Relaxed) || (written == 0 && at < name + 60) {
         let next = written + 1;
         let request = Some(format!("client{name}/{next}"));
@@ -423,7 +424,8 @@ fn the_shell_tracks_membership_changes_by_other_clients() {
     session.close();
 }
 
-/// A stand-in for a host name: the resolver reads it as short for 127.0.0.1, but the `Host` check treats it as a name.
+/// A stand-in for a host name. The resolver reads `127.1` as 127.0.0.1, but the `Host` header check treats it as a
+/// name.
 const NAME: &str = "127.1";
 
 #[test]

@@ -59,7 +59,7 @@ fn no_node_is_ready_while_the_leader_cannot_commit() {
     let options = WriteOptions { deadline_ms: Some(200), ..WriteOptions::default() };
     for node in nodes.all() {
         wait_for("the stall to be reported", || {
-            // Repeated, because a new leader would commit the pending entries as it takes over.
+            // Repeat the write, because a new leader would commit the pending entries as it takes over.
             _ = nodes.client(0).call::<_, Wrote>("kv.put", &("key", 1, &options));
             let response = readiness(node);
             response.status == 503 && response.body.contains("cannot commit")

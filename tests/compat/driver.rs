@@ -93,7 +93,8 @@ impl<'a> Driver<'a> {
     pub(super) fn save(&mut self, step: &Step, answer: &Json) {
         for (name, pointer) in step.directives("save").filter_map(|arguments| arguments.split_once(' ')) {
             let member = pointer.rsplit('/').next().unwrap().to_owned();
-            // A missing member is a mismatch of this step; later steps only need some value.
+            // A missing member is already reported as a mismatch of this step. Save a substitute, so that later steps
+            // can still run.
             self.variables
                 .insert(name.to_owned(), (member, answer.pointer(pointer).cloned().unwrap_or_else(|| json!(0))));
         }
@@ -174,7 +175,7 @@ impl<'a> Driver<'a> {
 
     fn shell(&mut self, command: &str) -> Json {
         let (shell, lines) = self.shell.as_mut().expect("a `lab` step comes first");
-        // If the shell has exited, the missing response reports that.
+        // Ignore a failed write. If the shell has exited, the test fails on the missing response.
         _ = writeln!(shell.0.stdin.as_mut().unwrap(), "{command}");
         let response = lines.recv_timeout(MAX_WAIT);
         // A late response would be mistaken for that of the next command.

@@ -23,8 +23,9 @@ const WORDS: &str = "<words>";
 const CONTAINS: &str = "<contains>";
 const TYPES: [&str; 7] = ["<int>", "<double>", "<string>", "<bool>", "<array>", "<object>", "<null>"];
 
-/// Members whose value is never recorded, only their type. Repeated runs detect other volatile members, but these can
-/// be constant on an idle machine and still differ under load or in another version.
+/// JSON members for which only the type is recorded, never the value. Other volatile members are detected by repeating
+/// the run. These members must be listed, because they can be constant on an idle machine and still differ under load
+/// or in another version.
 const VOLATILE: [&str; 6] = [
     // Prose.
     "message error detail lines meaning fault_string why",
@@ -40,7 +41,7 @@ const VOLATILE: [&str; 6] = [
     "process synod protocol counters",
 ];
 
-/// Values saved by earlier steps: by variable name, the member that the value came from and the value.
+/// The values that earlier steps have saved. Maps each variable name to the source member's name and the value.
 pub(super) type Variables = BTreeMap<String, (String, Json)>;
 
 /// A part of a response that does not match its pattern.
@@ -199,7 +200,7 @@ fn type_of(value: &Json) -> &'static str {
 }
 
 #[test]
-fn additions_match_and_removals_or_changes_do_not() {
+fn pattern_accepts_added_members_and_rejects_removed_or_changed_members() {
     let variables = Variables::from([("t".to_owned(), ("token".to_owned(), json!(7)))]);
     let pattern =
         json!({"n": "<int>", "v": 1, "token": "$t", "set": words(["a"]), "list": [CONTAINS, {"k": 1}], "pair": [1, 2]});
@@ -227,7 +228,7 @@ fn additions_match_and_removals_or_changes_do_not() {
 }
 
 #[test]
-fn merging_keeps_what_both_runs_have_in_common() {
+fn merged_pattern_keeps_only_the_parts_common_to_both_runs() {
     let a = json!({"same": 1, "varies": 1, "mixed": 1, "sometimes": 1, "list": [{"k": 1}]});
     let b = json!({"same": 1, "varies": 2, "mixed": "x", "list": [{"k": 1}, {"k": 2}]});
     assert_eq!(merge(&a, &b), json!({"same": 1, "varies": "<int>", "mixed": ANY, "list": [CONTAINS, {"k": "<int>"}]}));

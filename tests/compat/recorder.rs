@@ -13,10 +13,12 @@ use super::script::{Recording, Step};
 /// The number of runs that are merged. A value that differs between them is volatile.
 const RUNS: usize = 3;
 const MAX_RUNS: usize = 7;
-/// The wait before a `@poll` step. The replay polls for the recorded response; a recording has nothing to poll for.
+/// How long the recorder waits before a `@poll` step. A replay polls until it gets the recorded response, but the
+/// recorder does not know the response yet.
 const SETTLE_TIME: Duration = Duration::from_secs(1);
 
-/// Merges runs in which every step has the same outcome, so that a timeout on a busy machine cannot weaken a pattern.
+/// Records a script by merging several runs. Only runs in which every step has the same outcome are merged, so that a
+/// timeout on a busy machine cannot weaken a pattern.
 pub(super) fn record(subject: &Subject, steps: &[Step]) -> Recording {
     let mut groups: BTreeMap<Vec<String>, Vec<Recording>> = BTreeMap::new();
     for _ in 0..MAX_RUNS {

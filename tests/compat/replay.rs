@@ -21,7 +21,8 @@ pub(super) struct Expected {
 }
 
 impl Expected {
-    /// This release's pattern for each step of a run; `None` unless its steps are a subsequence of the run's.
+    /// Maps each step of `run` to this release's expected pattern. Returns `None` unless this release's steps are a
+    /// subsequence of `run`.
     fn align(&self, run: &[Step]) -> Option<Vec<Option<&Json>>> {
         let mut own = self.recording.iter().peekable();
         let pattern = |step: &Step| own.next_if(|(own, _)| own.line == step.line).map(|(_, pattern)| pattern);
@@ -62,7 +63,8 @@ impl Exception {
 
 /// Returns a line for each incompatibility, and for each exception that is not needed.
 ///
-/// `releases` is ordered oldest first. A release shares the run of a later one that has all its steps.
+/// `releases` is ordered oldest first. If a later release's script includes all steps of an earlier release, one run
+/// checks both.
 pub(super) fn replay(subject: &Subject, mut releases: Vec<Expected>) -> Vec<String> {
     let mut failures = Vec::new();
     while let Some(newest) = releases.last() {
@@ -78,7 +80,7 @@ fn run(subject: &Subject, steps: &[Step], releases: &[Expected]) -> Vec<String> 
     let patterns: Vec<_> = releases.iter().map(|expected| expected.align(steps).unwrap()).collect();
     let mut unused: BTreeSet<&Exception> = releases.iter().flat_map(|expected| &expected.exceptions).collect();
     for (index, step) in steps.iter().enumerate() {
-        // After a failure, the expected state may never come.
+        // Do not keep polling after an earlier step has failed, because the expected state may never be reached.
         let deadline = Instant::now() + if failures.is_empty() { MAX_WAIT / 3 } else { Duration::from_secs(1) };
         loop {
             let answer = driver.run(step);

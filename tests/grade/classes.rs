@@ -18,10 +18,10 @@ use crate::support::process::{Process, Ran};
 use crate::support::wait_for;
 
 pub(crate) const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/grade");
-/// The timeout in milliseconds for correct servers, which never reach it.
+/// The timeout in milliseconds for correct servers. It can be long, because correct servers never time out.
 const LONG_MS: u32 = 30_000;
-/// The timeout for defective servers, which often fail by timing out. It must still cover their steps before the
-/// defect.
+/// The timeout in milliseconds for defective servers. It is short, because they often fail by timing out, but it must
+/// still cover the steps before the defect shows.
 const SHORT_MS: u32 = 2000;
 
 /// The path of the real Python interpreter: wrappers and site packages would take longer to load than the cases run.
@@ -259,7 +259,7 @@ fn already_running_servers_are_graded_and_left_running() {
 }
 
 #[test]
-fn a_class_is_reported_by_the_teachers_rubric() {
+fn a_class_is_scored_with_the_teachers_rubric() {
     let class = Class::new();
     class.submit("teacher", "2pc", LONG_MS, "[rubric]\ncommit = 0.1\nabort = 0.2");
     class.submit("in/ada", "2pc", LONG_MS, "start = 'SERVER ARGS'\ntotal_seconds = 0\n[rubric]\ncommit = 99");

@@ -37,7 +37,7 @@ fn submission() -> TempDir {
 }
 
 fn python(keys: &str, count: usize, program: &str) -> String {
-    // The wrapper of a version manager takes longer to start than the server.
+    // Use the real Python interpreter, because a version manager's wrapper takes longer to start than the server.
     static PYTHON: LazyLock<Vec<u8>> = LazyLock::new(|| {
         Command::new("python3").args(["-c", "import sys; print(sys.executable, end='')"]).output().unwrap().stdout
     });

@@ -59,7 +59,8 @@ fn submit(dir: &Path, lab: &str) {
 }
 
 fn grade(dir: &Path, arguments: &[&str]) -> Ran {
-    // The wrapper of a version manager takes longer to start than a server.
+    // Put the real Python interpreter on the path, because a version manager's wrapper takes longer to start than a
+    // server.
     static PATH: LazyLock<String> = LazyLock::new(|| {
         let py = "import os, sys; print(os.path.dirname(sys.executable))";
         format!("{}:{}", Ran::run(Command::new("python3").args(["-c", py]), "").success()[0], env::var("PATH").unwrap())
@@ -133,7 +134,7 @@ fn an_unhandled_error_hides_no_safety_defect() {
 }
 
 #[test]
-fn a_safety_defect_comes_with_a_run_that_chooses_two_values() {
+fn a_safety_defect_is_reported_with_a_run_that_chooses_two_values() {
     for (defect, case, second, needs_no_fault) in [
         ("accepts-all", "old-messages", "banana", false),
         ("hides-value", "a-wins", "fig", true),
@@ -168,7 +169,7 @@ fn a_failure_response_that_matches_the_yes_pattern_is_not_a_safety_defect() {
 }
 
 #[test]
-fn single_threaded_servers_deadlock_without_the_graders_help() {
+fn single_threaded_servers_pass_the_five_clients_case_but_fail_the_deadlock_case() {
     let report = report(&with_defect("http", "one-thread,no-timeout"), "five-clients,no-deadlock");
     assert_eq!([0, 1].map(|at| &report["cases"][at]["verdict"]), ["passed", "failed"], "{report:#}");
 }

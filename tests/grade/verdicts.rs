@@ -127,7 +127,7 @@ fn init_distinguishes_the_chosen_value_from_the_accepted_one() {
 }
 
 #[test]
-fn init_does_not_take_an_echo_for_the_chosen_value() {
+fn init_does_not_mistake_an_echoed_proposal_for_the_chosen_value() {
     for (traits, yes) in
         [("echoes,names-chosen", "[_, value]"), ("echoes", "text('Request {_}: {_} accepted, {_} rejected')")]
     {
@@ -145,7 +145,7 @@ fn init_infers_each_rejection_response() {
 
 #[test]
 fn init_supports_any_hard_coded_client_value() {
-    // The client's other argument is 1, and so is the first ballot.
+    // The value 1 is ambiguous: the client's other argument is 1, and the first ballot is 1 too.
     for (json, value, call) in [
         ("1", "1", "propose(1, value)"),
         ("-2.5", "-2.5", "propose(1, value)"),
@@ -191,7 +191,7 @@ fn a_failure_response_after_a_commit_is_graded() {
 }
 
 #[test]
-fn a_fault_is_blamed_only_if_the_run_passes_without_it() {
+fn a_fault_is_reported_as_the_cause_only_if_the_run_passes_without_it() {
     let submission = Submission::new("styles", "line", "DEFECT=never-reconnects,no-timeout,shared-ballot,volatile");
     let titles = [
         "State is lost in a restart",

@@ -192,7 +192,8 @@ fn a_node_of_a_restored_cluster_recovers_from_disk_loss() {
     let message = String::from_utf8_lossy(&refused.stderr);
     assert!(!refused.status.success() && message.contains("holds generation"), "{refused:?}");
 
-    // Stop the new nodes: an empty node would adopt their generation, and they would make the old node exit.
+    // Stop the new cluster's nodes. Otherwise an empty node would adopt their generation, and the old node would exit
+    // on contact with them.
     new.kill_all();
     // A node of an old cluster with the same ids still runs, and calls the new nodes.
     let ports = Ports::take(1);
@@ -200,9 +201,9 @@ fn a_node_of_a_restored_cluster_recovers_from_disk_loss() {
     old_node.arg("--until-stdin-closes").stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
     let mut old_node = Some(Process(old_node.spawn().unwrap()));
 
-    // A node first started without `--generation` receives messages from the old node, and can still join the new
-    // cluster. Its record of the old node must not become a reminder to the new node with the same ID. The same holds
-    // for a node first started alone with `--new`.
+    // A node that is first started without `--generation` receives messages from the old node, and must still be able
+    // to join the new cluster. Its record of the old node must not make the new node with the same ID appear rolled
+    // back. The same holds for a node that is first started alone with `--new`.
     for first in [&[][..], &["--new".into()]] {
         fs::remove_dir_all(new.data_of(2)).unwrap();
         new.set_args(2, first);
@@ -230,7 +231,7 @@ fn a_node_of_a_restored_cluster_recovers_from_disk_loss() {
 fn has_peer_record(dir: &Path, port: u16) -> bool {
     let database = Connection::open_with_flags(dir.join("node.db"), OpenFlags::SQLITE_OPEN_READ_ONLY).unwrap();
     let count = database.query_row("SELECT count(*) FROM heard WHERE node = ?1", [port], |row| row.get::<_, u32>(0));
-    // The node may write at this moment.
+    // The query may fail, because the node may be writing at this moment.
     count.is_ok_and(|count| count > 0)
 }
 

@@ -117,7 +117,7 @@ fn writes_to_three_nodes_are_counted_and_fail_only_in_an_election() {
 }
 
 #[test]
-fn contenders_share_their_instances_and_use_different_nodes() {
+fn competing_proposers_share_instances_and_use_different_nodes() {
     let nodes = Nodes::production(3);
     let (printed, _) = load(&nodes, "--workload propose --contenders 2", puts);
     assert_eq!((&printed["contenders"], &printed["at"]), (&2.into(), &"any".into()));
@@ -205,7 +205,7 @@ fn failover_loses_and_duplicates_no_write() {
 }
 
 #[test]
-fn failover_reports_the_gap_at_each_round_trip() {
+fn failover_benchmark_reports_the_write_outage_for_each_round_trip_time() {
     let ports = Ports::take(3);
     let port = ports.first().to_string();
     let words =
@@ -223,7 +223,8 @@ fn trace_cost_is_measured_in_alternating_intervals() {
     let nodes = Nodes::production(1);
     let address = format!("127.0.0.1:{}", nodes.ports.first());
     client(&nodes).call::<_, Json>("lab.trace.switch", &(false,)).unwrap();
-    // Each slice of 0.4 s needs a response. Reads on a single node wait for neither an election nor the disk.
+    // Each measurement interval of 0.4 s needs at least one response. So use reads on a single node, which wait for
+    // neither an election nor the disk.
     let words = ["--connect", &address, "--trace-cost", "--seconds", "4", "--warm-up", "0", "--clients", "4", "--json"];
     let ran = Ran::run(synod(&words).args(["--workload", "get", "--keys", "100"]), "");
     let printed: Json = serde_json::from_str(ran.success()[0]).unwrap();

@@ -100,7 +100,7 @@ fn certificates_are_overwritten_only_with_replace() {
         ran.assert_exit(1);
         ran.assert_stderr(&["exists", "--replace", "nothing was changed"]);
     }
-    // One existing file is enough for a refusal.
+    // The command refuses even if only one of its output files exists.
     fs::remove_file(&files[2]).unwrap();
     dir.run("certs node n --address localhost").assert_exit(1);
     assert_eq!(fs::read(&files[3]).unwrap(), before[3]);
@@ -265,7 +265,7 @@ fn a_client_certificate_authenticates_without_a_secret() {
     assert!(refused.code == FORBIDDEN.code && refused.string.contains("requires the role client"), "{refused}");
     let refused = fault(bob.call::<_, Got>("kv.get", &("x",)));
     assert!(refused.code == FORBIDDEN.code && refused.string.contains("synod credentials add bob"), "{refused}");
-    // The certificate of a node does not name a user, not even one who is in the file.
+    // A node's certificate does not authenticate a user, even if the credentials file has a user of that name.
     dir.run("credentials add n --role admin").success();
     let node = as_caller("n");
     let refused = fault(node.call::<_, Got>("kv.get", &("x",)));

@@ -90,7 +90,7 @@ fn a_node_logs_leader_changes_unreachable_peers_and_slow_calls() {
     assert!(nodes.read_log(last).lines().last().unwrap().contains("has stopped"), "{}", nodes.read_log(last));
 }
 
-/// Users read the logs of nodes that a shell has started only when something is wrong.
+/// Nodes that a shell has started log little, because users read those logs only when something is wrong.
 #[test]
 fn the_nodes_of_a_shell_are_quiet() {
     let lab = Sandbox::new();

@@ -131,7 +131,7 @@ fn state_that_is_only_in_the_working_directory_is_used() {
 }
 
 #[test]
-fn the_default_directory_wins_if_both_have_state() {
+fn default_directory_is_preferred_if_it_and_the_working_directory_have_state() {
     let user = User::new();
     user.run(&[], "put color green\n").success();
     user.run(&["--data", "data"], "put color blue\n").success();
@@ -156,7 +156,7 @@ fn an_unrelated_data_directory_is_left_alone() {
 }
 
 #[test]
-fn permission_fixes_take_one_log_line_per_node() {
+fn permission_fixes_are_logged_in_one_line_per_node() {
     let user = User::new();
     let data = user.dir.path().join("state");
     user.run(&["--data", "state"], &format!("set value 5 on {}\n", user.ports.first())).success();
@@ -208,7 +208,7 @@ fn an_unusable_directory_error_names_the_option_to_change() {
 
 /// The directory holds the membership, so a node whose options name only itself cannot lead alone.
 #[test]
-fn the_directory_and_not_the_options_determines_the_members() {
+fn stored_membership_overrides_the_start_options() {
     let mut nodes = Nodes::production(3);
     wait_for("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("color", "blue")).is_ok());
     nodes.kill_all();

@@ -136,7 +136,7 @@ fn an_import_at_the_limit_is_accepted_and_the_suggested_fix_works() {
         lines([json!({"key": "a", "value": "x".repeat(a)}), json!({"key": "z", "value": "x".repeat(z)})])
     };
     let _: Wrote = nodes.call(0, "kv.set_limits", &(json!({"keys": 2, "bytes": 136}),));
-    // In the order of the names, the second input would exceed the limit halfway.
+    // The second input would exceed the limit halfway through if its keys were written in name order.
     for input in [keys(0, 100), keys(100, 0), keys(100, 0)] {
         import(&nodes, &["--replace"], &input).success();
         assert_eq!(export(&nodes), input);
@@ -177,7 +177,7 @@ fn an_interrupted_import_writes_nothing_and_ends_by_the_signal() {
     let nodes = Nodes::production(1);
     let mut process = Process(synod(&nodes, &["import", "-"]).stdin(Stdio::piped()).spawn().unwrap());
     let mut stdin = process.0.stdin.take().unwrap();
-    // This is more than a pipe holds, so the import has read complete lines when the write returns.
+    // The input exceeds the pipe's capacity, so the import has already read complete lines when the write returns.
     let input = lines((0..10_000).map(|number| json!({"key": format!("k{number}"), "value": number})));
     stdin.write_all(input.as_bytes()).unwrap();
     // Ctrl-C ends the producer too.

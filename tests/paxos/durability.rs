@@ -72,7 +72,7 @@ fn load_until_killed(nodes: &mut Nodes, round: usize, enough: usize) -> BTreeMap
 }
 
 #[test]
-fn promises_and_decisions_never_regress_across_a_kill_of_all() {
+fn promises_and_decisions_never_regress_after_killing_all_nodes() {
     let mut nodes = Nodes::lab(5);
     for round in 0..4 {
         // A status lists at most 100 instances, so each round starts with none.
@@ -170,14 +170,14 @@ fn a_proposer_that_was_killed_never_uses_its_ballot_again() {
 #[test]
 fn the_next_proposer_adopts_a_killed_proposers_accepted_value() {
     let mut nodes = Nodes::lab(5);
-    // Only node 3 accepts it.
+    // Only node 3 receives and accepts the value.
     nodes.hold(0, "accept", [0, 1, 2, 4]);
     let call = nodes.start_proposal(0, "seen by one");
     until("node 3 to accept", || nodes.row(3, "default")?.accepted_ballot);
     nodes.kill_all();
     call.join().unwrap().unwrap_err();
     nodes.start_stopped_nodes();
-    // A majority that includes node 3 but not the old proposer.
+    // Leave a majority that includes node 3 but not the old proposer.
     nodes.kill(0);
     nodes.kill(1);
     assert_eq!(shown(&nodes.propose(4, "new", "default").value), "seen by one");
@@ -240,7 +240,7 @@ fn decided_files_can_be_turned_off_and_on() {
 }
 
 #[test]
-fn values_of_every_type_survive_a_kill_of_all() {
+fn values_of_every_type_survive_killing_all_nodes() {
     let mut nodes = Nodes::lab(3);
     let values =
         [Value::Int(0), "".into(), "two\r\nlines 😀".into(), true.into(), Value::Base64(vec![0, 255]), 1.5.into()];

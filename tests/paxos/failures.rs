@@ -11,7 +11,7 @@ use crate::support::nodes::{Nodes, fault};
 use crate::support::shell::Shell;
 
 #[test]
-fn any_two_nodes_may_be_killed_and_learn_later_what_was_decided() {
+fn any_two_of_five_nodes_may_crash_and_learn_the_decision_after_restarting() {
     let mut nodes = Nodes::lab(5);
     for first in nodes.all() {
         for second in first + 1..5 {
@@ -82,7 +82,7 @@ fn proposals_are_unavailable_with_three_of_five_down_and_then_recover() {
 
 #[test]
 #[ignore = "slow"]
-fn a_value_that_was_sent_out_to_a_minority_has_an_unknown_outcome() {
+fn a_proposal_accepted_by_only_a_minority_has_an_unknown_outcome() {
     let mut nodes = Nodes::lab(5);
     // Node 0 gets all promises, but its Accepts reach only itself.
     nodes.hold(0, "accept", 1..5);

@@ -38,14 +38,14 @@ fn restarts_are_counted_and_all_nodes_agree_on_the_count() {
             assert_eq!(nodes.status(node).instances, []);
         }
     }
-    // The count is durable.
+    // The restart count survives a crash of all nodes.
     nodes.kill_all();
     nodes.start_stopped_nodes();
     assert!(nodes.all().all(|node| nodes.status(node).generation == last));
 }
 
 #[test]
-fn accepts_that_were_held_over_a_restart_of_all_change_nothing() {
+fn accepts_delayed_across_a_cluster_restart_are_ignored() {
     let nodes = Nodes::lab(5);
     nodes.hold(0, "accept", 0..5);
     let call = nodes.start_proposal(0, "old");

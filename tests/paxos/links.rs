@@ -54,7 +54,7 @@ fn delayed_links_deliver_messages_and_lossy_links_drop_them() {
     let began = std::time::Instant::now();
     let proposed: Proposed = nodes.client(0).call("propose", &(5, Instance::default(), options)).unwrap();
     assert_eq!((proposed.outcome, proposed.attempts), (Whose::Yours, 1));
-    // Two round trips.
+    // A proposal takes two round trips, which are four link delays.
     assert!(began.elapsed().as_millis() >= 4 * 60, "{:?}", began.elapsed());
     for to in [1, 2] {
         let _: Value = nodes.client(0).call("lab.link.heal", &(port(to),)).unwrap();

@@ -108,7 +108,7 @@ fn livelock_runs_the_requested_rounds_with_increasing_ballots() {
 }
 
 #[test]
-fn no_race_leaves_a_gate_behind() {
+fn every_race_removes_its_message_gates() {
     let nodes = Nodes::lab(5);
     let shell = || Shell::connect(nodes.ports.at(2));
     for race in [&A_WINS, &B_WINS, &BB_WINS, &LIVELOCK] {
@@ -129,7 +129,7 @@ fn no_race_leaves_a_gate_behind() {
 }
 
 #[test]
-fn a_race_that_fails_leaves_no_gate_behind() {
+fn a_failed_race_removes_its_message_gates() {
     let mut nodes = Nodes::lab(5);
     let [p1, p2, down] = [0, 1, 3].map(|node| nodes.ports.at(node));
     let refused = |ran: &Ran, code: i32, text: &str| {
@@ -166,7 +166,7 @@ fn a_race_does_not_wait_for_a_paused_node() {
 }
 
 #[test]
-fn an_interrupted_race_leaves_no_gate_behind() {
+fn an_interrupted_race_removes_its_message_gates() {
     let mut nodes = Nodes::lab(5);
     let [p1, p2] = [0, 1].map(|node| nodes.ports.at(node));
     let race = Shell::connect(p1).start(&format!("livelock {p1} {p2} 1 2 50"));

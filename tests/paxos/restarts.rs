@@ -57,7 +57,7 @@ fn a_restart_triggers_an_election() {
     let ran = Shell::connect(first).with(["--output", "json"]).run(&format!("put a 1\nleader {first}\n"));
     let before: Json = serde_json::from_str(ran.success()[1]).unwrap();
     let log = |node| nodes.status(node).log.unwrap();
-    // A node with a shorter log cannot win.
+    // Wait for equal logs, because a node with a shorter log cannot win the election.
     wait_for("equal logs", || {
         nodes.all().all(|node| log(node).committed == log(0).length && log(node).hears.len() >= 2)
     });
@@ -66,7 +66,7 @@ fn a_restart_triggers_an_election() {
 }
 
 #[test]
-fn accepts_from_before_a_restart_change_nothing_and_its_count_is_durable() {
+fn accepts_from_before_a_restart_are_ignored_and_the_restart_count_is_durable() {
     let mut nodes = Nodes::lab(3);
     nodes.hold(0, "accept", 0..3);
     let call = nodes.start_proposal(0, "old");
@@ -76,7 +76,7 @@ fn accepts_from_before_a_restart_change_nothing_and_its_count_is_durable() {
     assert_eq!(fault(call.join().unwrap()).code, RESTARTED.code);
     wait_for("all to follow", || nodes.all().all(|node| nodes.status(node).restarts == 1));
     assert!(nodes.release(0, "accept", 0..3) >= 3);
-    // These messages arrive after the released ones.
+    // Links are FIFO, so this proposal's messages arrive after the released Accepts.
     nodes.propose(0, "new", "later");
     nodes.wait_learned("later", "new");
     nodes.kill_all();

@@ -88,7 +88,7 @@ fn no_lease_expires_early_when_a_former_leader_is_reelected() {
 }
 
 #[test]
-fn everything_expires_while_leaders_keep_changing() {
+fn all_leases_expire_despite_frequent_leader_changes() {
     let nodes = cluster(3);
     lease_everything(&nodes, 3000);
     let mut turns = (0..3).cycle();
@@ -226,7 +226,7 @@ fn historical_reads_need_no_preparation_and_write_nothing() {
 }
 
 #[test]
-fn history_is_accounted_for_and_can_be_disabled() {
+fn key_history_usage_is_reported_and_history_can_be_disabled() {
     let (nodes, dir) = (cluster(3), TempDir::new().unwrap());
     let limits = || retry(&nodes, "kv.limits", json!([]));
     let backup_bytes = || back_up(&nodes, &dir.path().join("backup")).bytes();

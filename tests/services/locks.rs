@@ -76,9 +76,9 @@ impl Fixture {
     }
 }
 
-/// Child processes inherit ignored signals, which then could not end a shell. That affects SIGINT and SIGQUIT if the
-/// tests run in the background, and SIGHUP under `nohup`. A handler, even one that emulates the default, gives children
-/// the default disposition.
+/// Restores the default disposition of ignored signals for child processes. Children inherit ignored signals, and such
+/// a signal could not end a shell under test. SIGINT and SIGQUIT are ignored if the tests run in the background, and
+/// SIGHUP under `nohup`. Installing any handler here gives children the default disposition.
 fn reset_ignored_signals() {
     for signal in [SIGHUP, SIGINT, SIGQUIT] {
         flag::register_conditional_default(signal, Arc::new(AtomicBool::new(true))).unwrap();
@@ -142,7 +142,7 @@ fn a_holder_is_identified_by_token_not_by_name() {
     assert_eq!((known.granted, known.token), (true, Some(token)));
     let wrong = fault(again(WriteOptions { token: Some(token + 1), ..WriteOptions::default() }));
     assert_eq!(wrong.code, NOT_HOLDER.code);
-    // The same in the shell: only the shell that acquired a lock renews it.
+    // The shell follows the same rule: only the shell that acquired a lock can renew it.
     fixture.release("named", "web1", token);
     let ran = fixture.shell(0).commands(["lock named web1 600", "put k v", "lock named web1 600"]);
     assert_eq!(ran.success().iter().filter(|line| line.starts_with("Lock 'named' is held by 'web1'")).count(), 2);
@@ -323,7 +323,7 @@ fn the_lock_is_released_after_all_descendants_exit() {
 
 #[test]
 #[cfg(target_os = "linux")] // needs a subreaper and the `setsid` program
-fn a_leftover_child_holds_the_lock_unless_it_is_a_daemon() {
+fn lock_stays_held_for_a_leftover_child_process_unless_it_is_a_daemon() {
     let fixture = Fixture::new();
     let (left, daemon) = (fixture.path("left"), fixture.path("daemon"));
     let script = fixture.path("script");
@@ -372,7 +372,7 @@ fn a_shell_that_waits_leaves_the_queue_when_a_signal_ends_it() {
 fn a_killed_waiter_blocks_the_queue_only_briefly() {
     let fixture = Fixture::new();
     let token = fixture.take("job", "holder");
-    // It would hold the lock for ten minutes.
+    // If this waiter got the lock, it would hold the lock for ten minutes.
     let mut waiting = fixture.shell(1).start("lock job me 600 -- echo never");
     wait_for_waiters(&fixture, "job", 1);
     waiting.process.kill();

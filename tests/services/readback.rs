@@ -242,7 +242,7 @@ fn full_board_is_shown_exported_and_imported() {
     let mut lines = String::new();
     (1..=count).for_each(|number| writeln!(lines, r#"{{"post":"p{number}"}}"#).unwrap());
     import(&nodes, &lines);
-    // The board is full, so this fails if it overlooks a post.
+    // The board is full, so the import fails if it overlooks an existing post and tries to add it again.
     import(&nodes, &lines);
     assert!(export(&nodes) == lines, "the export differs from the import");
     assert_eq!(shell(&nodes, "board show")["posts"].as_array().unwrap().len() as u64, count);

@@ -126,8 +126,8 @@ const RECIPES: [(&str, usize); 7] =
     [("queue", 1), ("election", 1), ("semaphore", 2), ("barrier", 2), ("reader", 1), ("writer", 1), ("service", 1)];
 
 /// As in Jepsen's lock tests, the grants guard a file outside the cluster; `locks` has the same test for a plain lock.
-/// Clients write the file, and are paused until others have taken over their grants. When they resume, they still
-/// believe that they hold them. The cluster refuses their writes, too.
+/// Clients write the file, and are then paused until other clients have taken over their grants. A resumed client still
+/// believes that it holds its grant. Both the file and the cluster must refuse its writes.
 #[test]
 fn paused_holders_are_fenced_from_an_external_file() {
     let nodes = Nodes::production(3);
@@ -339,7 +339,7 @@ fn the_shell_runs_the_election_and_service_registration_recipes() {
 }
 
 #[test]
-fn shells_meet_at_a_barrier() {
+fn shells_wait_for_each_other_at_a_barrier() {
     let nodes = Nodes::production(1);
     let start = || Shell::connect(nodes.ports.at(0)).start("lock start --together 2 -- echo go");
     let first = start();

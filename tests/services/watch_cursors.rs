@@ -109,7 +109,8 @@ fn an_eventual_board_watch_from_before_a_restart_fails() {
     assert_eq!(watch(&nodes, now).unwrap().events.len(), 1);
 }
 
-/// In another process, as after a restore on all nodes, the same sequence numbers could denote different changes.
+/// A cursor is valid only in the process that issued it. In another process, for example after a restore on all nodes,
+/// the same sequence numbers could denote different changes.
 #[test]
 fn an_eventual_board_cursor_is_valid_only_in_the_issuing_process() {
     let mut nodes = Nodes::lab(3);
@@ -164,7 +165,7 @@ fn a_cursor_of_another_cluster_is_refused_even_below_the_current_revision() {
 }
 
 #[test]
-fn a_position_of_another_cluster_is_refused_after_a_snapshot() {
+fn a_watch_cursor_of_another_cluster_is_refused_after_a_snapshot() {
     let (mut ours, theirs) = (Nodes::production(1), Nodes::production(1));
     let [own, foreign] = [&ours, &theirs].map(|nodes| watch_keys(nodes, 0, put(nodes, 1).to_string(), 0).unwrap());
     let last = own.next.max(foreign.next);

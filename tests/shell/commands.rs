@@ -250,7 +250,7 @@ fn usage_errors_exit_with_2_and_show_location_and_usage() {
     let ran = sandbox.shell().commands([format!("set value 5 on {}", port - 1)]);
     ran.assert_exit(2);
     ran.assert_stderr(&[&format!("unknown node {}", port - 1), &format!("{port}, ")]);
-    // So are invalid command-line arguments.
+    // Invalid command-line arguments are usage errors too.
     for args in [&["--nodes", "0"][..], &["--nodes", "10"], &["--base-port", "65534"], &["-c", "status", "-f", "x"]] {
         Shell::bare().with(args).run("").assert_exit(2);
     }

@@ -175,7 +175,7 @@ fn a_script_of_3_gb_is_streamed() {
     let script = dir.path().join("script");
     let utf16: Vec<u8> = "help exit\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
     for start in [&b"help exit\n"[..], &utf16] {
-        // The rest of the file is a hole.
+        // Make the file sparse, so that it needs almost no disk space.
         let mut file = File::create(&script).unwrap();
         file.write_all(start).unwrap();
         file.set_len(3 << 30).unwrap();

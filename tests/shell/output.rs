@@ -102,7 +102,7 @@ fn a_secret_that_cannot_be_printed_is_not_stored() {
     let (reader, writer) = pipe().unwrap();
     drop(reader);
     assert_eq!(run(writer, &add).code, Some(5));
-    // So would a stdout that was closed before the program started.
+    // A stdout that was closed before the program started would lose the secret too.
     let mut closed = Command::new("sh");
     closed.args(["-c", "exec \"$0\" \"$@\" >&-", env!("CARGO_BIN_EXE_synod")]).args(add).env_remove("RUST_LOG");
     let ran = Ran::run(&mut closed, "");

@@ -31,7 +31,7 @@ fn up(sandbox: &Sandbox) -> Process {
 }
 
 #[test]
-fn a_shell_uses_the_nodes_that_run_and_leaves_them_running() {
+fn a_shell_reuses_running_nodes_and_leaves_them_running() {
     let sandbox = Sandbox::new();
     let [p0, p1] = [0, 1].map(|node| sandbox.port(node));
     let mut up = up(&sandbox);
@@ -57,7 +57,7 @@ fn a_shell_uses_the_nodes_that_run_and_leaves_them_running() {
 }
 
 #[test]
-fn two_shells_share_the_nodes_of_the_first() {
+fn a_second_shell_shares_the_nodes_started_by_the_first() {
     let sandbox = Sandbox::new();
     let [p0, p1] = [0, 1].map(|node| sandbox.port(node));
     let mut first = sandbox.shell().session();
@@ -97,7 +97,8 @@ fn nodes_exit_when_synod_up_is_killed() {
     sandbox.shell().commands([format!("set value 5 on {}", sandbox.port(0))]).success();
     cluster.kill();
     wait_for("the nodes to go away", || !sandbox.ports.all().into_iter().any(is_listening));
-    // Their state survives. Retry until they release it: a node closes its port before it unlocks its directory.
+    // The nodes' state survives. Retry until the old nodes have released their directories, because a node closes its
+    // port before it unlocks its directory.
     let set = format!("set value 6 on {}", sandbox.port(1));
     let ran = until("the directories to be free", || {
         Some(sandbox.shell().commands([&set])).filter(|ran| !ran.stderr.contains("is in use by another process"))
@@ -132,7 +133,8 @@ fn a_port_used_by_another_program_is_reported() {
 
 /// Occupies a port like another program: sends `answer` and closes the connection, or never responds if it is `None`.
 fn other_program(port: u16, answer: Option<&'static str>) -> TcpListener {
-    // A process that another test is just starting may still hold a copy of the listener that found this port free.
+    // Retry the bind. A process that another test is spawning may briefly hold a copy of the listener that was used to
+    // check that this port is free.
     let listener = until("the port to be free", || TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok());
     if let Some(answer) = answer {
         let listener = listener.try_clone().unwrap();

@@ -132,7 +132,7 @@ fn options_that_conflict_with_the_stored_lab_are_refused() {
 #[test]
 fn status_warns_of_different_learned_values() {
     let mut nodes = Nodes::lab(2);
-    // Neither may learn the other's value first.
+    // Run only one node at a time, so that each node learns a different value without hearing from the other.
     nodes.kill(1);
     let _: Value = nodes.call(0, "commit", &(1, "red"));
     assert!(nodes.decided(0, "default").decided);

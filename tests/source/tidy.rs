@@ -46,7 +46,7 @@ fn protocols_use_no_io_clock_or_nondeterminism() {
 /// The comment line below which a file defines its rule functions, which alone may use `mutant!`.
 const RULES: &str = "// The rules. Each `mutant!` breaks one on purpose";
 
-/// A handler reads like the paper only if the deliberate defects are elsewhere.
+/// Handlers read like the paper only if the deliberate defects (`mutant!`) are confined to separate rule functions.
 #[test]
 fn mutants_occur_only_in_named_rules() {
     let mut switches = 0;

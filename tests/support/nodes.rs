@@ -77,7 +77,8 @@ impl Nodes {
     }
 
     fn new(program: &Path, count: u16, lab: bool, args: &[OsString], calling: Calling) -> Self {
-        // Another program may bind a port between its check and the start of its node.
+        // The number of attempts to start a cluster. Another program may bind a port after the check that it is free,
+        // and before the node starts.
         const TRIES: usize = 5;
         for _ in 0..TRIES {
             let ports = Ports::take(count);
@@ -393,7 +394,7 @@ pub(crate) fn local_contact(port: u16) -> (u32, String) {
 /// Spawns a `serve` command with the tests' TLS settings, and appends its stderr to `log`.
 pub(crate) fn spawn_node(command: &mut Command, log: &Path) -> Process {
     let log = File::options().create(true).append(true).open(log).unwrap();
-    // The pipe closes however the test ends, which stops the node.
+    // The node exits when its stdin pipe closes, which happens however the test ends.
     command.arg("--until-stdin-closes").stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log);
     Process(command.envs(security::variables()).spawn().unwrap())
 }

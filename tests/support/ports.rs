@@ -50,7 +50,8 @@ impl Ports {
 
     fn lease(first: u16, count: u16) -> Option<Self> {
         let lease = |port| UdpSocket::bind((Ipv4Addr::LOCALHOST, port)).ok();
-        // Lease first: probing a TCP port would briefly take it from the test that holds the lease.
+        // Take the lease before probing. Probing binds the TCP port, which would briefly take it from another test that
+        // holds the lease.
         let leases = (first..first + count).map(lease).collect::<Option<_>>()?;
         let free = (first..first + count).all(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok());
         free.then_some(Self { first, leases })

@@ -29,11 +29,11 @@ impl Process {
 
     /// Sends a signal by its name, such as `TERM`.
     pub(crate) fn signal(&self, name: &str) {
-        // The shell's built-in command: minimal systems have no `kill` program.
+        // Use the shell's built-in `kill`, because minimal systems have no `kill` program.
         let status = Command::new("sh").args(["-c", &format!("kill -{name} {}", self.0.id())]).status().unwrap();
         assert!(status.success(), "kill -{name} {}", self.0.id());
         if name == "STOP" {
-            // Its threads keep running until one of them has handled the signal.
+            // SIGSTOP is asynchronous: the process's threads keep running until one of them has handled the signal.
             let options =
                 WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
             until("a process to stop", || waitid(WaitId::Pid(Pid::from_child(&self.0)), options).unwrap());

@@ -148,7 +148,7 @@ pub(crate) struct Sandbox {
 }
 
 impl Sandbox {
-    /// For five nodes.
+    /// Creates a sandbox for five nodes.
     pub(crate) fn new() -> Self {
         Self { ports: Ports::take(5), data: TempDir::new().unwrap() }
     }

@@ -88,7 +88,7 @@ fn random_choices_violate_nothing_and_can_be_undone_and_saved() {
 }
 
 #[test]
-fn another_choice_after_an_undo_keeps_the_first_branch() {
+fn a_different_choice_after_an_undo_preserves_the_original_branch() {
     let mut session = play("paxos 3; propose 8000 red; settle");
     session.go_to(0).unwrap();
     session.choose("propose 8001 blue".parse().unwrap()).unwrap();
@@ -212,7 +212,7 @@ fn shows_violation(session: &Session) -> bool {
 }
 
 #[test]
-fn each_exhibit_fails_with_its_mistake_and_passes_without() {
+fn each_museum_exhibit_fails_with_its_bug_and_passes_without_it() {
     assert!(EXHIBITS.len() >= 15);
     for exhibit in EXHIBITS {
         let session = exhibit.play().unwrap();
@@ -226,7 +226,7 @@ fn each_exhibit_fails_with_its_mistake_and_passes_without() {
 }
 
 #[test]
-fn each_exhibit_is_minimal() {
+fn each_museum_counterexample_is_minimal() {
     for exhibit in EXHIBITS {
         let mut session = exhibit.play().unwrap();
         let choices = session.choices();

@@ -61,7 +61,7 @@ fn late_messages_do_not_count_in_the_next_run_and_a_partition_is_refused() {
 }
 
 #[test]
-fn help_and_explain_know_every_term() {
+fn help_and_explain_define_every_glossary_term() {
     let nodes = Nodes::lab(1);
     for (term, _) in synod::guide::terms() {
         assert!(output(&nodes, &[&format!("help {}", term.to_lowercase())]).contains(&format!("{term}: ")), "{term}");

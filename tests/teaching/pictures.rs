@@ -245,7 +245,7 @@ fn diagram_labels_are_not_truncated_on_a_narrow_terminal() {
 }
 
 #[test]
-fn a_picture_ends_with_the_last_answer_unless_a_client_still_waits() {
+fn diagram_ends_at_the_last_response_unless_a_client_still_waits() {
     let mut trace = recorded("BB_wins");
     let picture = Picture::of(&trace, Scope::Fitting, 500).until_answered();
     assert!(picture.later > 0 && picture.rows.last().unwrap().label == "responds to client: blue");

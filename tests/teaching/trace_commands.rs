@@ -302,7 +302,7 @@ fn slides_have_the_requested_size_theme_and_text() {
     let (light, dark) = (png("--size 640x360"), png("--size 400x300 --dark"));
     assert_eq!([light.width(), light.height(), dark.width(), dark.height()], [640, 360, 400, 300]);
     assert!(light.pixels()[0].red() == 255 && dark.pixels()[0].red() < 40);
-    // Digits are equally wide, so only drawn text can make these differ.
+    // All digits have the same width, so the images differ only if the text is really drawn.
     assert!(light != png("--size 640x360 --names 9000,9001,9002,9003,9004"));
     let (ran, _) = draw("race.png", "--size 640x360 --names 日,b,c,d,e");
     assert!(ran.stdout.contains("missing from the font") && ran.stderr.is_empty(), "{ran:?}");

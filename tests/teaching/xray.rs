@@ -70,7 +70,7 @@ fn only_the_hub_of_a_star_topology_can_decide() {
 
 proptest! {
     #[test]
-    fn a_node_is_critical_if_no_node_decides_without_it(cut in prop::collection::vec((1..=5_u32, 1..=5_u32), 0..14)) {
+    fn a_node_is_critical_if_its_crash_leaves_no_quorum(cut in prop::collection::vec((1..=5_u32, 1..=5_u32), 0..14)) {
         let whole = Cluster { cut: cut.into_iter().filter(|(from, to)| from != to).collect(), ..cluster("- - - - -") };
         let decides = |cluster: &Cluster| cluster.xray().instance.outcome == Outcome::Open;
         for node in 1..=5 {

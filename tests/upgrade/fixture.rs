@@ -129,7 +129,7 @@ impl Fixture {
         processes
     }
 
-    /// Asserts that a running node without peers has the state that the release has, and may vote.
+    /// Asserts that a node running without peers has the same state as under the old release, and may vote.
     #[track_caller]
     pub(super) fn assert_intact(&self, node: &Node) {
         let status = call(&self.client(node), "status", &Json::Array(Vec::new()));

@@ -51,8 +51,9 @@ impl Contents {
     }
 }
 
-/// Asserts that the first release would find its directory unchanged, or that the migration is complete and has kept the
-/// original; and that the current binary then starts with all data. Returns whether the migration was complete.
+/// Asserts that the directory is usable after an interrupted migration. Either the first release would find it
+/// unchanged, or the migration is complete and has kept the original. In both cases the current binary must start with
+/// all data. Returns whether the migration was complete.
 #[track_caller]
 fn assert_usable(fixture: &Fixture, node: &Node, original: &Contents, after: &str) -> bool {
     let data = fixture.data(node);
@@ -66,15 +67,15 @@ fn assert_usable(fixture: &Fixture, node: &Node, original: &Contents, after: &st
     is_migrated
 }
 
-/// Injects a fault into the first of each of these system calls during startup, then into the second, and so on.
-/// Returns how many runs left the old format, and how many the new one.
+/// Runs the startup repeatedly, injecting a fault into the first call of each of these system calls, then into the
+/// second call, and so on. Returns how many runs left the old format, and how many left the new format.
 fn inject_at_each(calls: &[&str], fault: &str, repeat: &str) -> [usize; 2] {
     let fixture = fixture();
     let node = &fixture.recorded.nodes[0];
     let original = Contents::read(&fixture.data(node));
     let mut outcomes = [0; 2];
     for call in calls {
-        // Large files take many writes, which are all alike.
+        // Skip some of the writes, because large files take many writes that are all alike.
         let step = |number: &u32| Some(number + if *call == "pwrite64" { 1 + number / 4 } else { 1 });
         for number in std::iter::successors(Some(1), step) {
             fixture.reset();

@@ -40,7 +40,7 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    /// Whether it may hold client data.
+    /// Whether this node may hold client data.
     pub(super) fn has_data(&self) -> bool {
         self.status.log.as_ref().is_none_or(|log| log.has_data != Some(false) || log.length > log.applied)
             || self.status.counters.get("instances") > Some(&0)
@@ -48,8 +48,8 @@ impl Process {
 }
 
 impl Observation {
-    /// Whether a node belongs to another cluster. An intact node without a cluster ID has bootstrapped its own, unless
-    /// its release predates cluster IDs.
+    /// Whether a node belongs to another cluster. A node that has no cluster ID and has lost no state must have
+    /// bootstrapped a separate cluster, unless its release predates cluster IDs.
     fn is_foreign(&self, Process { status, .. }: &Process) -> bool {
         let has_bootstrapped = status.memory.whole
             && !status.initial_members.is_empty()
@@ -79,7 +79,8 @@ impl Observation {
             .filter(|process| !self.is_member(process) && process.status.log.as_ref().is_some_and(|log| !log.learner))
     }
 
-    /// Whether a node of another cluster is meant to be in this one. The user may also have given an unrelated address.
+    /// Whether a node of another cluster is supposed to be a member of the examined cluster. If not, the user may have
+    /// given an unrelated address.
     pub(super) fn overlaps_with(&self, process: &Process) -> bool {
         let is_listed = |address: &str| self.nodes.iter().any(|node| node.address == address);
         let is_rival =
@@ -123,8 +124,9 @@ pub(super) fn reference(processes: &[Process]) -> Option<&Process> {
     })
 }
 
-/// The addresses through which the cluster is examined: that of the [`reference()`] node and, if that is a published port
-/// or a tunnel, those of the peers with which it is connected. A node that it cannot reach may have moved instead.
+/// The addresses through which the doctor examines the cluster. The first is the address of the [`reference()`] node.
+/// If that address is a published port or a tunnel, the addresses of the node's connected peers follow. Peers that the
+/// node cannot reach are left out, because they may have moved.
 pub(super) fn entry_points(processes: &[Process]) -> Option<Vec<String>> {
     let Process { address, status } = reference(processes)?;
     let is_indirect = status.members.iter().all(|member| member.address != *address);
@@ -146,7 +148,7 @@ pub(crate) struct Node {
     pub(crate) report: Result<NodeReport, String>,
     /// Whether the node is running, but rejects this client.
     pub(crate) is_closed: bool,
-    /// Whether a node of another cluster responds at its address.
+    /// Whether a node of another cluster responds at this member's address.
     pub(crate) is_foreign: bool,
 }
 
@@ -234,7 +236,7 @@ fn metrics(member: &Member) -> Metrics {
 fn query(member: &Member) -> Result<NodeReport, CallError> {
     let version: Version = member.quick.call("synod.version", &())?;
     let (asked, wall) = (Instant::now(), SystemTime::now());
-    // Naming one instance keeps the values of all others out of the status.
+    // Request the status of one named instance, so that the response omits the values of all other instances.
     let status: NodeStatus = member.quick.call("status", &(Instance::default(),))?;
     let took = asked.elapsed();
     let metrics = metrics(member);

@@ -16,10 +16,10 @@ const DIVERGED: [&str; 2] = [Problem::LOG_DIVERGED, Problem::INSTANCES_DIVERGED]
 /// One command of a repair.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Step {
-    /// The node on whose machine it must run, if that matters and the node is known.
+    /// The node on whose machine the command must run; `None` if any machine will do or the node is unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) node: Option<u32>,
-    /// The address of that node.
+    /// The address of the node on whose machine the command must run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) address: Option<String>,
     pub(crate) command: String,
@@ -51,7 +51,7 @@ pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
         Some(Step { node: None, address: None, command, loses_data: false })
     };
 
-    // Only the operator knows which of two clusters with data is the right one.
+    // If two clusters both hold data, only the operator can decide which cluster to keep.
     let overlapping = observation.foreign().filter(|process| observation.overlaps_with(process));
     let (rivals, empty): (Vec<_>, Vec<_>) = overlapping.partition(|process| process.has_data());
     now.extend(empty.iter().flat_map(|process| recover(process, " --discard", process.status.cluster_id.is_some())));
@@ -77,7 +77,7 @@ pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
         for Process { address, status } in observation.non_members() {
             let add = shell(format!("members add {} {address}", status.node));
             if status.initial_members.contains(&status.node) {
-                // It was removed, and is needed only for the handoff.
+                // This node was removed from the cluster, and is needed only for the handoff of its acceptor state.
                 let stop = Step::service("stop", Some(status.node.number()), address);
                 now.extend(leader.is_some_and(|leader| !leader.status.handoff).then_some(stop));
             } else if observation.nodes.len() < 3 {
@@ -88,7 +88,7 @@ pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
         }
     }
 
-    // Readmission takes enough intact members to intersect every majority.
+    // A node that has lost state can be readmitted only if the intact members intersect every majority.
     let corrupt: Vec<_> =
         members.iter().filter(|it| it.status.memory.is_reported() && !it.status.memory.whole).collect();
     let is_with_leader = |it: &Process| leader.is_none_or(|leader| leader.status.generation == it.status.generation);
@@ -114,7 +114,7 @@ pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
     Repair { now, otherwise }
 }
 
-/// The peers in a node's problems of these kinds.
+/// The peers that a node's status names in problems with one of these `names`.
 fn peers_of(status: &Status, names: &[&str]) -> Vec<u32> {
     let problems = status.problems.iter().filter(|problem| names.contains(&&*problem.name));
     problems.flat_map(|problem| &problem.peers).map(|peer| peer.number()).collect()
@@ -135,7 +135,7 @@ fn diverged_nodes<'a>(observation: &'a Observation, members: &[&Process]) -> Vec
         2 * against.len() > observation.nodes.len()
     };
     let outvoted: Vec<&Process> = observation.own().filter(is_outvoted).collect();
-    // If no two agree, one copy must stay.
+    // If every node disagrees with all others, spare one node, so that a copy of the data survives.
     let spared = usize::from(outvoted.len() >= observation.nodes.len());
     outvoted.into_iter().skip(spared).collect()
 }
@@ -146,7 +146,7 @@ fn new_cluster(observation: &Observation, diverged: &[&Process]) -> Vec<Step> {
         let log = process.status.log.as_ref().map_or((0, 0), |log| (log.committed, log.length));
         (
             diverged.iter().all(|other| other.address != process.address),
-            // A lab's restart has deleted instances.
+            // Prefer the node that has seen fewer lab restarts, because each restart deletes Paxos instances.
             Reverse(process.status.restarts),
             log,
             process.status.counters.get("decided").copied(),

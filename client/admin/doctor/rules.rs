@@ -361,7 +361,8 @@ fn cut_off(observation: &Observation) -> Vec<String> {
     lost.map(describe).collect()
 }
 
-/// The members without a report, with the reason. `is_closed` selects those that are running but reject this client.
+/// Lists the members that returned no report, each with the reason. If `is_closed` is set, only members that are
+/// running but reject this client are listed; otherwise only the rest.
 fn unreported(observation: &Observation, is_closed: bool) -> impl Iterator<Item = (&Node, &String)> {
     let silent = observation.nodes.iter().filter(move |node| node.is_closed == is_closed && !node.is_foreign);
     silent.filter_map(|node| Some((node, node.report.as_ref().err()?)))
@@ -447,7 +448,8 @@ fn left_behind(observation: &Observation) -> Vec<String> {
     each(observation, |report| {
         let generation = report.status.generation;
         let memory = &report.status.memory;
-        // Nodes of the old cluster may still run, and may have made it mark all of its state as lost.
+        // Nodes of the old cluster may still be running, and their messages may have made this node mark all of its
+        // state as lost.
         let is_empty = !memory.blank_until.is_empty() || memory.forgotten.len() == Part::ALL.len();
         let is_behind = generation < newest && is_empty;
         is_behind.then(|| format!("has no state and is in generation {generation}, while others are in {newest}"))

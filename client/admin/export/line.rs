@@ -30,7 +30,7 @@ pub(crate) enum Line {
 impl Line {
     /// Parses a line.
     pub(crate) fn read(text: &str) -> Result<Self, String> {
-        // A line is as long as the value or the file in it.
+        // Lift the size limit, because a line contains a whole value or file.
         let limits = Limits { body_bytes: usize::MAX, ..Limits::RESPONSE };
         let line = from_json(text.as_bytes(), &limits).map_err(|error| error.to_string())?;
         let Value::Struct(object) = &line else { return Err("expected a JSON object".to_owned()) };
@@ -60,8 +60,8 @@ impl Line {
         }
     }
 
-    /// The line, with its members in name order. JSON cannot tell all values apart, such as bytes and a struct that looks
-    /// like them: those are written as XML-RPC.
+    /// Encodes the line as JSON, with its members sorted by name. A value that would be ambiguous in JSON is written as
+    /// XML-RPC instead. For example, JSON cannot distinguish bytes from a struct with the same form.
     pub(crate) fn to_json(&self) -> Vec<u8> {
         let object = |members: &[(&str, Value)]| {
             let members: BTreeMap<_, _> =
@@ -183,7 +183,7 @@ fn truncate(name: &str) -> String {
     format!("{}{}", shown.escape_debug(), if shown.len() < name.len() { "..." } else { "" })
 }
 
-/// A value in its stored form, in which it does not count towards the depth of a call.
+/// Encodes a value in its stored form, so that its nesting does not count towards the depth limit of a call.
 pub(crate) fn encode_value(value: &Value) -> Result<types::Value, String> {
     if holds_nil(value) {
         return Err("a value cannot contain null".to_owned());

@@ -1,4 +1,4 @@
-//! The records of etcd and Consul. Both encode the value in base64, and etcd the key too.
+//! Converts records exported from etcd and Consul. Both encode values in base64; etcd also encodes keys in base64.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +23,7 @@ struct Record {
     key: String,
     /// etcd omits an empty value.
     value: Option<String>,
-    /// Some JSON tools rewrite a 64-bit ID as a double.
+    /// The etcd lease ID. It is a float, because some JSON tools rewrite a 64-bit ID as a double.
     #[serde(default)]
     lease: f64,
     #[serde(default)]
@@ -33,7 +33,7 @@ struct Record {
 /// Converts records, and counts the data that is not imported.
 pub(super) struct Converter {
     format: Format,
-    /// Whether the user has named the format, and so accepts doubtful input.
+    /// Whether the user passed `--format`. If so, input that looks doubtful is accepted.
     is_format_given: bool,
     has_values: bool,
     records: usize,

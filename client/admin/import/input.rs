@@ -13,7 +13,8 @@ use crate::cluster::failed::Failed;
 #[cfg(test)]
 mod tests;
 
-/// The size limit of a record's text. Any valid record is smaller, and a parsed record takes many times its size.
+/// The size limit of a record's text. Every valid record is below it. The limit is needed because parsing a record
+/// takes many times its size in memory.
 const MAX_RECORD_BYTES: usize = 16 << 20;
 
 /// The default limit of the number of entries. It keeps an import of small entries below 1 GB of memory.

@@ -45,7 +45,7 @@ pub(super) fn members(value: &str) -> impl Iterator<Item = (String, &str)> {
     iter::from_fn(move || Some((serde_json::from_str(parts.next()?).unwrap_or_default(), parts.next()?)))
 }
 
-/// An error without its position, which is relative to a record.
+/// Formats a JSON error without its line and column, because those are relative to the record and not to the file.
 pub(super) fn reason(error: &serde_json::Error) -> String {
     let text = error.to_string();
     text.rsplit_once(" at line ").map_or(&*text, |(reason, _)| reason).to_owned()

@@ -57,7 +57,7 @@ fn check_keys(caller: &mut Caller, puts: &[Put<'_>], unit: &str) -> Result<(), F
     }
     let used = Size { count: used.keys, bytes: used.bytes };
     let total = usage(used, puts.iter().map(|put| (put.old_bytes, put.new_bytes())));
-    // A limit may be below the usage. Then only writes that need more are refused.
+    // The current usage may already exceed a limit. In that case the import is refused only if it increases the usage.
     if total.count > used.count {
         check_total("keys", total.count, limits.keys, &raise("keys", total.count))?;
     }
@@ -77,7 +77,8 @@ fn check_files(caller: &mut Caller, files: &[FileWrite<'_>]) -> Result<(), Faile
     check_fixed("files", total, limits.files, limits.files_bytes)
 }
 
-/// The usage after `writes`. Each write is the size of the entry that it replaces, if any, and its new size.
+/// Computes the usage after `writes`. Each write is a pair: the size of the entry that it replaces, if any, and the new
+/// size.
 fn usage(mut used: Size, writes: impl Iterator<Item = (Option<u64>, u64)>) -> Size {
     for (old_bytes, new_bytes) in writes {
         used.count += u64::from(old_bytes.is_none());

@@ -13,8 +13,8 @@ use crate::status::Status;
 
 /// The maximum number of keys per multicall.
 const BATCH_KEYS: usize = 500;
-/// A batch ends once it has this many bytes of names, texts and encoded values. With XML escapes and one more value it
-/// stays within the limits of a call and of a transaction.
+/// A batch ends once it has this many bytes of names, texts and encoded values. This leaves enough margin for XML
+/// escapes and one more value within the size limits of a call and of a transaction.
 const BATCH_BYTES: usize = 512 << 10;
 
 /// A call, as `system.multicall` takes it.
@@ -34,7 +34,7 @@ pub(super) fn key_batches<T>(rows: impl Iterator<Item = T>, key: fn(&T) -> &Key)
     batches(rows, BATCH_KEYS, move |row| key(row).name.len() + key(row).value.as_str().len())
 }
 
-/// Splits rows into batches of at most `most` rows, which end once they have [`BATCH_BYTES`].
+/// Splits rows into batches. A batch ends when it has `most` rows or reaches [`BATCH_BYTES`].
 pub(super) fn batches<T>(
     mut rows: impl Iterator<Item = T>,
     most: usize,

@@ -39,12 +39,13 @@ impl Size {
     }
 }
 
-/// A key that does not have its value yet.
+/// A planned write of a key whose value in the cluster is missing or different.
 pub(super) struct Put<'a> {
     pub(super) key: &'a Key,
-    /// The version that it replaces, so that it does not overwrite what another client writes meanwhile.
+    /// The key's current version. The put is conditional on it, so that a concurrent write by another client is not
+    /// overwritten.
     pub(super) version: Value,
-    /// The size of the key and the value that it replaces.
+    /// The size of the existing key and value; `None` if the key does not exist.
     pub(super) old_bytes: Option<u64>,
 }
 
@@ -58,7 +59,7 @@ impl Put<'_> {
     }
 }
 
-/// A file that does not have its lines yet.
+/// A planned write of a file whose lines in the cluster are missing or different.
 pub(super) struct FileWrite<'a> {
     pub(super) name: &'a str,
     /// Whether the existing file is deleted first.
@@ -69,10 +70,10 @@ pub(super) struct FileWrite<'a> {
     pub(super) new_bytes: u64,
 }
 
-/// Reads the cluster for a [`Plan`].
+/// Reads the cluster's current content to build a [`Plan`].
 pub(super) struct Planner<'a> {
     pub(super) caller: &'a mut Caller,
-    /// Whether different content is replaced.
+    /// Whether the import overwrites existing keys and files whose content differs.
     pub(super) replaces: bool,
     /// The unit of input positions in messages: line or record.
     pub(super) unit: &'static str,
@@ -109,7 +110,7 @@ impl Planner<'_> {
         let answers = call_all(self.caller, &gets)?;
         let mut puts = Vec::new();
         if keys.len() > 1 && answers.iter().any(|answer| matches!(answer, Value::Struct(_))) {
-            // Their values may be too long for one response.
+            // Read the keys one at a time, because their values together may be too long for one response.
             for key in keys.chunks(1) {
                 puts.extend(self.puts(key)?);
             }
@@ -174,8 +175,9 @@ impl Planner<'_> {
     }
 }
 
-/// The wanted posts or queue items that `list` does not find, counting duplicates. If none are wanted, `list` is not
-/// called, so a user needs access only to the kinds of data in the input.
+/// Returns the posts or queue items of the input that the cluster lacks, counting duplicates. `list` reads the
+/// cluster's items. It is not called if the input has no such items, so a user needs access only to the kinds of data
+/// in the input.
 fn missing<T: Eq + Hash>(
     wanted: &[T],
     list: impl FnOnce(&mut dyn FnMut(T) -> Result<(), Failed>) -> Result<(), Failed>,
@@ -201,8 +203,8 @@ fn file_bytes(lines: &[String]) -> u64 {
     lines.iter().map(|line| line.len() as u64 + Limits::LINE).sum()
 }
 
-/// The length of the prefix of `lines` whose text equals that of `old`, if there is one. Line boundaries may differ,
-/// because earlier versions split lines at line feeds in their exports and responses.
+/// Returns how many leading `lines` together have the same text as `old`; `None` if no prefix matches. Line boundaries
+/// may differ, because earlier versions split lines at line feeds in their exports and responses.
 fn lines_with_text_of(old: &[String], lines: &[String]) -> Option<usize> {
     let text = old.join("\n") + "\n";
     let mut rest = text.as_str();
@@ -215,8 +217,8 @@ fn lines_with_text_of(old: &[String], lines: &[String]) -> Option<usize> {
     None
 }
 
-/// The same text in as few appends as possible. Each append counts towards the limit of a file, so a file that an
-/// earlier version exported may not fit line by line.
+/// Joins lines, so that the same text needs as few appends as possible. Each append counts towards a file's size limit,
+/// so a file that an earlier version exported may not fit line by line.
 fn merge_lines(lines: &[String]) -> Vec<String> {
     let most = Limits::default().text_bytes;
     let mut appends: Vec<String> = Vec::new();
@@ -234,7 +236,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_is_compared_across_line_boundaries() {
+    fn file_comparison_ignores_where_lines_are_split() {
         let owned = |lines: &[&str]| lines.iter().map(ToString::to_string).collect::<Vec<_>>();
         for (old, lines, expected) in [
             (&["a\nb"][..], &["a", "b", "c"][..], Some(2)),

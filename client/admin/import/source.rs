@@ -8,7 +8,7 @@ use std::sync::Arc;
 use signal_hook::consts::SIGINT;
 use synod_base::text;
 
-/// The bytes that identify a binary file.
+/// How many leading bytes are read to recognize a binary file.
 const HEAD_BYTES: u64 = 32;
 
 /// Binary files that may be mistaken for an export: the offset of a signature, the signature, and a message.
@@ -45,7 +45,7 @@ pub(super) fn read(path: &Path, max_mib: u32) -> Result<String, String> {
             }
         })
     };
-    // Reading may have reserved twice the size.
+    // Shrink the buffer, because reading may have reserved twice the size of the text.
     let read = read.map(|text| String::from(text.into_boxed_str()));
     read.map_err(|error| match error.kind() {
         ErrorKind::FileTooLarge => format!(
@@ -64,7 +64,7 @@ fn read_text(mut source: impl Read, max_bytes: u64) -> io::Result<String> {
             return Err(io::Error::other(message));
         }
     }
-    // A terminal reports the end of the input only once.
+    // If the first read already reached the end of the input, do not read again: a terminal reports the end only once.
     let rest = source.take(if (head.len() as u64) < HEAD_BYTES { 0 } else { u64::MAX });
     text::read_from_up_to(head.as_slice().chain(rest), max_bytes).map_err(|error| {
         let first =

@@ -65,7 +65,7 @@ pub(super) struct Flood {
 
 struct FloodConnection {
     stream: TcpStream,
-    /// Whether it waits for a reply.
+    /// Whether this connection is waiting for a reply.
     waits: bool,
 }
 
@@ -143,7 +143,7 @@ impl Flood {
 impl FloodConnection {
     fn connect(from: IpAddr, to: SocketAddr) -> io::Result<Self> {
         let socket = rustix::net::socket(AddressFamily::INET, SocketType::STREAM, None)?;
-        // It also bounds how long connecting takes.
+        // The send timeout also limits how long `connect` blocks.
         set_socket_timeout(&socket, Timeout::Send, Some(CONNECT_TIMEOUT))?;
         rustix::net::bind(&socket, &SocketAddr::new(from, 0))?;
         rustix::net::connect(&socket, &to)?;

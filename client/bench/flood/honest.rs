@@ -23,7 +23,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The target and the request of the legitimate clients. They never switch to another node.
 pub(super) struct Honest {
     address: SocketAddr,
-    /// The request of known clients. It is a read, so that the log does not grow and long polls stay open.
+    /// The request that the already authenticated clients send. It is a read, so that the log does not grow and long
+    /// polls stay open.
     get: Template,
 }
 
@@ -86,7 +87,7 @@ fn count(measured: &mut Measurements, call: impl FnOnce() -> io::Result<Verdict>
     has_answer
 }
 
-/// Calls, on a new connection if there is none or the node closes it.
+/// Makes one call. Opens a new connection if there is none, or if the node closes the existing connection.
 fn exchange(
     connection: &mut Option<RawConnection>,
     address: SocketAddr,

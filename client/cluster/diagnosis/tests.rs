@@ -77,7 +77,7 @@ fn each_failure_reports_address_cause_and_advice() {
                  <member><name>faultString</name><value>no such method</value></member></struct></value></fault>\
                  </methodResponse>";
     let brief = Calling::plain(Duration::from_millis(250));
-    // The failures that show a running node.
+    // The failures from which the client can conclude that the node is running.
     let closed = [
         "requires TLS",
         "does not use TLS",

@@ -20,7 +20,7 @@ use crate::wire::transcript::{CLIENT, Transcript};
 /// The socket timeout, which only frees the thread of an unanswered request. Verdicts use [`Cluster::now`] instead.
 const SOCKET_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// The longest harmless driver stall; a longer one may have made a server's call time out.
+/// The longest stall of the driver thread that is harmless. A longer stall may have made a server's call time out.
 const MAX_LAG: Duration = Duration::from_millis(500);
 
 /// Runs a case on a cluster, and reacts to its events.
@@ -152,7 +152,7 @@ impl<M: Send + 'static> Cluster<M> {
         self.send_from(CLIENT, node, request)
     }
 
-    /// Like [`Self::send`], for the request of another server.
+    /// Like [`Self::send`], but sends the request on behalf of the server `from`.
     pub(crate) fn send_from(&mut self, from: usize, node: usize, request: Request) -> Result<RequestId, Stop> {
         self.requests_sent += 1;
         let (id, network) = (RequestId(self.requests_sent), self.network.clone());
@@ -165,7 +165,7 @@ impl<M: Send + 'static> Cluster<M> {
         Ok(id)
     }
 
-    /// Sends a request and waits for its response. Only for an interceptor that forwards all calls.
+    /// Sends a request and waits for its response. Use this only if the interceptor forwards all calls.
     pub(crate) fn call(&mut self, node: usize, request: Request, limit: Duration) -> Result<Option<Response>, Stop> {
         let id = self.send(node, request)?;
         self.wait(limit, |cluster| cluster.is_completed(id))?;

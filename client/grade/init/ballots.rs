@@ -1,7 +1,8 @@
-//! Infers the ballot and the response patterns of both phases, by experiments on a fresh acceptor.
+//! Infers the ballot field and the response patterns of both Paxos phases, by experiments on a fresh acceptor.
 //!
-//! Any number that Prepare and Accept share may be the ballot. It is the ballot if the acceptor reports it in a later
-//! promise or, if promises report nothing, rejects a lower one. Two such numbers are the round and the node.
+//! Any number that occurs in both Prepare and Accept is a candidate. A candidate is the ballot if the acceptor reports
+//! it in a later promise. If promises report nothing, a candidate is the ballot if the acceptor rejects a lower number.
+//! If two candidates qualify, they are the round and the node ID.
 
 use std::fmt;
 
@@ -16,8 +17,8 @@ use crate::wire::message::Request;
 use crate::wire::pattern::Reply;
 use crate::wire::{mentions, show, to_text};
 
-/// Offsets added to a candidate, so that it cannot coincide with another number. The small one is for server IDs, which
-/// may be limited to one digit.
+/// Offsets that are added to a candidate, so that it cannot coincide with another number. The small offset is for
+/// server IDs, which may be limited to one digit.
 const OFFSETS: [i64; 2] = [700, 5];
 /// An offset that puts a candidate below any initial promise.
 const BELOW_ALL: i64 = -1_000_000;
@@ -132,8 +133,8 @@ impl Votes {
     }
 }
 
-/// The responses of a fresh acceptor to a low first Prepare. An acceptor that never clears its success flag rejects no
-/// later Prepare.
+/// The responses of a fresh acceptor whose first Prepare has a low ballot. It must be the first Prepare, because some
+/// acceptors never clear their success flag, and so appear to reject no later Prepare.
 fn first_rejections(recording: &mut Recording, proposal: &Proposal, ballot: &Candidate) -> Result<Vec<Reply>, Stop> {
     let mut rejections = Vec::new();
     for (accepted, prepared) in [(Some(ballot.offset + 1), ballot.offset), (None, BELOW_ALL)] {
@@ -276,7 +277,8 @@ fn responses(proposal: &Proposal, [full, empty]: [&Value; 2], roles: Roles, low:
             let own: Roles =
                 markers.into_keys().filter_map(|at| marker_at(low, &at).map(|marker| (at, marker))).collect();
             let no = shape::write(low, &if own.is_empty() { proposal.markers(low) } else { own }, Purpose::Match);
-            // Without a marker, a rejection may be a bare number, or have a member that no vote has.
+            // If no field marks success, a rejection may be a bare number, or may have a member that positive responses
+            // lack.
             let other = match low {
                 Value::Int(..=0) => Some(show(low)),
                 Value::Struct(members) => {

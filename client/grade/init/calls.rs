@@ -67,7 +67,7 @@ impl Proposal {
         reads.sort_by_key(|it| later.iter().position(|first| first.kind(value) == it.kind(value)));
         reads.dedup_by(|one, other| one.kind(value) == other.kind(value));
         let is_instance = |leaf: &&Value| {
-            // Small numbers are too often ballots and server IDs.
+            // Ignore small numbers, because they are often ballots or server IDs.
             matches!(leaf, Value::String(_) | Value::Int(6..))
                 && !mentions(leaf, value)
                 && [&prepare, &accept].iter().all(|call| leaves(&call.payload.body).any(|(_, it)| it == *leaf))
@@ -114,13 +114,13 @@ impl Proposal {
         self.commit.as_ref().map(|commit| format!("commit = {}", quoted(&self.peer_call(commit, Roles::new()))))
     }
 
-    /// The `read` key for the line that the last phase added to a file.
+    /// Infers the lab file's `read` key from the line that the last Paxos phase added to a server's file.
     pub(super) fn file_key(&self, recording: &Recording) -> Option<String> {
         let last = &self.commit.as_ref().unwrap_or(&self.accept).exchange;
         let (before, node) = (self.lines(&recording.files_before(last)), last.to);
         let mut added = self.lines(&recording.files(node));
         added.retain(|line| !before.contains(line));
-        // A file that has also held the accepted value is the acceptor's state.
+        // Rank a file last if it already held the value before the last phase: such a file stores acceptor state.
         let is_state = |file: &String| before.iter().any(|(known, _)| known == file);
         let (file, line) = added.into_iter().min_by_key(|(file, line)| (is_state(file), line.len()))?;
         let servers = &recording.cluster.servers;

@@ -1,7 +1,7 @@
 //! Finds where a server exposes the chosen value: in a read response, in a file, and in a proposal response.
 //!
-//! After an undisturbed proposal, the accepted and the chosen value are equal. Two experiments separate them: a server
-//! that has only accepted must not show the value, and one that has only received the Commit should.
+//! After an undisturbed proposal, the accepted and the chosen value are equal, so two experiments tell them apart. A
+//! server that has only accepted the value must not show it. A server that has only received the Commit should show it.
 
 use std::time::Duration;
 

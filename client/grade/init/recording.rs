@@ -82,7 +82,7 @@ impl Recording {
         this.finish().map(|()| this)
     }
 
-    /// Replaces the recording with one of these client calls, on fresh servers.
+    /// Discards the recording, and records these client calls on fresh servers instead.
     pub(super) fn redo(&mut self, value: &str, calls: Vec<(usize, Request)>) -> Result<(), Stop> {
         self.cluster.recreate()?;
         self.cluster.network.transcript.start();

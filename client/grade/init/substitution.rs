@@ -1,7 +1,8 @@
 //! Repeats a client's proposal with a distinctive value.
 //!
-//! The calls are identified by following the value, so it must not resemble a ballot, a server number or a keyword. A
-//! client may have such a value hard-coded. Each of its occurrences in the client's call is then tried in turn.
+//! The grader identifies the Paxos calls by tracing the proposed value, so the value must not resemble a ballot, a
+//! server number or a keyword. If a client has such a value hard-coded, the grader replaces each occurrence in the
+//! client's call in turn.
 
 use synod_xmlrpc::{Limits, Value, from_json};
 
@@ -40,7 +41,8 @@ pub(super) fn find_proposal(recording: &mut Recording) -> Result<Proposal, Stop>
         let mut changed = calls.clone();
         changed[at].1 = variant;
         match redo(recording, substitute, changed.clone())? {
-            // This may be the name of the instance, which both phases repeat.
+            // The replaced string may be the instance name rather than the value, because both phases repeat the
+            // instance name too.
             Some(proposal) if carries(&proposal.prepare.exchange.request, substitute) => {
                 _ = doubtful.get_or_insert(changed)
             }

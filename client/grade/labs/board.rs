@@ -251,7 +251,7 @@ impl Client {
         self.edit(run, 2, 'A', Some('C'))?;
         self.await_sent(run, &[(1, 'B'), (2, 'C')])?;
         run.heal()?;
-        // Either change may win, or both may stay.
+        // The concurrent changes conflict. Either change may win, or the board may keep both.
         self.expect(run, &["B", "C", "BC"], &CONVERGES)
     }
 
@@ -279,8 +279,9 @@ impl Client {
         run.await_quiet()
     }
 
-    /// Submits posts until one from each server is replicated to all. A correct board may refuse or lose posts during
-    /// an election, which may start only after every server has received a request.
+    /// Submits posts until every server has had one post replicated to all servers. Retries are needed because a
+    /// correct board may refuse or lose posts during an election, and the election may start only after every server
+    /// has received a request.
     fn await_service(&self, run: &mut Run, rule: &'static Rule) -> Outcome {
         run.step("Wait until each server accepts and replicates a post.");
         let running = run.running();
@@ -453,7 +454,7 @@ fn missing_post_rule(rule: &'static Rule) -> &'static Rule {
 fn form(path: &str, fields: &Fields) -> Request {
     const KEPT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'_').remove(b'-').remove(b'.');
     let pair = |(name, value)| [name, value].map(|text: &String| utf8_percent_encode(text, KEPT).to_string()).join("=");
-    // Servers that split the body by hand expect the order of the usual form.
+    // Keep the field order of the usual form, because servers that parse the body by hand depend on that order.
     let mut pairs: Vec<_> = fields.iter().map(pair).collect();
     pairs.sort_by_key(|pair| (!pair.starts_with("entry="), !pair.starts_with("delete=")));
     let mut request = Request::http("POST", path, "application/x-www-form-urlencoded", pairs.join("&").into_bytes());

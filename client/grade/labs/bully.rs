@@ -13,10 +13,10 @@ use crate::wire::message::Endpoint;
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Bully {
-    /// The query whose `value` is a server's leader. If absent, the leader is the sender of the server's last received
-    /// announcement.
+    /// The query that returns a server's current leader as `value`. Without this query, the grader takes the sender of
+    /// the last announcement that the server received.
     leader: Option<Query>,
-    /// The format of that value, with placeholders; `{id}` by default.
+    /// The format in which the `leader` query returns the leader's ID, with placeholders; `{id}` by default.
     id: Option<String>,
     /// The call that starts an election, for servers that do not monitor their leader.
     elect: Option<Query>,
@@ -75,7 +75,8 @@ impl Scripts for Bully {
         if outcome.is_ok() || run.count() < 3 || self.coordinator.sent(run).next().is_none() {
             return outcome;
         }
-        // If the next highest server noticed first, its only election message went to a closed port.
+        // The grader may have missed the election message. If the second highest server noticed the failure first, its
+        // only election message went to a closed port. So retry, and also record calls to killed servers.
         run.observes_lost_calls = true;
         run.kill(run.count() - 1)?;
         self.trigger(run, 1)?;
@@ -89,7 +90,8 @@ impl Bully {
         let count = run.count();
         let reported = leader.probe(run, "leader", count, 0)?;
         let ids = (1..=count).map(|node| self.id(run, node)).collect::<Outcome<Vec<_>>>()?;
-        // If the servers count from 0, the highest one's number looks like that of the second highest.
+        // If the servers number themselves from 0, the highest server reports the number that the grader uses for the
+        // second highest.
         let is_index =
             self.id.is_none() && !run.submission().settings().mentions(&["{id}"]) && reported == ids[count - 2];
         let problem = format!("Server {count} reports the leader {reported}, but its own name is {}.", ids[count - 1]);

@@ -49,7 +49,7 @@ const MAX_TIMEOUTS: usize = 2;
 /// The fraction of the time limit available for [`Step::Challenge`]. Slower servers run that step only in the case
 /// `delays`.
 const CHALLENGE_TIME: f64 = 0.1;
-/// The number of random schedules per additional schedule without lost calls.
+/// For this many random schedules, the grader adds one schedule in which no call is lost.
 const SCHEDULES_PER_LOSSLESS: usize = 8;
 /// The interval between process checks. A check costs as much as a call, so it does not run on every event.
 const CHECK_INTERVAL: Duration = POLL.saturating_mul(3);
@@ -121,7 +121,7 @@ enum State {
 struct Counterexample {
     steps: Vec<Step>,
     violation: Violation,
-    /// The first violation of the run, even if it continued.
+    /// The first violation in the run. The run may have continued to a later violation.
     first: Option<Violation>,
     is_timeout: bool,
     has_failed_calls: bool,
@@ -162,7 +162,7 @@ impl<'a> Session<'a> {
     fn handshake(&mut self) -> Result<(), Stop> {
         let (lab, transcript) = (self.lab, self.cluster.network.transcript.clone());
         if self.submission.why_no_restarts().is_some() && !lab.dialect.has_instances() && lab.dialect.reset.is_none() {
-            // Such servers choose only one value, which the first case needs.
+            // Skip the handshake. These servers can choose only one value, and the first case needs that decision.
             return Ok(());
         }
         (self.instance, self.state) = (self.instance + 1, State::Suspect);
@@ -250,7 +250,8 @@ impl<'a> Session<'a> {
         Ok(if failures.is_empty() { Verdict::Passed(note) } else { Verdict::Failed(failures) })
     }
 
-    /// Whether a case must skip its remaining random schedules. The last case keeps a share of the time limit.
+    /// Whether a case must skip its remaining random schedules. A share of the time limit is reserved for the last
+    /// case.
     fn is_out_of_time(&self, requirement: Option<Requirement>) -> bool {
         self.submission.time_used() > if requirement == Some(Requirement::SafetyOnly) { 0.85 } else { 0.6 }
     }
@@ -315,7 +316,8 @@ impl<'a> Session<'a> {
         let lab = self.lab;
         let mut schedules = Vec::new();
         for mut steps in (plan.schedules)(lab)? {
-            // Among Synod's nodes, the group's server plays each role in turn.
+            // If the group's server is tested together with Synod's nodes, it takes each position in the cluster in
+            // turn.
             for _ in 0..lab.pair.map_or(1, |_| lab.count) {
                 schedules.push((None, steps.clone()));
                 steps.iter_mut().for_each(|step| step.rotate(lab.count));
@@ -353,8 +355,8 @@ impl<'a> Session<'a> {
         })
     }
 
-    /// Runs a schedule. A failure that a timer or leftover state may have caused counts only if it recurs with new
-    /// processes.
+    /// Runs a schedule and returns its failure, if any. If a timer or leftover state may have caused the failure, the
+    /// schedule is repeated with new processes, and the failure counts only if it recurs.
     fn find(&mut self, steps: &[Step], requirement: Option<Requirement>) -> Result<Option<Counterexample>, Stop> {
         let Some(found) = self.play(steps, requirement)? else { return Ok(None) };
         let rule = found.violation.rule;

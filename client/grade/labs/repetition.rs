@@ -1,7 +1,7 @@
-//! Repeats the failures of scripted cases, whose outcome depends on timers.
+//! Reruns failed scripted cases, because their outcome depends on timers.
 //!
-//! A liveness failure counts only if it recurs with new servers. An intermittent one costs points once: in the first
-//! case in which it recurs or, if it happens during start-up, in the start-up case.
+//! A liveness failure counts only if it recurs with new servers. An intermittent failure costs points only once. It is
+//! charged to the first case in which it recurs, or to the start-up case if it happens during start-up.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -11,7 +11,7 @@ use super::script::{Plan, Script};
 use crate::results::{Failure, Verdict};
 use crate::servers::{Stop, Submission};
 
-/// How many runs may show that a failure is intermittent, or does not recur.
+/// The maximum number of reruns used to decide whether a failure is intermittent or does not recur.
 const MAX_RUNS: usize = 12;
 /// The number of failed start-ups, with no successful one, after which the grader gives up.
 const MAX_FAILED_STARTS: usize = 4;
@@ -59,7 +59,7 @@ pub(super) struct Judge<'a, P> {
     submission: &'a Submission,
     start_ups: Rc<RefCell<StartUps>>,
     play: P,
-    /// The titles of the intermittent defects that a case was charged with.
+    /// The titles of the intermittent defects that have already cost points in some case.
     charged: BTreeSet<&'static str>,
 }
 

@@ -29,7 +29,8 @@ use crate::wire::show_reply;
 
 /// The pause between two polls of the servers, and the silence that counts as quiescence.
 const PAUSE: Duration = Duration::from_millis(20);
-/// The silence after which no more messages are expected, and the longest wait for it.
+/// How long the servers must be silent before the grader expects no more messages, and the longest wait for that
+/// silence.
 const QUIET: Duration = Duration::from_millis(150);
 const MAX_QUIET_WAIT: Duration = Duration::from_millis(300);
 /// How often a run is repeated because the grader delayed its messages.
@@ -61,8 +62,8 @@ pub(super) type Script<D> = fn(&D, &mut Run) -> Outcome;
 
 pub(super) struct Plan<D> {
     pub(super) script: Script<D>,
-    /// A script that only starts the servers. It is set in the one case that loses points if [`Run::start_up`] fails
-    /// intermittently.
+    /// A script that only starts the servers. Only one case has such a script: the case that loses points if
+    /// [`Run::start_up`] fails intermittently.
     pub(super) start_up: Option<Script<D>>,
 }
 
@@ -486,7 +487,7 @@ impl Run {
         })
     }
 
-    /// Repeats `attempt` while it finds a violation or a mismatch, until the patience ends.
+    /// Repeats `attempt` while it reports a violation or a mismatch, until the timeout (`patience`) expires.
     pub(super) fn eventually<T>(&mut self, attempt: impl FnMut(&mut Self) -> Outcome<T>) -> Outcome<T> {
         self.retry_for(self.patience, attempt)
     }

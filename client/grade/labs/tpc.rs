@@ -97,7 +97,8 @@ impl Scripts for TwoPhaseCommit {
         run.eventually(|run| {
             self.prepare.probe(run, "prepare")?;
             self.commit.probe(run, "commit")?;
-            // One wrong balance is a defect. Two suggest another amount or direction.
+            // If one balance is wrong, the server is defective. If both are wrong, the lab file probably has the wrong
+            // amount or direction.
             let after = balances(run)?;
             let [paid, received] = [before[0] - after[0], after[1] - before[1]];
             let problem = format!("A transfer of {amount} changed the balances from {before:?} to {after:?}.");
@@ -233,8 +234,8 @@ impl TwoPhaseCommit {
         self.expect(run, before, amount, &ISOLATED)
     }
 
-    /// Commits a transfer, and withholds the decision from the payee until `meanwhile` has run. The payee violates
-    /// `rule` if it can no longer commit then.
+    /// Commits a transfer, and withholds the decision from the payee until `meanwhile` has run. If the payee cannot
+    /// commit afterwards, it violates `rule`.
     fn with_payee_in_doubt(
         &self,
         run: &mut Run,
@@ -373,7 +374,8 @@ impl TwoPhaseCommit {
         require(answer.is_some(), &TERMINATES, format!("Server 1 did not respond within {:?}.", run.patience))
     }
 
-    /// Shows that an aborted transfer has moved nothing and holds no lock: the next one commits, and only it counts.
+    /// Checks that an aborted transfer moved no money and holds no lock: the next transfer must commit, and the
+    /// balances must reflect only that transfer.
     fn expect_clean_abort(&self, run: &mut Run, before: Balances) -> Outcome {
         self.transfer_one(run, &TERMINATES)?;
         self.expect(run, before, 1, &ATOMIC)

@@ -62,8 +62,9 @@ impl Report<'_> {
         object
     }
 
-    /// The `results.json` of an autograder. Gradescope has no status for skipped tests, so they fail with their reason.
-    /// It also requires a score, even of a submission that could not be graded.
+    /// Formats the `results.json` of a Gradescope autograder. Gradescope has no status for skipped tests, so they are
+    /// reported as failed, with the reason for skipping. Gradescope also requires a score, even if the submission could
+    /// not be graded.
     pub(super) fn gradescope(&self) -> String {
         let test = |graded: &Grade, case: &CaseResult| {
             let (status, output) = match &case.verdict {

@@ -41,8 +41,9 @@ pub(super) fn probe(addresses: &[SocketAddr]) -> Result<(), String> {
     run_checked(command(Path::new("sh")).args(["-ec", &script])).map_err(|error| error.to_string())
 }
 
-/// Whether servers have the same port on different hosts. Such a server usually listens on all its addresses, so the
-/// others' addresses must lie in a second namespace, behind a veth pair.
+/// Whether servers use the same port on different hosts. Such a server usually listens on all local addresses, and
+/// would receive the calls meant for its peers. So the peers' addresses must be in a second namespace, behind a veth
+/// pair.
 fn needs_veth(addresses: &[SocketAddr]) -> bool {
     let shares_port = |one: &SocketAddr| addresses.iter().any(|other| other != one && other.port() == one.port());
     addresses.iter().any(|one| !one.ip().is_loopback() && shares_port(one))

@@ -8,7 +8,7 @@ use socket2::{Domain, Socket, Type};
 
 use super::Stop;
 
-/// Below the system's ephemeral port range.
+/// The ports to reserve from. They are below the system's ephemeral port range.
 const PORTS: Range<u16> = 10_240..20_000;
 
 /// A TCP port reserved against other graders. The UDP port of the same number is the lock: it works across processes,
@@ -39,8 +39,9 @@ impl Reservation {
 fn is_free(address: SocketAddr) -> io::Result<bool> {
     let probe = Socket::new(Domain::IPV4, Type::STREAM, None)?;
     let is_free = probe.bind(&address.into()).is_ok();
-    // A process that another thread starts just now holds the probe until its `exec`. So the probe never listens, and
-    // on Linux it shares the port with a server that sets this option too.
+    // A child process that another thread is spawning inherits the probe socket until its `exec`. To avoid blocking the
+    // port meanwhile, the probe never listens and sets `SO_REUSEADDR`. On Linux, a server that also sets this option
+    // can then bind the port.
     probe.set_reuse_address(true)?;
     Ok(is_free)
 }

@@ -36,7 +36,8 @@ impl Process {
         let program = env::current_exe()?;
         let mut command = if job.network.is_some() { namespaces::command(&program) } else { Command::new(program) };
         command.args(["grade", "supervise", &serde_json::to_string(job)?]).current_dir(dir).envs(environment.clone());
-        // These variables hold the options and passwords of the user running the grader.
+        // Hide these variables from the submission, because they hold the options and passwords of the user who runs
+        // the grader.
         for (name, _) in env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"SYNOD_")) {
             command.env_remove(name);
         }

@@ -51,7 +51,7 @@ pub(super) fn listens(process: u32, address: SocketAddrV4) -> bool {
         let mut listening = rows.take_while(|row: &Vec<String>| row.get(3).is_some_and(|state| state == LISTEN));
         Some(listening.any(|row| endings.iter().any(|ending| row[1].ends_with(ending))))
     };
-    // Each table costs the kernel milliseconds.
+    // Do the cheap check first, because the kernel takes milliseconds to produce each socket table.
     may_have_socket(process) && ["tcp", "tcp6"].into_iter().any(|table| is_in(table) == Some(true))
 }
 

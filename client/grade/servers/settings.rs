@@ -36,7 +36,7 @@ pub(crate) struct Settings {
     pub(super) sleep_scale: Option<f64>,
     /// A call that each server needs after it starts.
     pub(super) setup: Option<Signature>,
-    /// From the top level of the lab file. Unknown to `synod grade init`.
+    /// How the grader calls a server, copied from the top level of the lab file. `None` during `synod grade init`.
     #[serde(skip)]
     pub(crate) endpoint: Option<Endpoint>,
     /// Whether a client's call gives the server the addresses of the others.

@@ -30,7 +30,7 @@ struct Prepared {
     source: PathBuf,
     root: TempDir,
     environment: Environment,
-    /// For servers that start at fixed addresses: whether namespaces work here, or why not.
+    /// Whether network namespaces work on this machine, or why not. Set only if the servers start at fixed addresses.
     namespaces: Option<Result<(), String>>,
     _port_lock: Option<File>,
     interrupted: Arc<AtomicBool>,

@@ -75,7 +75,7 @@ impl Notification {
     }
 
     fn send(&self) {
-        // If the grader is gone, stdin closes too.
+        // Ignore a failed write. If the grader has exited, stdin closes too, which ends the job.
         _ = writeln!(io::stdout(), "{}", serde_json::to_string(self).unwrap_or_default());
     }
 }
@@ -114,7 +114,8 @@ fn supervise(job: &str) -> io::Result<Notification> {
     let mut command = job.network.as_ref().map_or_else(|| Command::new("sh"), Network::shell);
     command.args(["-c", &job.command]).process_group(0).stdin(Stdio::null()).stdout(io::stderr());
     if job.listen.is_some() {
-        // Temporary files count against the limit and vanish; calls to peers bypass the machine's web proxy.
+        // Put temporary files in the working directory, so that they count against the disk limit and are deleted
+        // afterwards. Also make calls to peers bypass the machine's web proxy.
         command.env("TMPDIR", env::current_dir()?).env("no_proxy", "*").env("NO_PROXY", "*");
     }
     let shell = Pid::from_child(&command.spawn()?);
@@ -135,7 +136,8 @@ fn watch(job: &Job, shell: Pid, stop: &AtomicBool) -> Notification {
                 }
                 Ok(Some(_)) => {}
                 Ok(None) => break,
-                // Without a subreaper, a server in the background is no child, but it stays in the process group.
+                // Without a subreaper, a background server does not become a child of this process, but it stays in the
+                // process group.
                 Err(_) if test_kill_process_group(shell).is_ok() => break,
                 Err(_) => return Notification::failure("exited".to_owned()),
             }
@@ -166,7 +168,7 @@ fn listens(address: SocketAddr) -> bool {
     }
 }
 
-/// Kills until no child is left: a process may start another just before it dies.
+/// Kills child processes repeatedly until none is left, because a process may spawn another just before it dies.
 fn kill_all(shell: Pid) {
     _ = kill_process_group(shell, Signal::KILL);
     while let Ok(reaped) = wait(WaitOptions::NOHANG) {

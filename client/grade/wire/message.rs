@@ -134,7 +134,7 @@ impl Request {
     pub(crate) fn with_payload(&self, payload: &Payload) -> Option<Self> {
         let request = Endpoint { transport: self.transport, path: Some(self.path.clone()) }.encode(payload)?;
         if self.transport == Transport::Multiprocessing {
-            // The adapter gives the new content the Python types of the old.
+            // Send the old body along, so that the adapter can give the new content the same Python types.
             let body = [b"{\"like\":", &self.body[..], b",", &request.body[1..]].concat();
             return Some(Self { body, ..request });
         }

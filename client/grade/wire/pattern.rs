@@ -153,7 +153,8 @@ impl Pattern {
         }
     }
 
-    /// Whether a value has all constants of this pattern, whatever its other parts are. `None` without constants.
+    /// Whether a value matches all constants of this pattern, ignoring the value's other parts. `None` if the pattern
+    /// has no constants.
     fn has_constants_of(&self, value: Option<&Value>) -> Option<bool> {
         match self {
             Self::Literal(literal) => Some(value == Some(literal)),

@@ -92,8 +92,8 @@ impl Proxy {
         self.link.to
     }
 
-    /// Sets whether new connections are refused, like those to a process that has ended. Calls on open connections
-    /// still arrive, and on other systems than Linux all calls do: the handler must drop them.
+    /// Sets whether the proxy refuses new connections, as if the target process had exited. Calls on open connections
+    /// still arrive. On systems other than Linux, all calls still arrive. The handler must drop those calls.
     pub(crate) fn set_refusing(&self, is_refusing: bool) {
         let listener = &self.link.listener;
         _ = if is_refusing { shutdown(listener, Shutdown::Read) } else { listen(listener, MAX_CONNECTIONS as i32) };
@@ -117,7 +117,7 @@ fn bind(address: SocketAddr) -> io::Result<TcpListener> {
         let free = TcpListener::bind(address)?.local_addr()?;
         TcpListener::bind(free)
     };
-    // Another program may take the port in between.
+    // Retry, because another program may take the port between choosing it and binding it.
     (0..20).find_map(|_| attempt().ok()).map_or_else(attempt, Ok)
 }
 

@@ -19,7 +19,7 @@ pub(crate) struct Exchange {
     pub(crate) from: usize,
     pub(crate) to: usize,
     pub(crate) request: Request,
-    /// Whether a client was waiting for a response when it was sent.
+    /// Whether a client was waiting for a response when this request was sent.
     pub(crate) has_waiting_client: bool,
     /// Empty while the request is pending.
     pub(crate) result: OnceLock<Result<Response, String>>,

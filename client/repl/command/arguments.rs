@@ -15,7 +15,8 @@ use crate::duration;
 /// The default limit on a duration argument: one day.
 pub(super) const MAX_TIME: Duration = Duration::from_secs(86_400);
 
-/// The unparsed words of a command. Most methods consume one word; their `what` names it in error messages.
+/// The unparsed words of a command. Most methods consume one word. Their parameter `what` names that word in error
+/// messages.
 pub(crate) struct Arguments<'a> {
     pub(super) words: Words<'a>,
     pub(super) definition: &'static Definition,
@@ -254,7 +255,8 @@ impl<'a> Arguments<'a> {
         self.warnings.push(Warning { text, node: None });
     }
 
-    /// How to silence a warning about `text`. The user's shell removes the quotes of a subcommand.
+    /// Advice on how to silence a warning about `text`. At the prompt, the user can quote the text. A subcommand needs
+    /// `--` instead, because the user's shell removes quotes.
     pub(super) fn how_to_confirm(&self, text: &str) -> String {
         match self.is_subcommand {
             true => "to confirm, put '--' before the arguments".to_owned(),
@@ -275,7 +277,8 @@ impl<'a> Arguments<'a> {
         let words: Vec<&str> = text.split_whitespace().collect();
         let found = words.iter().enumerate().find_map(|(at, word)| {
             let role = if at == 0 { first } else { Role::Continuation };
-            // Any shell syntax that reaches a subcommand was quoted.
+            // Do not warn about shell syntax in a subcommand: the user must have quoted it, or the system shell would
+            // have handled it.
             let shell = warnings::shell_syntax(word, role).filter(|_| !self.is_subcommand);
             let is_confirmed = self.is_past_options && (self.is_subcommand || role != Role::Argument);
             let foreign = warnings::foreign_syntax(word, words.get(at + 1).copied(), role).filter(|_| !is_confirmed);
@@ -292,7 +295,8 @@ impl<'a> Arguments<'a> {
         self.check_syntax(text, what, Role::Value);
         let end = start + text.len();
         for &(offset, option) in self.removed {
-            // A long option next to the value is the usual form, but `-v` may belong to a command that is being stored.
+            // Do not warn about a long option directly before or after the value, which is normal usage. A short option
+            // such as `-v` there may be part of a command line that the user wants to store.
             let dropped = if is_option(option) { start + 1..end } else { start..end + 2 };
             if dropped.contains(&offset) {
                 self.warn(format!(
@@ -351,7 +355,8 @@ impl<'a> Arguments<'a> {
         if text.is_empty() {
             return Err(self.error(&format!("the {what} is missing; use \"\" for the empty string")));
         }
-        // Those quotes were added when the arguments were joined.
+        // The text was joined from several arguments, and the joining added these quotes. They must not become part of
+        // the value.
         if self.is_subcommand && text.contains(' ') && text.contains('"') {
             return Err(self.error(&format!("pass the whole {what} as one argument")));
         }

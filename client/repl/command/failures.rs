@@ -79,7 +79,7 @@ fn complete_link_set(typed: &Typed<'_>, before: usize) -> Vec<String> {
     match typed.words.get(before..) {
         Some([]) => names.map(|name| format!("{name} ")).collect(),
         Some([_]) => vec!["-> ".to_owned(), "<-> ".to_owned()],
-        // The two ends must differ, so the first one is not offered.
+        // A link's two ends must differ, so do not offer the port that was already typed.
         Some([first, _]) => names.filter(|name| name != first.raw).collect(),
         _ => Vec::new(),
     }

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use synod::guide::{CHAPTERS, Chapter};
 
 const MAX_RESULTS: usize = 8;
-/// A shorter query would match almost every section.
+/// The minimum length of a search query. A shorter query would match almost every section.
 const MIN_QUERY_BYTES: usize = 3;
 
 /// A heading and the text up to the next one, as a terminal shows them.
@@ -39,7 +39,8 @@ pub(super) fn search(query: &str) -> Option<String> {
     Some(format!("'{query}' in the guide:\n{rows}{more}'help <chapter>' or 'help <heading>' shows the text.\n"))
 }
 
-/// The sections of the chapters that have all words of `query`, so that the others need not be rendered.
+/// The sections to search. Only chapters that contain all words of `query` are included, so that the other chapters
+/// need not be rendered.
 fn candidates(query: &str) -> impl Iterator<Item = Section> {
     let query = query.to_ascii_lowercase();
     let has_words = move |chapter: &&Chapter| {

@@ -16,12 +16,13 @@ pub(crate) enum Notation {
     Plain,
     /// Strings are quoted, invisible characters are escaped, and bytes and dates are tagged.
     Exact,
-    /// For a stream, whose later values are unknown: only a value that could be mistaken for another one is marked.
+    /// For a stream, whose later values are still unknown. A value is marked only if it could be mistaken for a
+    /// different value.
     Stream,
 }
 
 impl Notation {
-    /// `Plain`, unless two different values would look alike in it.
+    /// Chooses `Plain`, unless two different values would look alike in plain notation.
     pub(crate) fn of<'a>(values: impl IntoIterator<Item = &'a Value>) -> Self {
         Self::of_displayed(values.into_iter().map(|value| (value.as_str(), shown(value))))
     }
@@ -73,7 +74,7 @@ fn appearance(text: &str) -> String {
     visible.map(|c| if c.is_whitespace() { ' ' } else { c }).collect()
 }
 
-/// The codec limits the depth of values, and so this recursion.
+/// The recursion is bounded, because the codec limits the nesting depth of values.
 fn exact_value(value: &xmlrpc::Value) -> String {
     match value {
         xmlrpc::Value::String(text) => exact_string(text),

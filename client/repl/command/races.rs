@@ -33,7 +33,7 @@ const ROUND: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 struct Request {
     case: Case,
-    /// Never the same node twice.
+    /// The ports of the two proposers, which are always different nodes.
     ports: [Port; 2],
     values: [Literal; 2],
     playback: Playback,
@@ -128,7 +128,7 @@ fn run(lab: &mut Lab, request: &Request) -> Ended {
     let is_live = endless.is_some() || *playback == Playback::default();
     let mut narrator = Narrator { console: &mut lab.console, interrupted: &lab.interrupted, is_live, endless };
     let played = race.play(&lab.cluster, &mut narrator)?;
-    // Before the playback, during which another shell may restart the lab.
+    // Check the files before the playback, because another shell may restart the lab during the playback.
     let notation = Notation::of(&race.values);
     let checked = check_files(lab, &played, notation)?;
     if !is_live {
@@ -149,7 +149,7 @@ fn run(lab: &mut Lab, request: &Request) -> Ended {
 struct Narrator<'a> {
     console: &'a mut Console,
     interrupted: &'a AtomicBool,
-    /// Whether the narration is shown at once, and not in a playback.
+    /// Whether the narration is printed while the race runs, instead of being played back afterwards.
     is_live: bool,
     /// The time between two rounds, while an endless livelock runs.
     endless: Option<Duration>,

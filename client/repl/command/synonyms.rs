@@ -25,7 +25,7 @@ const COMMANDS: Synonyms = &[
     ("tutorial", &["tour"]),
 ];
 
-/// By heading in the manual.
+/// Synonyms for the manual's section headings.
 pub(super) const SECTIONS: Synonyms = &[
     ("Leader election", &["bully", "bully algorithm", "bully election", "coordinator", "split brain"]),
     ("Log replication", &["replication", "replicated log", "raft", "zab", "multi-paxos", "atomic broadcast"]),

@@ -299,7 +299,7 @@ proptest! {
     }
 
     #[test]
-    fn near_misses_round_trip_or_fail_with_a_message(line in near_misses()) {
+    fn almost_valid_lines_round_trip_or_fail_with_a_message(line in near_misses()) {
         match parse(&line) {
             Ok(Some(command)) => {
                 let command = Command { warnings: Vec::new(), ..command };

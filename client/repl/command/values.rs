@@ -103,7 +103,7 @@ fn argument_of(text: &str) -> String {
     if is_bare(text) && text != "--" { text.to_owned() } else { quote(text) }
 }
 
-/// ` -- program argument…`, or nothing.
+/// Formats a program as ` -- program argument…`; empty if there is no program.
 pub(super) fn and_program(program: &[String]) -> String {
     let words: Vec<String> = program.iter().map(|word| argument_of(word)).collect();
     and((!words.is_empty()).then(|| format!("-- {}", words.join(" "))))

@@ -28,7 +28,7 @@ pub(super) enum Role {
     Argument,
 }
 
-/// The syntax of a system shell that `word` resembles, as advice.
+/// Returns advice if `word` resembles the syntax of a system shell.
 pub(super) fn shell_syntax(word: &str, role: Role) -> Option<&'static str> {
     let is_separator = word.split(';').skip(1).any(|next| next.is_empty() || find(next).is_some());
     let is_variable = word.split('$').skip(1).any(|name| name.starts_with(|c: char| c.is_ascii_uppercase()))
@@ -53,7 +53,7 @@ pub(super) fn shell_syntax(word: &str, role: Role) -> Option<&'static str> {
     })
 }
 
-/// The syntax of a handout or another tool that `word` resembles, as advice. `next` is the word after it.
+/// Returns advice if `word` resembles the syntax of a course handout or another tool. `next` is the following word.
 pub(super) fn foreign_syntax(word: &str, next: Option<&str>, role: Role) -> Option<&'static str> {
     let is_ttl = match word.trim_start_matches('-').split_once('=') {
         Some((name, _)) => name.eq_ignore_ascii_case("ttl"),

@@ -82,7 +82,7 @@ fn only_command(typed: &str) -> Option<String> {
     if matching.next().is_some() {
         return None;
     }
-    // `starts_with` compares as many bytes, and names are ASCII.
+    // This slice is on a character boundary: `starts_with` has matched that many bytes, and command names are ASCII.
     let rest = &name[typed.len()..];
     let parameters = command.parameters(1);
     Some(if parameters.is_empty() { rest.to_owned() } else { format!("{rest} {parameters}") })

@@ -11,7 +11,7 @@ pub(super) fn run(mut session: Session<'_>, reader: &mut dyn BufRead, name: &str
     let (mut lines, mut first_failure) = (Lines::new(synod_base::text::stream(reader)), None);
     for number in 1.. {
         let line = lines.read();
-        // After the read: Ctrl-C may have cut the line short.
+        // Check for Ctrl-C after the read, because Ctrl-C may have truncated the line.
         if session.is_interrupted() {
             return session.status_after_signal(first_failure, None);
         }
@@ -36,7 +36,7 @@ pub(super) fn run(mut session: Session<'_>, reader: &mut dyn BufRead, name: &str
     first_failure.unwrap_or(Status::Done)
 }
 
-/// Whether the script reaches a command that needs nodes. It is read only as far as that takes.
+/// Whether the script reaches a command that needs nodes. Reading stops as soon as the answer is known.
 pub(super) fn needs_nodes(reader: &mut dyn BufRead, keep_going: bool) -> bool {
     let mut lines = Lines::new(synod_base::text::stream(reader));
     while let Ok(Some(line)) = lines.read() {
@@ -53,7 +53,8 @@ pub(super) fn needs_nodes(reader: &mut dyn BufRead, keep_going: bool) -> bool {
 /// Splits a script into lines, and holds at most [`MAX_LINE`] bytes of one.
 struct Lines<R> {
     reader: R,
-    /// Whether the rest of an overlong line is unread. It may be endless, so it is skipped only if the script goes on.
+    /// Whether the rest of an overlong line is still unread. The line may be endless, so its rest is skipped only if
+    /// the script continues.
     is_in_long_line: bool,
 }
 

@@ -65,7 +65,7 @@ pub(super) fn run(mut session: Session<'_>, history: Option<&Path>) -> Status {
         // Pasted input may have several lines, and each is a command.
         for line in input.lines() {
             add_to_history(&mut editor, history, line);
-            // A Ctrl-C from before this command was not meant for it.
+            // Clear the flag, so that an earlier Ctrl-C does not cancel this command.
             session.interrupted.store(false, Ordering::Relaxed);
             if session.line(line, None) == Step::Leave {
                 return Status::Done;
@@ -87,7 +87,7 @@ fn drop_line() -> io::Result<()> {
     let before = tcgetattr(&stdin)?;
     let mut raw = before.clone();
     raw.local_modes -= LocalModes::ICANON | LocalModes::ECHO;
-    // In tenths of a second.
+    // `VTIME` is the read timeout in tenths of a second.
     (raw.special_codes[SpecialCodeIndex::VMIN], raw.special_codes[SpecialCodeIndex::VTIME]) = (0, 10);
     tcsetattr(&stdin, OptionalActions::Now, &raw)?;
     let mut bytes = [0; 4096];
@@ -158,7 +158,8 @@ fn load(editor: &mut LineEditor, history: Option<&Path>) {
     }
 }
 
-/// Removes non-UTF-8 lines from a history file: the editor would read nothing after them, and stop writing to it.
+/// Removes non-UTF-8 lines from a history file. The line editor would stop reading at such a line, and would no longer
+/// write to the file.
 fn remove_non_utf8_lines(path: &Path) -> io::Result<()> {
     let kept = fs::read(path)?;
     if str::from_utf8(&kept).is_ok() {

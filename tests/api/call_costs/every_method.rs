@@ -19,7 +19,8 @@ use super::{HOUR_MS, call, capped_lab, fill, store_large_items};
 use crate::support::http::get;
 use crate::support::nodes::Nodes;
 
-/// Methods whose purpose is to change the epoch or to remove data that other methods read, and the multicall itself.
+/// The methods that this test skips: the multicall, and those that deliberately change the epoch or remove data that
+/// other methods read.
 const SKIPPED: [&str; 4] = ["bully.elect", "restart", "dht.leave", "system.multicall"];
 const INVALID_PARAMS: i32 = -32602;
 const INTERNAL_ERROR: i32 = -32603;
@@ -77,7 +78,7 @@ impl Generator<'_> {
             // The cluster has only one node, so no other ID is valid.
             "integer" if name.ends_with("node") || name == "to" => Vec::new(),
             "integer" => match self.max_number(name) {
-                // At their limits these would make the test wait.
+                // Do not use the maximum for timeouts, because the test would wait that long.
                 Some(max) if matches!(name, "timeout_ms" | "wait_ms") => vec![case(json!(max + 1), true)],
                 Some(max) => vec![case(json!(max), false), case(json!(max + 1), true)],
                 None => vec![case(json!(i32::MAX), false)],
@@ -181,7 +182,7 @@ fn fill_state(nodes: &Nodes) {
 
 /// Describes the error if the outcome of a case contradicts its limit.
 fn violation(case: &Case, fault: Option<&Fault>) -> Option<String> {
-    // A single node has no links, which `lab.link.*` report first.
+    // On a single node, `lab.link.*` fails because there are no links, before it checks any limit.
     let refusals = [TOO_LARGE.code, BAD_OPTION.code, KEY_TOO_LONG.code, NO_LINK.code, INVALID_PARAMS];
     let is_right = match fault {
         None => !case.is_above,
@@ -238,7 +239,7 @@ fn run(nodes: &Nodes, method: &str, cases: &[&Case], violations: &mut BTreeSet<S
 }
 
 #[test]
-fn every_parameter_has_a_limit_within_which_the_node_survives() {
+fn every_parameter_is_limited_and_maximal_calls_do_not_harm_the_node() {
     let nodes = capped_lab(1);
     fill_state(&nodes);
     let epoch = || nodes.call::<Json>(0, "bully.status", &())["epoch"].clone();

@@ -92,7 +92,7 @@ fn lose_leader(size: u32, kind: Kind, node_fault: NodeFault, delay_ms: u64) -> D
         (initial.len() + usize::from(kind == Add) - usize::from(matches!(kind, Remove | RemoveLeader))) / 2 + 1;
     let reachable = members.iter().filter(|&&member| node_fault == Runs || member != subject).count();
     let since = Instant::now();
-    // Only an acknowledged change is known to be committed, and the quorum depends on that.
+    // Only an acknowledged membership change is known to be committed. The expected quorum depends on whether it is.
     let known = answer.is_ok();
     if node_fault != Runs && (reachable < needed || !known) {
         heal(&cluster, subject, node_fault, all, leader);

@@ -51,11 +51,12 @@ fn a_learner_reads_and_writes_but_no_write_waits_for_it() {
     }
     let written = load.end();
     check_written(&cluster, 4, &written);
-    // With one of three members down, the learner's vote would be missed if it counted.
+    // Kill the learner. With one of three members down too, writes would now fail if the learner counted towards the
+    // quorum size.
     cluster.kill(&[4]);
     cluster.kill(&[3]);
     wait_for("a write without the learner", || cluster.call::<Wrote>(1, "kv.put", &("two", 1)).is_ok());
-    // Nor does the learner complete a quorum.
+    // The learner's vote does not complete a quorum either.
     cluster.start(&[4], &THREE, &["--join"]);
     cluster.kill(&[2]);
     let options = WriteOptions { deadline_ms: Some(500), ..WriteOptions::default() };

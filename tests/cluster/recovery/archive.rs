@@ -26,7 +26,8 @@ fn choose(cluster: &Cluster, node: u32, prefix: &str, count: usize, chosen: &mut
     }
 }
 
-/// Proposes in new instances until the fast ballot succeeds: it needs a timely response from every acceptor.
+/// Proposes in new instances until a value is chosen in the fast ballot. Retries are needed because the fast ballot
+/// requires a timely response from every acceptor.
 fn choose_fast(cluster: &Cluster, node: u32, chosen: &mut Chosen) -> Proposed {
     until("a value to be chosen in the fast ballot", || {
         let instance = format!("fast{}", chosen.len());
@@ -252,7 +253,7 @@ fn contending_proposers_agree_throughout_a_rolling_upgrade() {
 }
 
 #[test]
-fn a_learner_and_a_removed_node_report_no_value_as_missing() {
+fn learners_and_removed_nodes_never_report_a_chosen_value_as_undecided() {
     let mut cluster = Cluster::bootstrap(4, &[1, 2, 3]);
     cluster.put(1, "k", "v");
     cluster.start(&[4], &[1, 2, 3], &["--join"]);

@@ -45,7 +45,7 @@ fn assert_one_cluster(cluster: &Cluster) {
 fn nodes_of_two_clusters_with_the_same_ids_do_not_mix() {
     let (mut ours, mut theirs) = (Cluster::bootstrap(3, &THREE), Cluster::bootstrap(3, &THREE));
     ours.put(1, "k", "ours");
-    // A longer log, which an election would prefer.
+    // Give the other cluster a longer log, so that its node would win an election if it were admitted.
     (0..5).for_each(|_| _ = theirs.put(3, "k", "theirs"));
     assert_eq!(theirs.propose(3, "i", "theirs"), "theirs");
     let (our_id, their_id) = (ours.id(&THREE), theirs.id(&THREE));
@@ -63,7 +63,7 @@ fn nodes_of_two_clusters_with_the_same_ids_do_not_mix() {
     assert_eq!(ours.get(1, "k").as_deref(), Some("ours"));
     assert_eq!(ours.propose(1, "i", "ours"), "ours");
 
-    // The foreign node completes no quorum.
+    // The foreign node must not count towards this cluster's quorum.
     ours.kill(&[2]);
     for node in [1, 3] {
         ours.assert_no_read(node, "k", Duration::from_millis(600));

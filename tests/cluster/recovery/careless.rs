@@ -183,8 +183,9 @@ impl Operator<'_> {
         eprintln!("{line}: {:?}", self.cluster.sh(line));
     }
 
-    /// Makes a mistake. Returns `false` if it is impossible now, or outside the guarantees: the loss of every copy, or
-    /// a rollback that neither a seal nor a peer can detect.
+    /// Applies an operator mistake. Returns `false` if the mistake is impossible in the current state or is not covered
+    /// by the guarantees. Not covered are the loss of every copy, and a rollback that neither a seal nor a peer can
+    /// detect.
     fn try_mistake(&mut self, mistake: Mistake, [node, other, third]: [u32; 3], is_first: bool) -> bool {
         let (has_spare, has_data) = (!self.cluster.ids.contains_key(&SPARE), self.cluster.data(node).exists());
         let has_survivor = self.is_intact(other);
@@ -335,7 +336,7 @@ fn run_seed(seed: u64) {
 }
 
 #[test]
-fn mistakes_lose_nothing_and_the_doctors_advice_repairs_them() {
+fn operator_mistakes_lose_no_data_and_the_doctors_advice_repairs_them() {
     // The default seeds cover a moved leader, a moved member whose peer is wiped, a tie, two separate clusters, and two
     // members with `--lab`.
     let Ok(seeds) = env::var("SYNOD_TEST_OPERATOR_SEEDS") else {

@@ -7,7 +7,7 @@ use crate::support::wait_for;
 
 const MEMBERS: [u32; 3] = [2, 3, 4];
 
-/// Node 4 has joined through node 1, and replaced it.
+/// Creates a cluster in which node 4 has joined through node 1, and has then replaced node 1.
 fn cluster_with_a_replaced_member() -> Cluster {
     let mut cluster = Cluster::bootstrap(4, &THREE);
     cluster.put(1, "k", "old");
@@ -59,7 +59,7 @@ fn the_members_find_a_wiped_member_whose_contacts_are_gone() {
 }
 
 #[test]
-fn adding_a_member_warns_while_one_has_no_contacts() {
+fn adding_a_member_warns_if_an_existing_member_has_no_contacts() {
     let mut cluster = Cluster::bootstrap(3, &[1]);
     cluster.put(1, "k", "old");
     assert_eq!(cluster.status(1)["members_without_contacts"], json!([]));
@@ -97,7 +97,7 @@ fn sole_remaining_member_serves_after_an_immediate_restart() {
 }
 
 #[test]
-fn a_lost_cluster_file_does_not_make_the_contacts_the_members() {
+fn a_node_that_lost_its_cluster_file_does_not_treat_contacts_as_members() {
     let mut cluster = Cluster::bootstrap(3, &THREE);
     cluster.put(1, "k", "old");
     assert_eq!(cluster.get(1, "k").as_deref(), Some("old"));

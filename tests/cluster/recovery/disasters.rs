@@ -20,7 +20,7 @@ fn back_up(cluster: &Cluster, name: &str) {
 }
 
 #[test]
-fn empty_nodes_never_outvote_the_survivor() {
+fn wiped_nodes_never_outvote_the_only_node_with_data() {
     let mut cluster = Cluster::with_data(3, &[]);
     let former = cluster.id(&THREE);
     cluster.wipe(&[1, 2]);

@@ -108,8 +108,8 @@ fn a_peer_detects_a_rollback_even_after_its_own_crash() {
         let follower = 3 - leader;
         let before = incarnation(&cluster, follower);
         cluster.snapshot(follower);
-        // The leader observes the follower's newer state: as an acceptor for `propose`, otherwise by acknowledging the
-        // write.
+        // Make the leader observe the follower's newer state: through a proposal if `method` is `propose`, and
+        // otherwise through the follower's acknowledgement of a write.
         cluster.retry::<Json>(if method == "propose" { follower } else { leader }, method, &params);
         cluster.kill(&[leader, follower]);
         cluster.copy(&format!("snapshot-{follower}"), follower);
@@ -190,8 +190,8 @@ fn all_addresses_can_change_after_a_member_is_replaced() {
     });
 }
 
-/// Asserts that machine 3 has diverged: it refuses this call, its status, pages, metrics and log report the problem
-/// `name`, and the commands that `synod doctor` advises repair it.
+/// Asserts that machine 3 has diverged. It must refuse the given call. Its status, pages, metrics and log must report
+/// the problem `name`. The commands that `synod doctor` advises must repair it.
 #[track_caller]
 fn assert_diverged(cluster: &mut Cluster, name: &str, method: &str, params: &Json) {
     wait_for_problem(cluster, 3, name, true);

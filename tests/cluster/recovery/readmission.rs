@@ -8,7 +8,7 @@ use synod::api::Wrote;
 use crate::support::cluster::{Cluster, THREE, within};
 use crate::support::wait_for;
 
-/// Longer than a readmission and an election on loopback.
+/// How long the test checks that no read is served. This is longer than a readmission and an election take on loopback.
 const WINDOW: Duration = Duration::from_millis(1500);
 
 #[test]

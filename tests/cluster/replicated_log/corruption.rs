@@ -24,7 +24,7 @@ fn a_wiped_node_does_not_vote_until_it_has_been_repaired() {
 }
 
 #[test]
-fn a_node_whose_log_has_a_flipped_bit_is_repaired_by_any_other() {
+fn a_flipped_bit_in_the_log_is_repaired_from_any_peer() {
     let logged = corrupt_and_assert_repair(|data| {
         checkpoint_wal(data);
         flip_bits(&data.join("node.db"), TEXT);
@@ -33,7 +33,7 @@ fn a_node_whose_log_has_a_flipped_bit_is_repaired_by_any_other() {
 }
 
 #[test]
-fn a_node_whose_log_lost_a_synced_row_is_repaired_by_any_other() {
+fn a_lost_synced_log_row_is_repaired_from_any_peer() {
     corrupt_and_assert_repair(|data| {
         checkpoint_wal(data);
         let connection = Connection::open(data.join("node.db")).unwrap();

@@ -21,8 +21,8 @@ use crate::support::{until, wait_for};
 const DISK_MIB: u32 = 56;
 const FILLER_MIB: u32 = 40;
 
-/// The disk reserve does not help against a file size limit: a save fails, and the node is unavailable until the limit
-/// is lifted.
+/// The reserved disk space does not help against a file size limit. So a save fails, and the node is unavailable until
+/// the limit is lifted.
 #[test]
 fn a_node_that_cannot_save_is_unavailable_and_recovers_by_itself() {
     if !runs("prlimit", &["--version"]) {

@@ -15,7 +15,7 @@ use crate::support::wait_for;
 use crate::teaching::histories::check_history;
 
 const CLIENTS: usize = 3;
-/// The client timeout, which every call to a paused node uses up.
+/// The client timeout. It is short, because every call to a paused node waits this long.
 const CALL_TIMEOUT: Duration = Duration::from_millis(400);
 /// The pause between a client's steps: these tests are about faults, not throughput.
 const PACE: Duration = Duration::from_millis(3);

@@ -19,7 +19,8 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[test]
 fn a_kill_during_a_sync_loses_no_acknowledged_write() {
-    // strace counts per thread: the first few syncs belong to the thread that opens the store, the others to a writer.
+    // strace counts syncs per thread. The first few syncs belong to the thread that opens the store, and the later
+    // syncs to a writer thread.
     kill_at((1..=12).chain((13..OPERATIONS).step_by(14)));
 }
 
@@ -53,8 +54,8 @@ fn a_sync_that_fails_stops_the_node_and_nothing_is_acknowledged_after_it() {
     if !has_strace() {
         return;
     }
-    // These syncs come after those of the thread that opens the store. Only one sync fails, so a node that retried
-    // would succeed, and acknowledge data that is not on disk.
+    // These sync numbers are beyond the syncs that open the store. Only one sync fails, so a node that wrongly retried
+    // it would succeed, and would acknowledge data that is not on disk.
     for sync in [30, 60, 133] {
         let mut nodes = Nodes::production(1);
         nodes.kill(0);
@@ -99,7 +100,7 @@ fn write_until_exit(nodes: &mut Nodes, operations: u64) -> u64 {
         }
         acknowledged = number;
     }
-    // SIGKILL would hit strace, and the node would outlive it.
+    // Stop the node by closing its stdin. SIGKILL would kill only strace, and the node would keep running.
     drop(nodes.process(0).0.stdin.take());
     nodes.wait_exit(0);
     acknowledged

@@ -26,7 +26,8 @@ use crate::support::nodes::Nodes;
 use crate::support::{MAX_WAIT, until, wait_for};
 use crate::teaching::histories::check_history;
 
-/// The appends per file, and a client's consecutive steps per shared key.
+/// The number of appends per file. It is also the number of consecutive steps in which a client uses the same shared
+/// key.
 const LINES: usize = 40;
 const CALLS_EACH: usize = 12;
 /// The pause between a client's calls: these tests are about faults, not throughput.

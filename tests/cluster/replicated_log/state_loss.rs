@@ -197,7 +197,7 @@ fn a_stale_epoch_row_is_detected() {
     let before = read(&data);
     assert!(old.exists());
     nodes.start(first);
-    // Another epoch, which this node accepts.
+    // Restart the leader to force a new epoch, so that this node's `log_epoch` row changes.
     let (second, _) = leader(&nodes);
     nodes.kill(second);
     nodes.start(second);

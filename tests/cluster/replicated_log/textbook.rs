@@ -8,7 +8,8 @@ use crate::support::nodes::{Nodes, fault};
 use crate::support::shell::Shell;
 use crate::support::wait_for;
 
-/// Repeats a command until its output has these members. A stalled machine can add an election.
+/// Repeats a command until its JSON output has the expected members. Retries are needed because a stall of the test
+/// machine can cause an extra election.
 #[track_caller]
 fn until_reports(nodes: &Nodes, command: &str, expected: &Json) {
     wait_for(&format!("'{command}' to report {expected}"), || {

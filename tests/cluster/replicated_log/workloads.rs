@@ -128,7 +128,8 @@ fn session_step(worker: &mut Worker<'_>, state: &mut SessionState) -> bool {
     let round = worker.step / STEPS_EACH;
     let key = |number: usize| format!("live-{round}-{number}");
     let (own, client) = (key(worker.number), worker.next_node());
-    // A session with keys from two rounds would link all rounds into one object for the linearizability checker.
+    // Start a new session in each round. A session with keys from two rounds would force the linearizability checker to
+    // treat all rounds as one object.
     if round > state.round {
         *state = SessionState { round, session: None };
     }

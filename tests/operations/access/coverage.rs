@@ -171,11 +171,12 @@ const UNLISTED: [(Space, &str, &str); 4] = [
     (Space::Flood, "flood.set", "flood.get"),
     (Space::Index, "index.set", "index.get"),
 ];
-/// The members whose numbers are data. All other numbers are log positions, times and ports, which differ by cluster.
+/// The JSON members whose numbers are user data. All other numbers are log positions, times and ports, which differ
+/// between clusters.
 const DATA: [&str; 9] = ["code", "deleted", "count", "value", "version", "items", "posts", "deliveries", "position"];
 
 struct Line {
-    /// `root`, `hidden`, or the rules.
+    /// The caller: `root`, `hidden`, or the access rules of a restricted user.
     who: &'static str,
     method: &'static str,
     parameters: &'static str,
@@ -203,7 +204,8 @@ impl Line {
             .collect()
     }
 
-    /// The rule sets that fall just short: in each, one rule loses its write permission, its wildcard, or its name.
+    /// Variants of the rule set that are just too weak. In each variant, one rule loses its write permission, its
+    /// wildcard, or its name.
     fn weakened(&self) -> Vec<Vec<String>> {
         let needed = self.short_rules().enumerate().filter(|(_, rule)| !rule.starts_with('+'));
         let weaken = |(index, _)| {

@@ -18,7 +18,7 @@ fn audit_log(nodes: &Nodes, node: usize) -> Vec<Json> {
     lines.filter(|line| line["target"] == "audit").collect()
 }
 
-/// The members that do not differ between runs.
+/// Extracts the members of an audit log entry that are the same in every run.
 fn row(line: &Json) -> [String; 5] {
     ["caller", "method", "objects", "outcome", "fault"].map(|name| line[name].to_string().replace(['"', '[', ']'], ""))
 }

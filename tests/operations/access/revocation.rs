@@ -54,7 +54,7 @@ fn a_live_stream_ends_when_its_callers_access_is_revoked() {
         assert!(shows(&mut stream, "before-reload"), "{name}");
         (name, stream)
     });
-    // By hand, because `credentials add --replace` would change the secret as well.
+    // Edit the file directly, because `credentials add --replace` would change the secret as well.
     let path = keys.path("credentials.toml");
     let file = std::fs::read_to_string(&path).unwrap();
     std::fs::write(&path, file.replace("[restricted]\n", "[restricted]\nallow = [\"kv:other read\"]\n")).unwrap();
@@ -72,7 +72,8 @@ fn a_pending_call_returns_no_data_after_revocation() {
         [("removed", "kv:app/* read"), ("narrowed", "kv:app/* read"), ("kept", "kv:* read")]
             .map(|(name, rule)| caller(&keys, name, "client", &[rule, "lock:* read,write"]));
     let mut nodes = start(&keys);
-    // The calls of a multicall start in order, so the watch is running once its caller waits for an item.
+    // The calls of a multicall start in order. So once the caller is waiting for a queue item, its earlier watch is
+    // running too.
     let watches = [("removed", removed), ("narrowed", narrowed), ("kept", kept)].map(|(name, authorization)| {
         let client = nodes.client_as(0, Some(authorization));
         let calls = serde_json::json!([

@@ -72,7 +72,7 @@ fn backups_go_through_pipes_links_gzip_and_volumes() {
 }
 
 #[test]
-fn the_last_survivor_is_backed_up_from_its_directory() {
+fn the_last_surviving_node_can_be_backed_up_from_its_data_directory() {
     // With two members, each has every acknowledged write.
     let mut old = Nodes::production(2);
     let work = Workdir::connect(&old);

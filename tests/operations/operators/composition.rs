@@ -171,7 +171,7 @@ fn the_page_works_behind_a_proxy() {
 }
 
 #[test]
-fn a_missing_value_does_not_empty_a_key() {
+fn put_without_a_value_fails_and_keeps_the_old_value() {
     let nodes = Nodes::lab(1);
     let work = Workdir::connect(&nodes);
     work.run("synod put k v; synod put k $UNSET < /dev/null").assert_exit(2);

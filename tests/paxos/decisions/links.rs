@@ -56,7 +56,7 @@ fn relay(ends: [&TcpStream; 2], node: usize, delay: Delay, bytes: Arc<AtomicUsiz
         _ = sink.set_nodelay(true);
         let mut buffer = vec![0; 1 << 16];
         while let Ok(count @ 1..) = source.read(&mut buffer) {
-            // Heartbeats grow with the duration of the test.
+            // Count only large reads. This excludes heartbeats, whose total size grows with the duration of the test.
             bytes.fetch_add(if count > 4096 { count } else { 0 }, Ordering::Relaxed);
             thread::sleep(delay(node, count));
             _ = sink.write_all(&buffer[..count]);
@@ -78,7 +78,8 @@ fn a_large_value_is_chosen_at_10_mbit_per_second() {
     assert!(proxied.bytes.load(Ordering::Relaxed) < 40_000_000, "{:?}", proxied.bytes);
 }
 
-/// The fast ballot would wait for the slow node, or fail first.
+/// The fast ballot needs every acceptor, so using it would wait for the slow node or fail before a classic ballot
+/// starts.
 #[test]
 fn proposals_bypass_a_slow_node() {
     let proxied = Proxied::start(|node, _| Duration::from_millis(if node == 1 { 150 } else { 0 }));

@@ -32,7 +32,7 @@ fn a_linearizable_read_waits_for_the_value_and_needs_a_majority() {
 }
 
 #[test]
-fn a_retry_of_a_value_that_may_be_chosen_stays_indefinite() {
+fn retrying_a_possibly_chosen_proposal_still_reports_an_unknown_outcome() {
     let nodes = Nodes::lab(3);
     nodes.hold(0, "accept", [1, 2]);
     wait_for("an Accept to leave", || fault(nodes.try_propose(0, "x", "i", 300)).code == UNKNOWN.code);
@@ -43,7 +43,7 @@ fn a_retry_of_a_value_that_may_be_chosen_stays_indefinite() {
 }
 
 #[test]
-fn a_wiped_node_reports_no_value_as_missing() {
+fn a_wiped_node_never_reports_a_chosen_value_as_undecided() {
     let mut nodes = Nodes::production(3);
     decide(&nodes, "a", "x");
     nodes.kill_all();

@@ -62,22 +62,22 @@ pub(super) fn file_of(case: Case) -> String {
 }
 
 #[test]
-fn a_wins_is_the_same_fifty_times() {
+fn a_wins_race_is_deterministic_over_fifty_runs() {
     assert_deterministic(RECORDED[0]);
 }
 
 #[test]
-fn b_wins_is_the_same_fifty_times() {
+fn b_wins_race_is_deterministic_over_fifty_runs() {
     assert_deterministic(RECORDED[1]);
 }
 
 #[test]
-fn bb_wins_is_the_same_fifty_times() {
+fn bb_wins_race_is_deterministic_over_fifty_runs() {
     assert_deterministic(RECORDED[2]);
 }
 
 #[test]
-fn livelock_is_the_same_fifty_times() {
+fn livelock_is_deterministic_over_fifty_runs() {
     assert_deterministic(RECORDED[3]);
 }
 

@@ -125,7 +125,7 @@ fn accepts_from_before_a_reset_are_ignored() {
     assert_eq!(fault(call.join().unwrap()).code, RESTARTED.code);
     wait_for("all to follow", || nodes.all().all(|node| nodes.status(node).resets == Some(1)));
     assert!(nodes.release(0, "accept", 0..3) >= 3);
-    // These messages arrive after the released ones.
+    // Links are FIFO, so this proposal's messages arrive after the released Accepts.
     nodes.propose(0, "new", "later");
     nodes.wait_learned("later", "new");
     assert!(nodes.all().all(|node| nodes.row(node, "default").is_none()));
@@ -142,7 +142,7 @@ fn production_nodes_refuse_a_reset() {
 /// A node that has seen 2 restarts and 3 resets, and has promised in two instances, receives a message with different
 /// restart or reset counts.
 #[test]
-fn a_node_deletes_only_the_state_that_missed_restarts_and_resets_cleared() {
+fn a_node_that_missed_a_restart_or_reset_deletes_only_the_affected_instances() {
     let [me, from] = [1, 2].map(|id| NodeId::new(id).unwrap());
     let packed = |(restarts, resets): (u64, u64)| (resets << 32) | restarts;
     let (both, other, none): (&[&str], &[&str], &[&str]) = (&["default", "other"], &["other"], &[]);

@@ -22,7 +22,7 @@ fn recorded(case: Case) -> (Trace, Picture, Vec<Step>) {
 }
 
 #[test]
-fn the_guide_walks_through_the_recorded_races() {
+fn the_guides_race_explanations_match_the_recorded_races() {
     synod_testkit::golden_tables("tests/paxos/races/", |_, wanted| match Case::named(wanted) {
         Some(case) => walk(case),
         None => LECTURE.iter().zip(1..).map(|(title, number)| format!("{number}. {title}.\n")).collect(),

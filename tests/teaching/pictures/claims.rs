@@ -22,8 +22,9 @@ use super::{RECORDED, recorded};
 /// All faults that preserve a node's synced records. The others can lose votes and cause ballots to be reused.
 const FAULTS: &str = "loss,duplication,delay,reorder,cut,pause,crash,tear,sync,clock,full";
 
-/// A sentence pattern and the check of its claim, which gets the captured groups. `<b>` is a ballot, `<n>` a number,
-/// `<l>` a list of nodes, `<v>` a value; the rest is a regular expression in which a full stop is literal.
+/// A sentence pattern, and a function that checks the sentence's claim, given the captured groups. In a pattern, `<b>`
+/// is a ballot, `<n>` a number, `<l>` a list of nodes, and `<v>` a value. The rest is a regular expression in which a
+/// full stop is literal.
 type Form = (&'static str, fn(&Evidence<'_>, &[&str]) -> bool);
 
 const BALLOTS: &[Form] = &[
@@ -269,7 +270,7 @@ fn every_sentence_about_a_random_run_is_true() {
     let checked: Vec<&str> = results.into_iter().flatten().flatten().collect();
     let proofs = checked.iter().filter(|form| form.starts_with("Could")).count();
     eprintln!("{runs} runs, {} claims, {proofs} counterfactuals", checked.len());
-    // Two sentences need a crash during one particular write, which few runs have.
+    // Two sentence patterns occur only after a crash during one particular write, which few runs have.
     let forms = FORMS
         .iter()
         .map(|(_, form)| form.0)
@@ -278,7 +279,7 @@ fn every_sentence_about_a_random_run_is_true() {
 }
 
 #[test]
-fn lost_disks_and_restarts_do_not_make_a_correct_run_look_broken() {
+fn explanation_reports_no_false_violation_after_disk_loss_or_restart() {
     (0..200).into_par_iter().for_each(|seed| {
         let text = explain::paragraphs(&random_run(seed, "all")).unwrap_or_default().join(" ");
         assert!(!text.contains("Two values") && !text.contains("do not justify"), "seed {seed}: {text}");
@@ -296,7 +297,7 @@ fn fast_ballots_are_not_explained_by_the_classic_rules() {
 
 /// A negative control: with any node or value replaced, an explanation must fail the check.
 #[test]
-fn falsified_sentences_are_found() {
+fn claim_checker_rejects_falsified_sentences() {
     let words = Regex::new("800[0-4]|red|blue").unwrap();
     for name in ["A_wins", "B_wins", "BB_wins"] {
         let trace = recorded(name);

@@ -110,8 +110,9 @@ impl<'a> Evidence<'a> {
         records.filter(|record| record.1 == node).filter_map(|(.., event)| event.ballot()).max()
     }
 
-    /// Whether `value` is chosen in a run that diverges at index `end`: the messages of the proposer and `majority` are
-    /// delivered first, then all others in random order, including every Accept that was really sent before.
+    /// Whether `value` would be chosen in an alternative run that diverges at index `end`. In that run, the messages of
+    /// the proposer and `majority` are delivered first. All other messages follow in random order, including every
+    /// Accept that was sent before `end`.
     pub(super) fn would_win(&self, value: &str, proposer: u32, majority: &Nodes, end: usize) -> bool {
         let id = |node| NodeId::new(node).unwrap();
         let members = Members::new(self.trace.header.nodes.iter().copied().map(id)).unwrap();

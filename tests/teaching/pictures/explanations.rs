@@ -160,7 +160,7 @@ fn explanation_starts_after_a_restart_and_prefers_a_lost_leader_to_an_old_decisi
 }
 
 #[test]
-fn the_missing_events_of_a_proposer_are_not_taken_for_missing_promises() {
+fn missing_proposer_events_are_not_mistaken_for_missing_promises() {
     let mut trace = recorded("A_wins");
     trace.events.retain(|event| event.node != Some(8000));
     let text = tell(&trace).unwrap().join(" ");

@@ -9,7 +9,7 @@ use crate::status::Status;
 const KEYS_ONLY: &str = r#"{"header":{"revision":2},"kvs":[{"key":"YQ==","mod_revision":2,"version":1}],"count":1}"#;
 
 #[test]
-fn each_format_is_recognized_or_given() {
+fn import_format_is_detected_or_taken_from_the_option() {
     let blue = "<string>blue</string>";
     for (text, given, format, value) in [
         (r#"{"key":"a","value":"blue"}"#, None, Synod, blue),

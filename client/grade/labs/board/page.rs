@@ -155,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_form_has_its_own_fields() {
+    fn each_html_form_is_parsed_with_only_its_own_fields() {
         let page = br#"<form action=/board><INPUT type=hidden name=token value="a&amp;b>"></form> pA
             <form action="board/7/"><input name="entry" value="pA"><input value='3' name="clock" type="hidden"/></form>"#;
         let parser = PageParser::new("/board", "p").unwrap();

@@ -65,8 +65,8 @@ impl Case<Plan> {
     }
 }
 
-/// All cases, in the order of the report. Their points add up to 100. Those without points count only where a rubric
-/// deducts by defect, so that lab files without such a rubric keep their scores.
+/// All cases, in the order of the report. Their points add up to 100. Cases with 0 points affect the score only if the
+/// rubric deducts points per defect, so that lab files without such a rubric keep their scores.
 pub(crate) const CASES: [Case<Plan>; 26] = [
     case("file", 10.0, "All servers learn the chosen value", file),
     case("single", 10.0, "A single proposer", single).requires(Requirement::Success),
@@ -169,7 +169,8 @@ fn single(lab: &Paxos) -> Schedules {
 }
 
 fn kinds(lab: &Paxos) -> Schedules {
-    // Each language writes dates and arrays to a file in its own way; then only the calls show the value.
+    // Each language writes dates and arrays to a file in its own format. So if the chosen value is read from a file,
+    // check only the calls.
     let check = if matches!(lab.dialect.read, dialect::Read::Method(_)) { Learn } else { Read };
     let (b, between, _) = race(lab);
     let both = |kind: &dialect::ValueKind| {
@@ -212,7 +213,8 @@ fn highest(lab: &Paxos) -> Schedules {
             schedules.push(script.prepare(proposer, majority).end());
         }
     }
-    // For servers that need every response: B's second ballot makes it reject server 2, which thus misses B's value.
+    // A variant for servers that need a response from every peer. B's second ballot makes B reject server 2, so server
+    // 2 misses B's value.
     let (b, all) = (lab.count, lab.except(&[]));
     let script = ScheduleBuilder::new(lab).propose(b).prepare(b, &all).lose(b, Accept).propose(b);
     schedules.push(script.propose(2).prepare(2, &all).send(2, Accept, &all, Delivered).prepare(b, &all).end());
@@ -245,7 +247,7 @@ fn two_down(lab: &Paxos) -> Schedules {
     Ok(vec![ScheduleBuilder::new(lab).then([Down(2), Down(4)]).propose(A).finish(A).then([Learn]).steps])
 }
 
-/// Schedules with a majority down. The second one fails a server that simply refuses every client.
+/// Schedules in which a majority is down. The second schedule catches a server that simply refuses every client.
 fn majority_down(lab: &Paxos) -> Schedules {
     let down = ScheduleBuilder::new(lab).then((2..=lab.majority() + 1).map(Down));
     Ok(vec![down.propose(A).then([Release, Read]).steps, after_decision(lab).steps])
@@ -306,8 +308,8 @@ fn counts_once(lab: &Paxos) -> Schedules {
 fn unique_ballots(lab: &Paxos) -> Schedules {
     let all = (1..=lab.count).fold(ScheduleBuilder::new(lab), |script, node| script.propose(node).lose(node, Prepare));
     let restarted = ScheduleBuilder::new(lab).propose(A).lose(A, Prepare).then([Restart(A)]).propose(A);
-    // The proposer with the lower ballot must exceed the other's ballot, first with and then without having promised
-    // it.
+    // The proposer with the lower ballot must raise it above the other proposer's ballot. One schedule lets the
+    // proposer promise the other ballot first; the second schedule does not.
     let outbid = |to: Vec<usize>| {
         [(A, lab.count), (lab.count, A)].map(|(first, second)| {
             ScheduleBuilder::new(lab).propose(first).send(first, Prepare, &to, Delivered).propose(second).end()
@@ -380,8 +382,8 @@ pub(super) fn lossless_races(lab: &Paxos) -> Vec<Vec<Step>> {
     schedules
 }
 
-/// Schedules that try to turn a safety defect into two chosen values: continuations of `shown`, which exposes the
-/// defect, and then races in which each proposer reaches a bare majority or all servers.
+/// Schedules that try to make a safety defect result in two chosen values. The first schedules continue `shown`, the
+/// schedule that exposed the defect. The rest are races in which each proposer reaches a bare majority or all servers.
 pub(super) fn disagreements(lab: &Paxos, shown: &[Step]) -> Vec<Vec<Step>> {
     let (all, between) = (lab.except(&[]), lab.except(&[A, lab.count]));
     let accept = |node, to: &[usize]| {
@@ -417,7 +419,8 @@ pub(super) fn no_fault(lab: &Paxos) -> Vec<Step> {
     after_decision(lab).steps
 }
 
-/// A single proposer with one kind of fault, each with the defect that its failure shows.
+/// Schedules with a single proposer and one kind of fault. Each schedule is paired with the defect that its failure
+/// indicates.
 pub(super) fn single_faults(lab: &Paxos) -> Vec<(&'static Rule, Vec<Step>)> {
     let down = |nodes: &[usize]| ScheduleBuilder::new(lab).then(nodes.iter().copied().map(Down)).propose(A).finish(A);
     let proposed = ScheduleBuilder::new(lab).propose(A);

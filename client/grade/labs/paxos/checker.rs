@@ -15,7 +15,8 @@ use crate::results::Rule;
 pub(super) struct Violation {
     pub(super) rule: &'static Rule,
     pub(super) evidence: String,
-    /// Whether the server contradicts a response from before a restart, so that it may only have lost its state.
+    /// Whether the server contradicts a response that it sent before a restart. If so, the only defect may be that it
+    /// lost its state.
     pub(super) spans_restart: bool,
 }
 
@@ -41,14 +42,14 @@ pub(super) struct Checker {
     pub(super) requires_unique_ballots: bool,
     /// Whether the dialect can reject a Prepare. If not, a response to a low ballot does not count as a promise.
     pub(super) has_rejections: bool,
-    /// Whether every acceptance that could complete a majority was seen.
+    /// Whether the grader has seen every acceptance that could complete a majority.
     pub(super) observes_all_votes: bool,
     pub(super) proposed: BTreeSet<String>,
     /// The first value that a server treated as chosen, and the evidence.
     pub(super) decision: Option<(String, String)>,
     pub(super) violations: Vec<Violation>,
     acceptors: BTreeMap<usize, Acceptor>,
-    /// By proposer and ballot.
+    /// The observed attempts, keyed by proposer and ballot.
     attempts: BTreeMap<(usize, Ballot), Attempt>,
 }
 
@@ -150,7 +151,8 @@ impl Checker {
         if !self.proposed.contains(value) {
             self.report(self.validity, format!("{sent}, but no client had proposed that value in this instance."));
         } else if let Some(earlier) = earlier {
-            // Two threads may send them in either order; the evidence stays the same.
+            // Two threads may send the two values in either order. Sort the values, so that the evidence is the same in
+            // every run.
             let (one, other) = (value.min(&earlier), value.max(&earlier));
             self.report(
                 if is_after_restart { rules::TWO_VALUES_AFTER_RESTART } else { rules::TWO_VALUES_IN_BALLOT },
@@ -175,11 +177,11 @@ impl Checker {
         }
     }
 
-    /// The reported proposal that the proposer should have adopted; `None` if some majority of its promises allows
-    /// `value`.
+    /// Returns the previously accepted proposal that the proposer should have adopted instead of `value`. Returns
+    /// `None` if some majority of the proposer's promises allows `value`.
     fn ignored_proposal(&self, node: usize, ballot: &Ballot, value: &str) -> Option<(usize, Proposal)> {
         let accepted = || self.acceptors.get(&node).into_iter().flat_map(|own| &own.accepted).cloned();
-        // If its own acceptor has promised, it has reported this proposal or a higher one.
+        // If the proposer's own acceptor has promised, that acceptor reported at least this proposal.
         let least = accepted().rfind(|(earlier, _)| earlier < ballot);
         let mut certain = self.attempts.get(&(node, ballot.clone()))?.promises.clone();
         certain.insert((node, least.clone()));

@@ -19,7 +19,7 @@ use crate::servers::{Mismatch, Stop};
 const MAX_ROWS: usize = 60;
 /// A proposal that takes longer contains deliberate pauses.
 const SLOW_PROPOSAL: Duration = Duration::from_secs(1);
-/// The number of slow proposals that the patience must cover, because a correct proposer retries.
+/// The timeout (`patience`) must be long enough for this many slow proposals, because a correct proposer retries.
 const ATTEMPTS: u32 = 10;
 
 /// The results of the experiments on a submission.
@@ -37,8 +37,8 @@ pub(super) struct Findings {
 }
 
 impl Findings {
-    /// Makes a larger cluster repeat the single-fault experiments, because it may wrongly need more votes than a
-    /// majority.
+    /// Repeats the single-fault experiments for a larger cluster, because the servers may wrongly require more votes
+    /// than a majority.
     pub(super) fn recheck_faults(&mut self) {
         self.has_tried_single_faults = self.after_failed_call.is_some();
     }
@@ -55,7 +55,7 @@ impl Session<'_> {
         self.check_patience(&found)?;
         let mut found = self.control_restarts(found, requirement)?;
         let (rule, unshrunk) = (self.find_cause(&found, requirement)?, found.steps.clone());
-        // These two cases have nothing to shrink, and each attempt would wait for a timeout.
+        // Do not shrink these two cases: their schedules are minimal, and each attempt would wait for a timeout.
         let can_shrink = !matches!(requirement, Some(Requirement::Concurrency | Requirement::Timeouts));
         if self.findings.reported.insert(rule.cause.title) && can_shrink {
             found = self.minimize(found, requirement)?;
@@ -76,7 +76,8 @@ impl Session<'_> {
         Ok(failures)
     }
 
-    /// Reports a lab file mismatch instead of a timeout if the servers sleep for much of the patience.
+    /// If the servers sleep for much of the configured timeout (`patience`), reports a lab file mismatch instead of a
+    /// timeout.
     fn check_patience(&self, found: &Counterexample) -> Result<(), Stop> {
         let usual = self.timings.proposal;
         if !found.is_timeout || usual <= SLOW_PROPOSAL.max(self.lab.patience / ATTEMPTS) {
@@ -103,7 +104,8 @@ impl Session<'_> {
         if let Some(control) = self.run_control(&found, is_restart, requirement)? {
             return Ok(control);
         }
-        // A crash also ends the server's proposal, so the schedule may not get as far without it.
+        // Also try other races without restarts. A crash ends the server's proposal too, so the same schedule without
+        // the crash may not reach the violating step.
         let name = found.violation.rule.name;
         if !self.findings.restart_controls.contains_key(name) {
             let mut control = None;
@@ -161,7 +163,7 @@ impl Session<'_> {
     /// The known defect in handling failed calls that explains this failure, if any.
     pub(super) fn explanation(&self, found: &Counterexample) -> Option<&'static Rule> {
         let defect = self.findings.after_failed_call.filter(|_| found.follows_failed_call())?;
-        // A silent server needs no new connection.
+        // A silent server keeps its connections open, so a reconnection defect cannot explain that failure.
         (defect != rules::RECONNECTION || found.violation.rule != rules::NO_TIMEOUT).then_some(defect)
     }
 

@@ -99,7 +99,8 @@ pub(crate) enum ValueKind {
 }
 
 impl Dialect {
-    /// The dialect that these keys describe. They replace those of the sample, and `false` removes one.
+    /// Builds a dialect from a sample and the lab file's keys. Each key overrides the sample's key of the same name,
+    /// and the value `false` removes that key.
     pub(crate) fn new(sample: Option<&str>, keys: toml::Table, endpoint: Endpoint) -> Result<Self, String> {
         let mut all = toml::Table::new();
         if let Some(name) = sample {
@@ -155,7 +156,7 @@ impl Dialect {
         self.nth_value(client % WORDS.len())
     }
 
-    /// The values of the clients that propose after a value is chosen. No earlier client has one of them.
+    /// The values that clients propose after a value is chosen. They differ from the values of all earlier clients.
     pub(crate) fn later_values(&self) -> [Value; LATER_WORDS.len()] {
         std::array::from_fn(|at| self.nth_value(WORDS.len() + at))
     }

@@ -20,7 +20,8 @@ use crate::wire::transcript::{CLIENT, Exchange};
 use crate::wire::{looks_like_failure, show, show_reply, to_text};
 
 const PAUSE: Duration = Duration::from_millis(20);
-/// A proposal may take the whole patience for each of its calls: three phases with four peers.
+/// The calls of one proposal: three phases with four peers. Each call may take up to the configured timeout
+/// (`patience`).
 const MAX_CALLS: usize = 12;
 
 pub(super) struct Handshake<'a> {
@@ -44,7 +45,8 @@ impl Handshake<'_> {
         if self.cluster.servers.submission().why_no_restarts().is_some() && !self.lab.dialect.has_instances() {
             (1..=self.lab.count).try_for_each(|node| self.check_reset(node))?;
         }
-        // The last server has the highest first ballot, which even an acceptor with a wrong initial state promises.
+        // Propose at the last server, which has the highest first ballot. Even an acceptor with a wrong initial state
+        // promises that ballot.
         let node = self.lab.pair.unwrap_or(self.lab.count);
         let propose = self.request(node, &self.lab.dialect.propose.call, Some(self.lab.dialect.value(0)))?;
         let (response, timings) = self.propose_when_ready(node, &propose)?;
@@ -154,7 +156,8 @@ impl Handshake<'_> {
         mismatch(phase.key(), problem)
     }
 
-    /// Checks that one server exposes the value. If others lack it, that is a defect, not a mismatch.
+    /// Checks that at least one server exposes the chosen value. If other servers lack the value, the servers are
+    /// defective, but the lab file is correct.
     fn check_read(&mut self) -> Result<(), Stop> {
         let (value, mut problem) = (show(&self.lab.dialect.value(0)), String::new());
         for node in self.lab.pair.map_or(1..=self.lab.count, |node| node..=node) {
@@ -175,7 +178,8 @@ impl Handshake<'_> {
         mismatch("read", format!("{value} was chosen, but no server shows it: {problem}."))
     }
 
-    /// Checks that the server knows the reset call. Any other failure is a defect, not a mismatch.
+    /// Checks that the server implements the reset method. Any other failure of the call means that the server is
+    /// defective, not the lab file.
     fn check_reset(&mut self, node: usize) -> Result<(), Stop> {
         const UNKNOWN: [i32; 4] = [404, 405, -32601, -32602];
         let Some(reset) = &self.lab.dialect.reset else { return Ok(()) };

@@ -24,7 +24,7 @@ pub(super) enum Intercepted {
     Malformed(usize, String),
 }
 
-/// A Prepare, Accept or Commit whose sender waits.
+/// An intercepted Prepare, Accept or Commit call. Its sender is waiting for the response.
 pub(super) struct Message {
     pub(super) call: Call,
     pub(super) phase: Phase,
@@ -106,8 +106,8 @@ impl Router {
         }
     }
 
-    /// Reports a malformed Paxos call. It is forwarded unobserved, so a Paxos rule would otherwise be blamed for its
-    /// effects.
+    /// Reports a malformed Paxos call. The checker cannot observe such a call, so without this report the call's
+    /// effects would look like a violation of a Paxos rule.
     fn report_malformed(&self, network: &Network<Intercepted>, call: &Call, error: String) {
         let Request { transport, method, path, body, .. } = &call.request;
         let is_named = |known: &Signature| match transport {
@@ -137,7 +137,8 @@ impl Router {
             Some(phase) if *is_holding => {
                 network.enqueue(Intercepted::Message(Box::new(Message { call, phase, payload })))
             }
-            // A server that polls on a timer would learn the value at another step in each run.
+            // Drop `learn` calls while calls are held. Otherwise a server that polls on a timer would learn the value
+            // at a different step in each run.
             None if *is_holding && !self.allows_learning.load(SeqCst) && is_among(&self.dialect.learn) => {
                 self.has_dropped_learning.store(true, SeqCst);
             }
@@ -155,8 +156,8 @@ impl Router {
 impl Phase {
     pub(super) const ALL: [Self; 3] = [Self::Prepare, Self::Accept, Self::Commit];
 
-    /// The phase of a call. Accept is tried first, because it has the members of both other calls, and only members may
-    /// distinguish them.
+    /// Determines the Paxos phase of a call. Some dialects distinguish the calls only by their members. Accept is tried
+    /// first, because it has all members of Prepare and of Commit.
     pub(super) fn of(payload: &Payload, dialect: &Dialect) -> Option<Self> {
         let is_called = |phase: &Self| phase.call(dialect).is_some_and(|call| call.selects(payload));
         [Self::Accept, Self::Prepare, Self::Commit].into_iter().find(is_called)

@@ -121,7 +121,8 @@ pub(super) const ADOPTION: &Rule = &Rule {
     ],
 };
 
-/// The ignored proposal is that of the proposer's own acceptor, whose report the grader cannot see.
+/// A variant of the adoption rule: the proposer ignored the proposal that its own acceptor had accepted. The grader
+/// cannot see that acceptor's promise.
 pub(super) const OWN_ADOPTION: &Rule =
     &Rule { cause: ADOPTION.cause.or_symptom_of(const { &[REPORT.cause, ACCEPTANCE.cause] }), ..*ADOPTION };
 
@@ -165,7 +166,7 @@ pub(super) const TWO_VALUES_IN_BALLOT: &Rule = &Rule { cause: BALLOTS.cause.prov
 pub(super) const TWO_VALUES_AFTER_RESTART: &Rule =
     &Rule { cause: BALLOT_AFTER_RESTART.cause.proven_unsafe(), ..*BALLOTS };
 
-/// The cause of a proposer's violation that needs two clients on one server.
+/// The cause that is reported if a proposer violates a rule only when one server has two concurrent clients.
 pub(super) const SHARED_STATE: &Rule = &Rule {
     cause: Cause::safety("Two clients of one server share a ballot").or_symptom_of(const { &[CONSTANT_BALLOT.cause] }),
     hints: [
@@ -235,7 +236,7 @@ pub(super) const RESPONSE: &Rule = &Rule {
     ],
 };
 
-/// The cause of every liveness failure after a failed call, if one such call stops even a single proposer.
+/// The cause that is reported for liveness failures after a failed call, if one failed call stops even a lone proposer.
 pub(super) const FAILED_CALL: &Rule = &Rule {
     cause: UNREACHABLE,
     hints: [
@@ -247,8 +248,8 @@ pub(super) const FAILED_CALL: &Rule = &Rule {
 
 const UNREACHABLE: Cause = Cause::liveness("One unreachable server stops a proposal");
 
-/// The cause of every liveness failure after a failed call, if a single proposer cannot continue after its links have
-/// failed once.
+/// The cause that is reported for liveness failures after a failed call, if a lone proposer cannot continue once its
+/// links have failed and recovered.
 pub(super) const RECONNECTION: &Rule = &Rule {
     cause: Cause::liveness("A server does not recover from a failed call")
         .or_symptom_of(const { &[CONSTANT_BALLOT.cause] }),
@@ -282,7 +283,8 @@ pub(super) fn is_liveness_rule(rule: &Rule) -> bool {
     [PREPARE, PROGRESS, MAJORITY, RETRY, RESPONSE, LEARNING, &RUNS].iter().any(|known| known.name == rule.name)
 }
 
-/// Whether a violation may let two values be chosen. A promise for a lower ballot does so only if it is also stored.
+/// Whether violating this rule may let two values be chosen. Promising a lower ballot is unsafe only if the acceptor
+/// also stores that ballot.
 pub(super) fn is_safety_rule(rule: &Rule) -> bool {
     rule.cause.is_safety || rule == PROMISE
 }

@@ -44,7 +44,7 @@ const SLOW_BROADCAST: Duration = Duration::from_millis(200);
 const MAX_RETRIES: usize = 24;
 /// How often the clients of competing proposers may call before a value must be chosen.
 const MAX_CLIENT_CALLS: usize = 3;
-/// How many calls to a silent server may each take the whole patience: two attempts in each phase.
+/// How many calls to a silent server may each take the full timeout (`patience`): two attempts in each of three phases.
 const MAX_TIMEOUTS: usize = 6;
 
 /// How often each server proposes in a [`Step::Challenge`].
@@ -94,8 +94,8 @@ pub(super) struct Run<'a> {
     clients: BTreeMap<usize, Client>,
     /// The additional waiting clients, with their servers.
     joined: BTreeMap<RequestId, usize>,
-    /// Lost calls, by sender and receiver. HTTP libraries repeat a call once when its connection closes; that
-    /// repetition is lost, too.
+    /// The lost calls, by sender, receiver and broadcast. HTTP libraries retry a call once when its connection closes,
+    /// so the grader drops that retry too.
     lost: BTreeSet<(usize, usize, Broadcast)>,
     /// The rejected ballots that a proposer has been notified of, in order.
     refused: Vec<Ballot>,
@@ -281,7 +281,8 @@ impl<'a> Run<'a> {
                     .filter(|(_, (observed, _))| observed.from == node && observed.broadcast == broadcast);
                 calls.map(|(at, (observed, _))| (observed.to, at)).filter(|(to, _)| is_due(*to)).min()
             };
-            // A proposer that has moved on may have stopped at a majority, or its other threads are slow.
+            // Wait only briefly for the remaining calls. The proposer may have stopped sending at a majority, or its
+            // other threads may just be slow.
             self.wait(GRACE, |run| open.is_empty() || due(run).is_some())?;
             let Some((to, at)) = due(self) else { break };
             repeats += usize::from(!open.remove(&to));
@@ -405,8 +406,8 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// Lets the proposers run freely until a value is chosen. Rejected clients retry, all at once: the held calls may
-    /// have used up their servers' attempts.
+    /// Lets the proposers run freely until a value is chosen. Rejected clients all retry at once, because their servers
+    /// may have used up their attempts while calls were held.
     fn compete(&mut self) -> Result<(), Abort> {
         let clients: Vec<_> = self.clients.iter().map(|(&node, client)| (node, client.value.clone())).collect();
         for call in 0..MAX_CLIENT_CALLS {
@@ -498,7 +499,7 @@ impl<'a> Run<'a> {
         (1..=self.lab.count).try_for_each(|node| self.cluster.set_down(node, false))
     }
 
-    /// The oldest broadcast of which the grader holds a call.
+    /// The server's oldest broadcast that still has a call held by the grader.
     fn next(&self, node: usize) -> Option<&Broadcast> {
         self.held.iter().find(|(observed, _)| observed.from == node).map(|(observed, _)| &observed.broadcast)
     }
@@ -650,7 +651,8 @@ impl<'a> Run<'a> {
         }
         if granted.is_some() {
             let earlier = self.checker.violations.len();
-            // A response may only echo the client's value. That is a defect, but no proof of a second chosen value.
+            // The response may merely echo the client's value. An echo is a defect, but does not prove that a second
+            // value was chosen.
             let is_proof = !self.is_challenged || self.requirement != Some(Requirement::AgreementOnly);
             self.checker.decides(node, "responded to its client with", value.as_deref().filter(|_| is_proof));
             for violation in self.checker.violations[earlier..].iter_mut().filter(|it| it.rule == rules::CHOSEN) {
@@ -860,7 +862,7 @@ impl<'a> Run<'a> {
         if yes.has("accepted_value") && !yes.has("accepted_ballot") && !yes.has("accepted_round") {
             return dialect.ballots.occurs(ballot, reply);
         }
-        // Only the usual values: 0 and false occur in many responses.
+        // Search only for the grader's usual string values, because 0 and false occur in many unrelated responses.
         let mut usual = (0..WORDS.len()).map(|client| dialect.value(client));
         usual.any(|value| show(&value) == *accepted && mentions(reply, &to_text(&value)))
     }
@@ -877,7 +879,7 @@ impl<'a> Run<'a> {
     }
 }
 
-/// Whether no acceptor's defect can cause a violation of this rule.
+/// Whether a violation of this rule is independent of acceptor defects, which cannot cause it.
 fn is_independent(rule: &Rule) -> bool {
     rules::is_proposer_rule(rule) && rule != rules::OWN_ADOPTION
 }

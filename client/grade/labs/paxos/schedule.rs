@@ -51,11 +51,12 @@ pub(super) enum Step {
     Join(usize, Value),
     /// Routes the server's next broadcast if it has this phase; `None` matches any phase.
     Send(Option<Phase>, Route),
-    /// Routes the server's Prepares until it sends Accept. The grader cannot know whose first ballot is higher.
+    /// Routes the server's Prepares until it sends Accept. Several Prepares may be needed, because the grader cannot
+    /// know which server's first ballot is higher.
     Prepare(Route),
     /// Routes all broadcasts of the server until its client has a decision.
     Finish(Route),
-    /// Delivers the server's first broadcast of this phase, whether it was lost or delivered before.
+    /// Delivers the server's first broadcast of this phase late. The broadcast may have been lost or already delivered.
     Late(usize, Phase),
     /// Kills the server, and starts it again in its directory.
     Restart(usize),

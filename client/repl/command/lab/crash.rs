@@ -27,7 +27,8 @@ Example:
 
 fn crash(lab: &mut Lab, &port: &Port) -> Ended {
     lab.cache_trace(port);
-    // The other nodes notice the crash before this shell does, and a picture must show the cause first.
+    // Take the timestamp before the kill. The other nodes notice the crash before this shell does, and a diagram must
+    // show the crash before its effects.
     let killed = Instant::now();
     if lab.cluster.is_own() {
         lab.cluster.crash(port)?;

@@ -77,7 +77,7 @@ fn list(lab: &mut Lab, query: &Query) -> Ended {
         let options = DecisionOptions { after, limit, ..DecisionOptions::default() };
         let Answered { node, answer: ListedDecisions { entries: page, more } } =
             lab.ask_one(on, "decisions", &(&query.prefix, options))?;
-        // Nodes learn independently, so all pages come from the same one.
+        // Nodes learn decisions independently, so fetch all pages from the same node.
         on = Some(node);
         entries.extend(page);
         if !more || query.limit.is_some_and(|limit| entries.len() as u64 >= limit) {

@@ -59,7 +59,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     Ok(Command::new(format!("set value {value} on {on}"), (value, on), propose).beginning_a_run())
 }
 
-/// Splits the rest of the line at its last `on <port>`, with the value as typed in front.
+/// Splits the rest of the line at its last `on <port>`. The text before that is the value, exactly as typed.
 fn bare_value(words: &mut Arguments<'_>) -> Result<(Literal, Port), UsageError> {
     let (start, (before, port)) = (words.offset(), split_last_word(words.rest()));
     let (value, on) = split_last_word(before);

@@ -85,7 +85,7 @@ fn status(lab: &mut Lab, with_log: &bool) -> Ended {
     }
     if let Some(id) = lab.cluster.id() {
         lab.console.put("cluster_id", json!(id));
-        // A lab's output is the same in every run.
+        // Omit the cluster ID for a lab, so that a lab's output is the same in every run.
         if statuses.iter().any(|(_, status)| status.as_ref().is_ok_and(|status| status.mode != "lab")) {
             lab.console.tell(format!("Cluster ID: {id}"));
         }
@@ -102,8 +102,8 @@ fn status(lab: &mut Lab, with_log: &bool) -> Ended {
     Ok(Status::Done)
 }
 
-/// A warning if nodes have learned different values. A node that has missed a restart or reset may still show the former
-/// value, so only nodes of the same run are compared.
+/// Returns a warning if nodes have learned different values. A node that has missed a restart or reset may still show
+/// the former value, so nodes are compared only if they have seen the same restarts and resets.
 fn disagreement(statuses: &[Answer]) -> Option<String> {
     let learned = statuses.iter().filter_map(|(port, status)| {
         let status = status.as_ref().ok()?;
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn only_values_of_the_same_run_disagree() {
+    fn disagreement_warning_ignores_nodes_that_missed_a_restart_or_reset() {
         let learned = |port, restarts, value| {
             let mut row: InstanceRow =
                 serde_json::from_value(json!({ "instance": "default", "decided": true })).unwrap();

@@ -104,7 +104,7 @@ fn run_once(lab: &mut Lab, ports: [Port; 2], values: &[Value; 2]) -> Result<Run,
             wait.call((port, client), "propose", &(&values[at],)).map_err(|error| Failed::of(port, &error))
         })
     };
-    // The pool is idle and has more than two threads, so both reach the barrier.
+    // The barrier cannot deadlock: the pool is idle and has more than two threads, so both proposers run at once.
     let (first, second) = lab.pool.join(proposer(0)?, proposer(1)?);
     let (first, second) = (first?, second?);
     let statuses = lab.statuses_of_acceptors().into_iter().filter_map(|(_, status)| status.ok());
@@ -121,8 +121,8 @@ fn run_once(lab: &mut Lab, ports: [Port; 2], values: &[Value; 2]) -> Result<Run,
     Ok(Run { value: first.value, ballot, outcome })
 }
 
-/// Removes the receipts of late messages from the previous race. They have the same ballots; nodes ignore them, but
-/// still trace them.
+/// Removes the receive events of late messages from the previous race. Those messages have the same ballots as this
+/// race. Nodes ignore them, but still record them in the trace.
 fn without_earlier_messages(mut trace: Trace) -> Trace {
     let sends = trace.events.iter().filter(|event| event.kind == Kind::Send);
     let sent: BTreeSet<String> = sends.filter_map(|event| event.message.clone()).collect();

@@ -68,7 +68,8 @@ fn del_prefix(lab: &mut Lab, prefix: &str) -> Ended {
     Ok(Status::Done)
 }
 
-/// Deletes pages of keys, counted in `deleted`, until one call can delete the rest. Returns the result of that call.
+/// Deletes keys page by page until one call can delete the rest, and returns the result of that last call. `deleted`
+/// counts the keys deleted in the earlier pages.
 fn delete_in_steps(lab: &mut Lab, prefix: &str, deleted: &mut u64) -> Result<Answered<Wrote>, Failed> {
     loop {
         let refusal = match lab.caller.write_fenced("kv.delete_prefix", |options| (prefix, options)) {

@@ -55,10 +55,10 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     words.only_port(elect).map(Command::beginning_a_run)
 }
 
-/// Sets the election mode on every node directly, because it could not propagate across a partition.
+/// Sets the election mode by calling every node directly, because the setting could not propagate across a partition.
 fn switch(lab: &mut Lab, &mode: &&'static str) -> Ended {
     let results = lab.ask_all(|member| member.service.call::<_, StrongStatus>("bully.mode", &(mode,)));
-    // A refusal is more informative than a node that is down.
+    // Of several errors, prefer to report a refusal, which is more informative than a node being down.
     let best = results.iter().max_by_key(|(_, result)| (result.is_ok(), matches!(result, Err(CallError::Fault(_)))));
     if let Some((port, Err(error))) = best {
         return Err(Failed::of(*port, error));

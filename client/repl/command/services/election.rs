@@ -73,7 +73,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
 
 fn campaign(lab: &mut Lab, (name, candidate, ttl): &(String, String, Duration)) -> Ended {
     let params = |options| (name, candidate, ttl.as_millis() as u64, 0, options);
-    // Each candidate is a client of its own.
+    // Fork the caller, so that each candidate has its own client ID.
     let answer = lab.caller.fork().until(&lab.interrupted).write::<_, LockAnswer>("election.campaign", params)?.answer;
     let Some(token) = answer.token.filter(|_| answer.granted) else {
         lab.console.say_bad(format!("'{}' was not elected.", one_line(candidate)));

@@ -229,8 +229,8 @@ fn take_lock(lab: &mut Lab, lock: &Lock) -> Ended {
         let params = |options| (name, &owner, millis(ttl), 0, share.options(WriteOptions { token, ..options }));
         lab.caller.write::<_, LockAnswer>("lock.acquire", params)
     };
-    // A current holder presents its token, and keeps its sharing mode. If that grant has ended, the lock is acquired
-    // again.
+    // If this shell already holds the lock, it presents its token, and the grant keeps its sharing mode. If that grant
+    // has ended, the shell acquires the lock again.
     let mut taken = match known {
         _ if lock.steals => steal(&mut lab.caller, name, &owner, ttl),
         Some(_) => acquire(lab, known, Share::Exclusive),

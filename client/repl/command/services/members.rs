@@ -109,7 +109,8 @@ fn promote(lab: &mut Lab, node: &Port) -> Ended {
 }
 
 fn update(lab: &mut Lab, (node, address): &(Port, String)) -> Ended {
-    // A member that has moved may lead, although the others cannot forward a call to it yet.
+    // The member whose address has changed may be the leader. The other nodes cannot forward a call to it yet, because
+    // they know only its old address.
     let (moved, params) = (lab.cluster.member_at(*node, address), (node.number(), address));
     let leads = moved
         .quick
@@ -170,7 +171,7 @@ fn report(lab: &mut Lab, wrote: Wrote) -> Ended {
     Ok(Status::Done)
 }
 
-/// Follows the members until the acceptors have caught up with them: only then may a removed node be stopped.
+/// Polls the membership until the set of acceptors matches it. Only then may a removed node be stopped.
 fn wait_for_handoff(lab: &mut Lab) -> Result<(), Failed> {
     let deadline = Instant::now() + HANDOFF_WAIT;
     lab.follow_members()?;

@@ -83,7 +83,7 @@ fn demo(lab: &mut Lab, &clients: &Option<u64>) -> Ended {
     }
 }
 
-/// One use of the lock, as its client saw it. The nodes' traces show only log entries.
+/// One use of the lock, as seen by the client. It is recorded here because the nodes' traces show only log entries.
 struct Turn {
     owner: String,
     node: Port,
@@ -139,7 +139,8 @@ format!("With the lock, each client requested it, waited for the grant, incremen
     lab.report_operation(explanation, Some(Trace { events, ..lab.empty_trace() }));
 }
 
-/// Runs the clients; those with a caller take the lock. Returns the final number and all turns.
+/// Runs the clients concurrently. A client takes the lock only if it has a `Caller`. Returns the final number and all
+/// uses of the lock.
 fn run_clients(file: &File, callers: Vec<Option<Caller>>) -> Result<(u64, Vec<Turn>), Failed> {
     let turns = &Mutex::new(Vec::new());
     file.write(0).map_err(|error| file.failed(&error))?;

@@ -85,7 +85,7 @@ fn put(lab: &mut Lab, (name, value): &(String, Literal)) -> Ended {
 fn take(lab: &mut Lab, (name, ttl): &(String, Option<Duration>)) -> Ended {
     let (owner, ttl) = (lab.caller.name().to_owned(), ttl.unwrap_or(DEFAULT_TTL));
     let params = |options| (name, &owner, ttl.as_millis() as u64, 0, options);
-    // A new client, because a repeated request under the same name would get the same item.
+    // Use a new client ID, because a repeated request from the same client would get the same item.
     let Answered { node, answer } =
         lab.caller.fork().until(&lab.interrupted).write::<_, LockAnswer>("queue.take", params)?;
     let mut taken = json!(answer);

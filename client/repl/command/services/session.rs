@@ -117,7 +117,7 @@ fn put(lab: &mut Lab, (id, key, value): &(u64, String, Literal)) -> Ended {
 fn lock(lab: &mut Lab, (id, name): &(u64, String)) -> Ended {
     let owner = lab.caller.name().to_owned();
     let params = |options| (name, &owner, 0, 0, WriteOptions { session: Some(*id), ..options });
-    // Each session is a client of its own.
+    // Fork the caller, so that each session has its own client ID.
     let answer = lab.caller.fork().until(&lab.interrupted).write::<_, LockAnswer>("lock.acquire", params)?.answer;
     lab.console.put_all(json!({ "owner": owner, "lock": answer }));
     let name = one_line(name);

@@ -104,7 +104,8 @@ impl Lab {
         let time = if watch.streams { watch.time } else { watch.time.or(Some(DEFAULT_TIME)) };
         let deadline = time.map(|time| Instant::now() + time);
         let (mut events, mut is_quiet, mut status) = (Vec::new(), true, Status::Done);
-        // The revision at the deadline. A backlog up to it may take several polls.
+        // The cluster's revision when the deadline passed. The watch prints all changes up to this revision, which may
+        // take several polls.
         let mut end = None;
         let ended = loop {
             let left = deadline.map_or(WAIT, |deadline| deadline.saturating_duration_since(Instant::now()));

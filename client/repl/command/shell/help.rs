@@ -85,7 +85,8 @@ fn help_by_name(topic: &str) -> Option<Command> {
     Some(Command::of_shell(format!("help {name}"), work))
 }
 
-/// The glossary's entry and the manual's section on a topic; else the command that it is a synonym of; else a search.
+/// Help on a topic. Tries, in order: the glossary entry and the manual section, the command for which the topic is a
+/// synonym, and a full-text search.
 fn help_by_topic(topic: &str) -> Option<Command> {
     let term = guide::term(topic).map(|(term, _)| term);
     let section = manual::titled(synonyms::heading(topic).unwrap_or(topic));
@@ -150,14 +151,15 @@ fn rows(commands: &[&Definition]) -> String {
     commands.iter().map(|command| format!("  {:width$}  {}\n", command.usage, command.summary)).collect()
 }
 
-/// Replaces the example ports 8000 to 8004 with these. In a smaller cluster, the last node replaces the rest.
+/// Replaces the example ports 8000 to 8004 with `ports`. If the cluster has fewer than five nodes, its last port
+/// replaces the remaining example ports.
 pub(crate) fn with_ports(text: &str, ports: &[Port]) -> String {
     let (Some(last), Ok(usual)) = (ports.last(), Regex::new(r"\b800([0-4])\b")) else { return text.to_owned() };
     let real =
         |found: &Captures<'_>| found[1].parse().ok().and_then(|at: usize| ports.get(at)).unwrap_or(last).to_string();
     let text = usual.replace_all(text, real);
     let (mut words, last): (Vec<&str>, _) = (text.split_inclusive([' ', '\n']).collect(), last.to_string());
-    // From the end, so that the word with the line feed stays.
+    // Remove repeated ports from back to front, so that the last repetition, which may end in a line feed, is kept.
     words.reverse();
     words.dedup_by(|word, next| word.strip_suffix(' ') == Some(&last) && next.trim_end() == last);
     words.into_iter().rev().collect()

@@ -10,7 +10,7 @@ pub(super) fn examples() -> impl Iterator<Item = &'static str> {
 }
 
 #[test]
-fn no_command_takes_an_unknown_option_for_data() {
+fn no_command_parses_an_unknown_option_as_data() {
     for example in examples() {
         let words: Vec<&str> = Words::new(example).map(|word| word.raw).collect();
         let end = match words[..] {

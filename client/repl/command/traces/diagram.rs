@@ -199,7 +199,7 @@ fn run(lab: &mut Lab, request: &Request) -> Ended {
         lab.console.page(lines);
         return Ok(Status::Done);
     };
-    // No slide can show more rows than a terminal.
+    // Slide formats use the terminal's row limit, because a slide cannot show more rows than a terminal.
     let size = request.size.or_else(|| matches!(format.as_str(), "png" | "pdf").then_some(SLIDE));
     let picture = request.picture(&trace, if size.is_some() { TERMINAL_ROWS } else { FILE_ROWS })?;
     let slide = size.map(|size| svg::slide(&picture, request.theme, size));

@@ -54,7 +54,8 @@ fn show(exhibit: &Exhibit) -> Result<String, String> {
             text += &indented("      ✗ ", &format!("This violates \"{}\": {}.", violation.rule, violation.what));
         }
     }
-    // A correct log has two leaders too, until the deposed one notices.
+    // Do not mark two leaders of the log as an error. A correct log also has two leaders until the deposed leader
+    // notices.
     let mark = if matches!(exhibit.protocol, Protocol::Log) { "      " } else { "      ✗ " };
     text.extend(view.conflict.map(|conflict| indented(mark, &conflict)));
     Ok(format!(

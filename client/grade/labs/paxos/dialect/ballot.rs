@@ -33,7 +33,8 @@ impl fmt::Display for Ballot {
 }
 
 impl Order {
-    /// The ballot that is bound to `ballot`, or to `round` and `node`; each name begins with `prefix`.
+    /// Extracts the ballot from the binding `ballot`, or from the bindings `round` and `node`. `prefix` is prepended to
+    /// these names.
     pub(crate) fn find(self, bindings: &Bindings, prefix: &str) -> Option<Ballot> {
         let bound = |name| bindings.get(&*format!("{prefix}{name}"));
         match bound("ballot") {

@@ -12,7 +12,7 @@ use crate::console::Console;
 use crate::repl::command::services::leader::statuses;
 use crate::repl::command::{Ended, Failed, Lab, Status};
 
-/// Enough for an election whose first winner crashes.
+/// How long to wait for the election. This is long enough even if the first winner crashes.
 const TIMEOUT: Duration = Duration::from_secs(15);
 const POLL: Duration = Duration::from_millis(50);
 /// How long a result must hold. Nodes need 230 ms to notice that a link was cut.
@@ -38,8 +38,8 @@ impl Election {
         }
     }
 
-    /// Whether every node follows the highest node that it can reach, and knows that node's epoch if it can lead the
-    /// log.
+    /// Whether every node follows the highest node that it can reach. If that coordinator can lead the log, the node
+    /// must also know the coordinator's epoch.
     fn is_settled(&self) -> bool {
         let is_idle = |status: &StrongStatus| status.textbook.is_some() && status.messages.is_none();
         self.0.iter().filter(|(_, status)| !is_idle(status)).all(|(&id, status)| {
@@ -117,7 +117,8 @@ impl Election {
                 challengers += u64::from(sent.election > 0);
             }
         }
-        // The sum would lack the challengers that have left since.
+        // Print no total if some challengers have left since the election, because their messages would be missing from
+        // the sum.
         if challenges.is_none_or(|challenges| challengers < challenges) {
             return;
         }

@@ -17,22 +17,24 @@ use rustix::process::{Pid, Signal, WaitOptions, getpgrp, getpid, kill_process, w
 use crate::cluster::Processes;
 use crate::process::{ProcessInfo, Source};
 
-/// The time between two scans while the program runs, without a subreaper.
+/// The interval between scans of the process table while the program runs. Scans are needed only if the shell is not a
+/// subreaper.
 const SCAN_INTERVAL: Duration = Duration::from_secs(1);
-/// The parent of orphans, without a subreaper.
+/// The ID of the init process, which adopts orphans if the shell is not a subreaper.
 const INIT: i32 = 1;
 
 /// A program and its descendants.
 pub(super) struct ProcessTree {
     source: Source,
     shell: i32,
-    /// `None` unless the program runs: afterwards its ID may belong to another process.
+    /// The program's process ID; `None` unless the program is running, because the ID may be reused after it exits.
     program: Option<i32>,
     /// The shell's children and orphans from before the program's start.
     unrelated: BTreeSet<i32>,
-    /// The shell's nodes, which are excluded: another shell or a web page may start one while the program runs.
+    /// The shell's node processes, which never count as descendants. Another shell or a web page may start a node while
+    /// the program runs.
     nodes: Processes,
-    /// `None` if the shell is a subreaper.
+    /// The state for recognising orphans; `None` if the shell is a subreaper, and so adopts orphans itself.
     tracking: Option<Tracking>,
 }
 
@@ -49,7 +51,7 @@ struct Tracking {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Descendant {
     id: i32,
-    /// It has a session of its own, as daemons have.
+    /// Whether the process has its own session, as a daemon does.
     pub(super) is_detached: bool,
 }
 
@@ -99,7 +101,8 @@ impl ProcessTree {
         running.iter().map(|row| Descendant { id: row.id, is_detached: is_detached(row) }).collect()
     }
 
-    /// Sends a signal to the program and its descendants, once each: `signalled` records the processes that have it.
+    /// Sends a signal to the program and its descendants, at most once per process. `signalled` records which processes
+    /// have already received the signal.
     pub(super) fn signal(&mut self, signal: Signal, signalled: &mut BTreeSet<i32>) {
         let descendants = self.descendants();
         for id in self.program.into_iter().chain(descendants.iter().map(|descendant| descendant.id)) {
@@ -193,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn ps_finds_and_ends_a_child_that_outlives_the_program() {
+    fn child_that_outlives_the_program_is_found_with_ps_and_killed() {
         if !has_ps() {
             return;
         }
@@ -206,7 +209,7 @@ mod tests {
         let mut tree = ProcessTree { shell: -1, unrelated: BTreeSet::new(), ..tree(None, Some(Tracking::new(None))) };
         tree.set_program(Some(program.id()));
         tree.track();
-        // This closes its stdin, which ends it.
+        // `wait` closes the program's stdin, which makes the program exit.
         program.wait().unwrap();
         tree.set_program(None);
         assert_eq!(tree.descendants().iter().map(|descendant| descendant.id).collect::<Vec<_>>(), [child]);

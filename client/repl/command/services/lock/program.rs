@@ -193,7 +193,7 @@ impl Lab {
         self.console.put("program_code", json!(code));
         Ok(match code {
             0 if in_time => Status::Done,
-            // It may have done its work while another owner held the lock.
+            // The program succeeded, but it may have done its work after the lock had passed to another owner.
             0 => Status::Refused,
             code => Status::Program(code),
         })
@@ -240,7 +240,7 @@ impl Lab {
                 && Instant::now() >= next_scan
             {
                 next_scan = Instant::now() + DESCENDANT_POLL;
-                // Repeated, because a signalled process may spawn others before it exits.
+                // Signal on every iteration, because a signalled process may spawn new processes before it exits.
                 tree.signal(signal, &mut signalled);
                 if since.elapsed() >= grace {
                     if !killing {
@@ -300,7 +300,7 @@ impl Lab {
         Ok(())
     }
 
-    /// A script on stdin is for the shell to read, not for the program.
+    /// The stdin for a child program. If the shell is reading a script from stdin, the program must not consume it.
     fn stdin_for_programs(&self) -> Stdio {
         if self.script_on_stdin { Stdio::null() } else { Stdio::inherit() }
     }

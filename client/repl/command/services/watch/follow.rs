@@ -38,8 +38,8 @@ impl Follow {
         Ok(follow)
     }
 
-    /// The current revision. The linearizable read brings the node up to date, so that no acknowledged write counts as
-    /// new; the local read then returns its applied revision.
+    /// Returns the current revision. First a linearizable read brings the node up to date, so that the watch reports no
+    /// earlier write as new. Then a local read returns the node's applied revision.
     pub(super) fn revision(&mut self) -> Result<u64, Failed> {
         let prefix = self.prefix.as_str();
         let one = |options| ReadOptions { limit: Some(1), ..options };
