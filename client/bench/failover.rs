@@ -189,7 +189,8 @@ fn transfer(nodes: &Nodes, leader: usize) -> Result<(), Failure> {
     let next = (leader + 1) % nodes.count();
     let port = nodes.port(next);
     match nodes.client(next).call::<_, StrongStatus>("cluster.transfer", &(port.number(),)) {
-        // This client has a short timeout. The caller checks that the leader has changed.
+        // A timeout is not an error here, because this client's timeout is short. The caller checks that the leader has
+        // changed.
         Ok(_) | Err(CallError::NoAnswer(_)) => Ok(()),
         Err(error) => Err(Failure::Unavailable(format!("cannot transfer leadership to node {port}: {error}"))),
     }
@@ -217,7 +218,7 @@ fn wait_until_caught_up(nodes: &Nodes, late: usize, interrupted: &AtomicBool) ->
     }
 }
 
-/// Compares every client's key with what was acknowledged to it.
+/// Checks that each client's key holds the value of that client's last acknowledged write.
 fn check(nodes: &Nodes, writers: &[Writer], outcome: &mut Outcome, interrupted: &AtomicBool) -> Result<(), Failure> {
     (outcome.acknowledged, outcome.errors) = (0, 0);
     (outcome.lost, outcome.duplicated, outcome.wrong) = (0, 0, 0);
@@ -328,7 +329,7 @@ impl Writer {
     }
 }
 
-/// The longest time without an acknowledged write of any client.
+/// Measures the longest interval in which no client had a write acknowledged.
 struct GapMeter {
     base: Instant,
     /// When the last write was acknowledged, in nanoseconds after the base.

@@ -86,8 +86,8 @@ impl Source {
     /// The name of the `-c` commands in messages.
     const OPTION: &'static str = "-c";
 
-    /// Whether any of these commands needs nodes. A prompt or a pipe cannot be read ahead, so it is assumed to need
-    /// them.
+    /// Whether any command from this source needs running nodes. A prompt or a pipe cannot be read ahead, so such a
+    /// source always counts as needing nodes.
     pub(crate) fn needs_nodes(&self, commands: &[String], file: Option<&Path>, keep_going: bool) -> bool {
         if let Self::Command(command) = self {
             return command.needs_nodes;
