@@ -469,7 +469,7 @@ impl Host {
         P::of_mut(&mut self.registered)
     }
 
-    /// The total number of state changes in the registered protocols. Waiting clients use it to notice a change.
+    /// The number of changes in the registered protocols that clients can wait for.
     #[must_use]
     pub fn changes(&self) -> u64 {
         self.registered.each().map(Steps::changes).sum()

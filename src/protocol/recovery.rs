@@ -327,7 +327,8 @@ impl Recovery {
 
     // Incoming identities.
 
-    /// Whether messages with this identity are valid, as far as this node knows: they must not come from a stale boot.
+    /// Whether messages with this identity are valid, as far as this node knows. They must not come from a stale boot,
+    /// and their sender must not know a later incarnation of this node.
     #[must_use]
     pub fn counts(&self, from: NodeId, identity: &Identity) -> bool {
         let known = identity.incarnations.get(&self.id);

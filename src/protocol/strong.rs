@@ -683,7 +683,7 @@ impl Strong {
     }
 
     /// Whether this node may shut down after a leadership transfer: all connected nodes follow another leader, and no
-    /// forwarded call is still waiting here.
+    /// call or read that this node took as leader is still waiting here.
     #[doc(hidden)]
     #[must_use]
     pub fn is_relieved(&self) -> bool {

@@ -214,7 +214,8 @@ impl Host {
         self.paxos.set_instance_limit(limit.map(|limit| usize::try_from(limit).unwrap_or(usize::MAX)));
     }
 
-    /// Passes the cluster's identity to the log, along with the addresses of non-members that this node must reach.
+    /// Passes the cluster's identity to the log, along with the addresses that this node needs in addition to those of
+    /// the log's members.
     pub(super) fn configure_log(&mut self) {
         let ClusterIdentity { initial_members, candidate_id, .. } = &self.cluster_identity;
         let (cluster, generation) = (&self.recovery.durable().cluster.cluster, self.generation());

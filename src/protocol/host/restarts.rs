@@ -178,8 +178,8 @@ impl Host {
         self.identity().restarts.into()
     }
 
-    /// Adopts the sender's count of restarts and resets if it is higher. Rejects a message about instances if the two
-    /// counts differ.
+    /// Adopts the sender's count of restarts and resets if it is higher and this node may follow it. Rejects a message
+    /// about instances if the two counts still differ.
     pub(super) fn check_restart_count(&mut self, sender: &Sender, message: &Message, out: &mut Out) -> Screening {
         let (from, Some(sender)) = (sender.from, &sender.identity) else { return Ok(()) };
         let (theirs, ours) = (RestartCount::from(sender.restarts), self.restart_count());

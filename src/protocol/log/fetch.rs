@@ -96,8 +96,8 @@ pub(super) struct SnapshotSender {
 
 /// The reason to give up on a source that has no further entries.
 const LACKS_ENTRIES: &str = "the source lacks the requested entries";
-/// During a repair, a silent source gets one retransmission for each `BYTES_PER_RESEND` snapshot bytes received.
-/// Switching to another source may restart the transfer, so the more has arrived, the longer the node waits.
+/// During a repair, a silent source gets one retransmission for each `BYTES_PER_RESEND` snapshot bytes received, up to
+/// a limit. Switching to another source may restart the transfer, so the more has arrived, the longer the node waits.
 const BYTES_PER_RESEND: u64 = 1 << 20;
 /// How many full chunks are received between two writes to disk.
 const CHUNKS_PER_WRITE: usize = 32;

@@ -185,7 +185,7 @@ impl Message {
     /// See [`crate::Message::repeats`].
     pub(crate) fn retransmits(&self, earlier: &Self) -> bool {
         /// Only an Accept of at least this many bytes counts as a retransmission. Smaller Accepts are always sent,
-        /// because they are cheap and carry a newer commit index.
+        /// because they are cheap and may carry a newer commit index.
         const LARGE_BYTES: usize = 64 << 10;
         let position = |message: &Self| match *message {
             Self::Accept { epoch, began, after, .. } if message.weight() >= LARGE_BYTES => Some((epoch, began, after)),

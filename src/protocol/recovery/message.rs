@@ -78,7 +78,8 @@ pub enum Message {
         #[serde(default, rename = "listed", skip_serializing_if = "std::ops::Not::not")]
         is_listed: bool,
     },
-    /// Refuses a caller, because a probe to the address of the caller's node ID did not reach the caller.
+    /// Refuses a caller that has not responded to a probe at the address of its node ID. The probe may still be
+    /// pending.
     #[serde(rename = "recovery.refused")]
     Refused {
         /// The caller's boot ID.

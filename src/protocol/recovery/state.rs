@@ -76,8 +76,8 @@ impl BootId {
         self.start == other.start && self.nonce == other.nonce && self.progress == other.progress
     }
 
-    /// An upper bound on the number of batches that this disk had synced when boot `earlier` ended. Each later start
-    /// has synced at least one batch, so the bound subtracts one per start.
+    /// An upper bound on the number of batches that this disk had synced when boot `earlier` ended. Each start between
+    /// the two boots has synced at least one batch, so the bound subtracts one for each.
     pub(crate) const fn progress_after(self, earlier: Self) -> u64 {
         self.progress.saturating_sub(self.start.saturating_sub(earlier.start).saturating_sub(1))
     }
@@ -87,8 +87,8 @@ impl BootId {
     #[must_use]
     pub const fn goes_on_from(self, earlier: Self) -> bool {
         let Some(starts) = self.start.checked_sub(earlier.start) else { return false };
-        // The nonces cannot be compared if `earlier` was never started, or if it is so old that its bits have been
-        // shifted out.
+        // The nonces are not compared if `earlier` was never started, or if it is so old that too few of its bits are
+        // left.
         if earlier.start == 0 || starts > MAX_COMPARED_STARTS {
             return true;
         }

@@ -51,7 +51,7 @@ pub trait Steps: fmt::Debug {
     /// Whether the protocol has no state, so that a lab restart has nothing to discard.
     fn is_blank(&self) -> bool;
 
-    /// A number that grows with each state change. Waiting clients use it to notice a change.
+    /// A number that grows with each change that clients can wait for. It stays 0 in a protocol without such changes.
     fn changes(&self) -> u64 {
         0
     }

@@ -165,8 +165,8 @@ impl Strong {
         self.calls.len() + self.reads.len()
     }
 
-    /// The waiting commands that a leader has handed back without appending them. If they timed out now, their failure
-    /// would be definite.
+    /// The waiting commands that a leader has handed back, and that no leader can still commit. If they timed out now,
+    /// their failure would be definite.
     pub fn returned_commands(&self) -> impl Iterator<Item = &[u8]> {
         self.calls.values().filter(|call| !call.exposed && call.refused.is_some()).filter_map(|call| {
             match &call.submission {

@@ -39,7 +39,7 @@ pub enum Message {
         #[serde(rename = "unchanged")]
         why: ChangeRefusal,
     },
-    /// The result of a forwarded call. If `reply` is `None`, the leader has not appended the command and never will.
+    /// The result of a forwarded call. If `reply` is `None`, this attempt was not committed and never will be.
     #[serde(rename = "log.answer")]
     Answer {
         /// The receiver's number for the call.
@@ -95,9 +95,9 @@ pub enum Message {
 
 impl Message {
     /// Whether the transport must not resend this message when delivery is uncertain. A duplicate membership change
-    /// would be refused, because the original is already in progress. A duplicate refusal could fail a later attempt,
-    /// because nodes of an earlier version ignore the refusal's epoch. A forwarded command may safely arrive twice: see
-    /// `forwarded.rs`.
+    /// would be refused, because the original is in progress or complete. A duplicate refusal could fail a later
+    /// attempt, because nodes of an earlier version ignore the refusal's epoch. A forwarded command may safely arrive
+    /// twice: see `forwarded.rs`.
     #[must_use]
     pub const fn is_sent_once(&self) -> bool {
         matches!(self, Self::Change { .. } | Self::Unchanged { .. } | Self::Answer { reply: None, .. })

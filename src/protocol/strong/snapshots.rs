@@ -88,8 +88,8 @@ impl Compaction {
         let (since, is_sending_snapshot) = (applied.saturating_sub(kept), log.is_sending_snapshot());
         let many = since >= entries.max(services.keys() / 8) && !is_sending_snapshot;
         let bytes = if is_sending_snapshot { bytes.saturating_mul(TRANSFER_LOG_FACTOR) } else { bytes };
-        // Triggers by size only if there are more entries than the tail kept for lagging followers. Otherwise a large
-        // tail would trigger snapshots endlessly.
+        // Triggers by size only if more entries were applied since the last snapshot than the tail kept for lagging
+        // followers. Otherwise a large tail alone would trigger the next snapshot.
         let heavy = durable.entries.weight() >= bytes && since > tail;
         if (many || heavy)
             && let Some(due) = Due::capture(services, applied, log)

@@ -262,8 +262,8 @@ fn failover_takes_bounded_time_and_messages() {
     }
 }
 
-/// All nodes are forced to start an election at the same time. Each node may be a candidate at most three times: once
-/// for its own election, and twice in reaction to the others.
+/// All nodes are forced to start an election at the same time. The Election messages must not exceed three candidacies
+/// per node: one for its own election, and two in reaction to the others.
 #[test]
 #[ignore = "slow"]
 pub(crate) fn forced_elections_do_not_cascade() {

@@ -22,7 +22,7 @@ use crate::types::{Instance, Value};
 pub const DEFAULT_INSTANCES: usize = 2_000_000;
 /// The highest limit that can be set.
 const MAX_INSTANCES: u64 = 1_000_000_000;
-/// The default limit on the bytes of learned values. It is also the highest limit that can be set.
+/// The default limit on the bytes of learned values. `MAX_BYTES` is the highest limit that can be set.
 pub(crate) const DEFAULT_BYTES: u64 = 8 << 30;
 const MAX_BYTES: u64 = 1 << 40;
 /// The usage at which the alarm is raised.

@@ -93,8 +93,9 @@ impl Paxos {
             self.count_acceptance(from, instance, *ballot, value, out);
         }
         let learned_some = self.decided_count() > before;
-        // Polls again at once only if this page brought new values and some instance has been open for a while. Under
-        // load some instance is always open, so a weaker condition would poll without pause.
+        // Polls again at once if a further page follows, or if this page brought new values and some instance has been
+        // open for a while. Under load some instance is always open, and each further request would find a few new
+        // values.
         let may_learn_more = learned_some && !self.polled_instances().is_empty();
         if (answer.more && has_advanced) || may_learn_more {
             self.poll(from, out);
