@@ -125,8 +125,8 @@ impl Durable {
                 self.apply_recovery(record);
             }
             Record::Generation { generation, followed } => {
-                // A new generation discards the data. It keeps the recovery state, and the flag for whether the
-                // log is complete.
+                // A new generation discards the data. It keeps the recovery state, and the log's `proven` flag: whether
+                // the node is known to have kept its promises and acceptances.
                 let log = DurableState { proven: self.log.proven, ..DurableState::default() };
                 let mut recovery = std::mem::take(&mut self.recovery);
                 recovery.cluster.enter(*generation);

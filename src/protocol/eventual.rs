@@ -211,11 +211,11 @@ pub struct Eventual {
     /// The peers that have sent this node their full state since it joined or lost its state. It becomes `None` once
     /// enough peers have done so.
     newcomer: Option<BTreeSet<NodeId>>,
-    /// The number of state losses that the clock has not yet been advanced for. The clock advances when recovery
-    /// completes.
+    /// The number of state losses that the clock has not yet been advanced for. The clock advances once enough peers
+    /// have sent their full state.
     pending_leaps: u64,
-    /// A change of this number makes peers restart the state transfers that they are receiving from this node. The
-    /// number is raised when a tombstone is collected early, and when the members change.
+    /// A change of this number makes peers restart the repairs that they are receiving from this node. It is raised
+    /// whenever such a peer could miss a delete, for example when a tombstone is collected early or the members change.
     era: u64,
     /// The stable version vector and the number of remaining tombstones at the last collection.
     last_collection: (VectorClock, usize),

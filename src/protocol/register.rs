@@ -349,8 +349,9 @@ impl Register {
         timestamp.counter <= MAX_COUNTER && timestamp.counter.saturating_sub(mine) <= MAX_LEAP
     }
 
-    /// Whether a value with this name fits within the limits, multiplied by `times`. Values from other nodes get a
-    /// higher factor, so that a write that its coordinator has accepted does not fail on a replica.
+    /// Whether a value with this name fits within the limits. The limits on the number and total size of registers are
+    /// multiplied by `times`. Values from other nodes get a higher factor, so that a write that its coordinator has
+    /// accepted does not fail on a replica.
     fn has_capacity(&self, name: &str, value: &Value, times: usize) -> bool {
         let fits = name.len() <= MAX_NAME_BYTES && value.as_str().len() <= MAX_VALUE_BYTES;
         let bytes = self.bytes + name.len() + value.as_str().len();

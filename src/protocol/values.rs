@@ -66,8 +66,8 @@ pub fn shown_value(value: &Value) -> String {
     }
 }
 
-/// Like [`shown`], but values of different types never look alike; for traces and streams. Bytes and dates are tagged,
-/// and a string is in double quotes if it could be mistaken for another value: `5`, `"5"`, `red`, `base64(aGk=)`.
+/// Like [`shown`], but a string cannot be mistaken for a value of another type; for traces and streams. Bytes and dates
+/// are tagged, and an ambiguous string is in double quotes: `5`, `"5"`, `red`, `base64(aGk=)`.
 #[doc(hidden)]
 #[must_use]
 pub fn unambiguous(value: &types::Value) -> String {

@@ -389,8 +389,8 @@ pub(crate) mod signed {
 /// Generates a module for a struct whose only member has this name.
 macro_rules! alone {
     ($($name:ident),+) => {
-        /// For `#[serde(with = …)]`: sends a variant as a struct with one member. The member has the same name as this
-        /// module.
+        /// For `#[serde(with = …)]`: each submodule sends a variant as a struct with one member, which has the
+        /// submodule's name.
         pub(crate) mod alone {
             $(pub(crate) mod $name {
                 use serde::{Deserialize, Deserializer, Serialize, Serializer};

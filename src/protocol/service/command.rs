@@ -47,8 +47,7 @@ pub const V7: u8 = 7;
 pub const V6: u8 = 6;
 /// The first version.
 const FIRST: u8 = 1;
-/// The lowest version that [`raise`] may write into a command. From this version on, a command may have a higher
-/// version than its action needs.
+/// From this version on, a command may have a higher version than its action needs, as it does after [`raise`].
 const RAISED: u8 = 5;
 
 /// The length of the fixed header, which holds the version and the log time.

@@ -104,6 +104,7 @@ pub(crate) struct World<S: Subject> {
     pub(crate) crashes: u8,
     /// The nodes that may lose their disk.
     pub(crate) wipeable: Vec<NodeId>,
+    /// Returns a node's state and disk after the given number of disk losses.
     pub(crate) lost: fn(NodeId, u8) -> (S, Durable),
     /// The total number of losses allowed.
     pub(crate) losses: u8,
@@ -126,7 +127,8 @@ pub(crate) struct World<S: Subject> {
     networks: Mutex<HashMap<u64, Arc<Network<S>>>>,
 }
 
-/// The cache key of a step: the hash of its input, and whether its `Save` completes immediately.
+/// The cause of a step: the hash of its input, and whether its `Save` completes immediately. Steps are cached by node
+/// state and cause.
 type Cause = (u64, bool);
 
 /// The maximum number of reachability properties.

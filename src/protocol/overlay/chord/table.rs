@@ -108,8 +108,8 @@ impl VirtualNode {
         self.at.plus(1 << exponent)
     }
 
-    /// The owners of the keys that directly follow this virtual node: the first `count` distinct successors that are
-    /// not in `silent`. If there are too few, this node is appended.
+    /// The owners of the keys that directly follow this virtual node: the first `count` distinct nodes of the successor
+    /// list that are not in `silent`. If there are too few, this node is appended.
     #[must_use]
     pub fn owners(&self, me: NodeId, count: usize, silent: &[NodeId]) -> Vec<Point> {
         let answers = |point: &Point| !silent.contains(&point.node);

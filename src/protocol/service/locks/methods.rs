@@ -184,8 +184,8 @@ impl Method for Renew {
         if token.is_some() {
             return Ok(renew);
         }
-        // Without a token, the state machine renews the owner's oldest grant, and all releases must agree on that. If
-        // the owner has several grants, the call is ambiguous, so it is refused here before it reaches the log.
+        // Without a token, the state machine renews the owner's oldest grant, as it does in every version. If the owner
+        // has several grants, the call is ambiguous, so it is refused here before it reaches the log.
         let (request, node_info) = (options.request.map(|request| caller_key(caller.name, &request)), *node_info);
         Ok(after_read(node_info, Ask::Read, deadline(options.deadline_ms)?, "nothing was written", move |strong| {
             let services = strong.services();

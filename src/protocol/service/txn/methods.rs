@@ -256,7 +256,7 @@ impl OperationRow {
     }
 }
 
-/// For access control, each comparison determines its own namespace (key or lock) and kind of access.
+/// For access control, each comparison counts as a read of the key or lock that it names.
 impl Concerns for Vec<CompareRow> {
     fn objects(&self, _: Space, _: Use) -> Vec<Object<'_>> {
         let keys = self.iter().flat_map(|row| &row.key).map(|key| (Space::Kv, key));
