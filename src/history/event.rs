@@ -80,7 +80,7 @@ impl Event {
     }
 }
 
-/// A client's operation, serialised under the name of its RPC method. Each variant's doc lists its possible
+/// A client's operation. Most are serialised under the name of their RPC method. Each variant's doc lists its possible
 /// [`Answer`]s.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "op")]

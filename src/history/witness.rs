@@ -114,8 +114,8 @@ fn prefix<'a>(operations: &'a [Operation], last: &Operation) -> Vec<Line<'a>> {
     begun.map(|operation| Line { operation, counts: operation.ended().position <= end }).collect()
 }
 
-/// Finds the operation whose result ends the shortest invalid prefix. If the budget runs out, returns the end of a
-/// longer invalid prefix.
+/// Finds the operation whose result ends the shortest invalid prefix. If the budget runs out, it may return the end of
+/// a longer invalid prefix.
 fn find_culprit<'a, M: Model>(
     model: &M,
     operations: &'a [Operation],

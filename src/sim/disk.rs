@@ -416,7 +416,7 @@ fn revert(durable: &mut Durable, old: &Durable, part: Part) {
             (durable.instances, durable.decided) = (old.instances.clone(), old.decided.clone());
             durable.cursors.clear();
         }
-        // Revert only the row that holds the epochs. Stale entries are a separate fault, which the hash chain detects.
+        // Revert only the row that holds the epochs, because the hash chain protects the entries.
         Part::Log => (durable.log.promised, durable.log.accepted) = (old.log.promised, old.log.accepted),
         part => durable.registered.put_back(&old.registered, part),
     }

@@ -164,8 +164,8 @@ impl Condvar {
     pub(crate) fn wait_for<T>(&self, guard: &mut MutexGuard<'_, T>, timeout: Duration) -> WaitTimeoutResult {
         let is_late = shuttle::rand::thread_rng().gen_ratio(1, 4);
         if is_late || timeout <= SHORT {
-            // The wait returns without a notification. The caller sees either a timeout or a spurious wake-up, after
-            // which it waits again.
+            // The wait returns without a notification. If `is_late`, the caller sees a timeout. Otherwise it sees a
+            // spurious wake-up, checks its condition and waits again.
             MutexGuard::unlocked(guard, thread::yield_now);
         } else {
             let held = guard.1.take().unwrap();

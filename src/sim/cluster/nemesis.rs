@@ -136,8 +136,8 @@ impl World {
         }
     }
 
-    /// Injects follow-up faults that all seeds use: failing the write that completes a repair, or making a
-    /// just-repaired node the leader. Many bugs in a rewritten log show only in these cases.
+    /// Injects follow-up faults that all seeds use: failing the write that completes a repair, or making a node the
+    /// leader just after its log was truncated or it was readmitted. Many bugs in a rewritten log show only then.
     fn inject_follow_up_faults(&mut self, at: usize, state: Sometimes) {
         let is_restoring = matches!(state, Sometimes::RecoveryAnswered | Sometimes::Repairing | Sometimes::Fetching);
         if is_restoring && self.dice.per_thousand(self.faults.failed_writes) {

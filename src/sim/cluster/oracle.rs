@@ -277,8 +277,8 @@ impl World {
     pub(super) fn observe_crash(&mut self, at: usize) {
         let view = &mut self.oracle.nodes[at].view;
         (view.leads, view.campaigns, view.is_fetching) = (None, None, false);
-        // The node's last turn was not observed. It may have learned of the latest commit then, and reported its older
-        // entries as lost.
+        // The node's last turn may not have been observed. It may have learned of the latest commit then, and reported
+        // its older entries as lost.
         self.oracle.calls.supersede(node_id(at), self.oracle.final_position().epoch);
         self.cover_abstract_state();
     }

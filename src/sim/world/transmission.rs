@@ -101,7 +101,7 @@ impl World {
         if let Some(mut fault_rng) = self.fault_rates.strikes(Fault::Delay) {
             self.tally.count(Fault::Delay);
             if fault_rng.is_one_of(40) {
-                // Sometimes delay a message until after all timeouts.
+                // Sometimes use a much longer delay, so that the message may arrive when no node waits for it any more.
                 return time + fault_rng.within(1..=600);
             }
             late = fault_rng.within(1..=self.delay);

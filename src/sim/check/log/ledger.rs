@@ -445,7 +445,7 @@ impl Ledger {
 
     /// Records that a node has stored the initial log of an epoch. If it is the epoch's leader, the epoch begins.
     fn on_initial_log(&mut self, node: NodeId, stored_log: &StoredLog, epoch: Ballot) -> Verdict {
-        // The initial log must contain the entries chosen in earlier epochs, but not those chosen in later ones.
+        // The initial log must contain the entries chosen in earlier epochs. It may lack those chosen in later ones.
         let chosen = self.chosen_in(|earlier| earlier < epoch);
         let members = self.in_force(stored_log).clone();
         let joint_with = stored_log

@@ -175,8 +175,8 @@ impl Replicas {
         })
     }
 
-    /// All memberships that these nodes may use in a generation: the chosen membership, and any membership in their
-    /// logs that is not chosen yet.
+    /// All memberships that these nodes may use in a generation: the chosen membership, the old members while it is
+    /// joint, and the last membership in each node's log if that is not chosen yet.
     pub(super) fn memberships(&self, generation: u64, nodes: &[NodeId]) -> Vec<&Members> {
         let ledger = self.ledgers.get(&generation);
         let chosen = ledger.map_or(0, Ledger::chosen);

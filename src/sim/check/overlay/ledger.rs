@@ -228,8 +228,8 @@ impl Ledger {
         }
     }
 
-    /// Checks an outgoing message. `held` is the sender's durable state, or `None` if the sender has since lost that
-    /// state.
+    /// Checks an outgoing message. `held` is the sender's durable state, or `None` if its disk belongs to another
+    /// generation by now.
     pub(super) fn on_send(&mut self, who: NodeIdentity, message: &Message, held: Option<&DurableState>) -> Verdict {
         if let Message::Dht(chord::Message::Copies { items, .. }) = message {
             items.iter().try_for_each(|Item { key, version }| {
