@@ -287,8 +287,8 @@ impl Failover {
             self.failed_attempts += u64::from(verdict != Verdict::Final);
             match verdict {
                 Verdict::OtherCluster => foreign = Some(attempt),
-                // Only the local node can authenticate a Unix socket caller, so other nodes respond with 401. Report
-                // the local node's earlier rejection instead, which is more informative.
+                // Other nodes may be unable to authenticate a Unix socket caller, and then respond with 401. Report the
+                // local node's earlier rejection instead, which is more informative.
                 Verdict::Final if self.prefers_first && matches!(attempt.error, CallError::Status(401)) => {
                     return Err(match (refusal, foreign) {
                         (None, Some(foreign)) => Failure::Final(foreign),

@@ -231,8 +231,8 @@ impl ReplySender {
         }
     }
 
-    /// Calls `bytes` in a pool thread, and sends the result from that thread. If the client stops reading, the
-    /// connection takes over the unsent bytes.
+    /// Calls `bytes` in a pool thread, and sends the result from that thread. If the client stops reading or sending
+    /// takes too long, the connection takes over the unsent bytes.
     fn send_from_pool(self: Arc<Self>, bytes: impl FnOnce(&Self) -> Vec<u8> + Send + 'static) {
         let poller = Arc::clone(&self.poller);
         poller.spawn_blocking(move || {

@@ -14,7 +14,8 @@ use rustix::io::retry_on_intr;
 /// How long a thread waits for the next request on a busy connection before parking the connection. A request within
 /// this time wakes the thread directly instead of going through the poller.
 pub(super) const INLINE_WAIT: Duration = Duration::from_millis(10);
-/// The maximum time that a pool thread spends sending one reply, even if the client keeps reading.
+/// How long a pool thread sends a deferred reply before it leaves the rest to the connection, even if the client keeps
+/// reading.
 const LONGEST_SEND: Duration = Duration::from_millis(100);
 
 /// Prepares a connected socket for the other functions of this module.

@@ -94,13 +94,13 @@ pub(super) struct Inspection {
 struct Expected {
     /// The digests that the tables should have.
     digests: Digests,
-    /// The end of the log according to the seal. Set only if the seal is up to date: it counts the same synced batches
-    /// as the database, or more log batches.
+    /// The end of the log according to the seal. Set if the seal counts the same synced batches as the database, or if
+    /// it is at least as new and has a matching digest.
     log_end: Option<(u64, u64)>,
     /// Set if no part of the state can be trusted; holds the reason.
     all_lost_reason: Option<String>,
     /// The number of synced log batches that the seal counts but the database lacks. They may have held a promise as
-    /// well as entries.
+    /// well as entries. It is 0 if the seal's digest matches, because then only entries can be missing.
     missing_log_batches: u64,
     is_row_wrong: bool,
 }
@@ -113,7 +113,7 @@ impl Expected {
         };
         let state = line.and_then(|line| line.state.filter(|state| newer(line, state.noted)));
         // After an unsynced batch the seal's digest is out of date. Its end of the log is still valid, because only
-        // synced batches change the log.
+        // synced batches move that end.
         let has_same_batches = |line: &&SealRecord| row.is_some_and(|row| (line.log, line.single) == (log, row.single));
         let mut expected = Self {
             digests: row.map_or(*found, |row| row.digests),

@@ -70,8 +70,9 @@ impl Opening {
             // Fails early, so that a read-only file is not mistaken for a corrupt one.
             File::options().write(true).open(&file).map_err(io_error(&file))?;
         }
-        // Read the files once to warm the page cache, which is much faster than SQLite's page-by-page reads. This must
-        // happen before the connection is opened, because closing a file releases SQLite's locks on that file.
+        // Read the files once to warm the operating system's cache, which is much faster than SQLite's page-by-page
+        // reads. This must happen before the connection is opened, because closing a file releases SQLite's locks on
+        // that file.
         _ = read_all_files(dir);
         let (mut notes, mut was_old, mut is_new, mut is_readable) = (Vec::new(), false, false, false);
         for _ in 0..ATTEMPTS {

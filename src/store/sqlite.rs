@@ -233,7 +233,7 @@ impl Sqlite {
     fn commit(&mut self, records: &[Record], at: &str, sync: bool, state: &[u8]) -> rusqlite::Result<()> {
         let compacted = records.iter().rev().find_map(|record| match record {
             Record::Log(Compact { through, .. }) => Some(Some(*through)),
-            // These records replace the whole log, so the pending deletion of compacted rows is cancelled.
+            // These records replace log rows, so the pending deletion of compacted rows is cancelled.
             Record::Log(log::state::Record::Install { .. } | log::state::Record::Restore { .. })
             | Record::Generation { .. } => Some(None),
             _ => None,

@@ -110,7 +110,7 @@ impl Catalog {
         self.filter.get(word).is_some_and(|word| shifts.iter().all(|shift| word >> shift & SATURATED != 0))
     }
 
-    /// The summary of the longest archive prefix that ends at or before this row number.
+    /// The latest prefix summary in this catalog that ends at or before this row number. Only some prefixes have one.
     pub(super) fn summary_before(&self, number: u64) -> Summary {
         if self.summary.last <= number {
             return self.summary;

@@ -87,7 +87,7 @@ pub fn restore_nodes(path: &Path, nodes: &[(NodeId, PathBuf)], random: u64) -> R
     restore_with(path, nodes, &RestoreOptions::default(), random).map(|restored| (restored.generation, restored.head))
 }
 
-/// Builds the first snapshot of a new cluster from the old cluster's state. `time` is when that state was backed up.
+/// Builds the first snapshot of a new cluster from the state that the old cluster had at `time`.
 pub(crate) fn first_snapshot(mut state: Services, time: Timestamp, highest: Option<u64>) -> Result<Snapshot, String> {
     let (known, most, now) = (state.highest_number(), Services::MAX_FIRST_NUMBER - 1, crate::timestamp());
     let since = |time| u64::try_from(now.duration_since(time).as_millis()).unwrap_or(0);

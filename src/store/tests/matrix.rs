@@ -56,8 +56,8 @@ impl Tally {
     }
 }
 
-/// The control case. Without it, a cluster that refused every call would pass the other tests, since it never gives a
-/// wrong result.
+/// The control case. It shows that an intact cluster serves calls, because a cluster that refused every call would also
+/// give no wrong result.
 #[test]
 fn cluster_with_intact_directories_serves_all_reads_and_writes() {
     for fixture in [ClusterFixture::new(), ClusterFixture::archiving()] {

@@ -139,8 +139,8 @@ fn rows(connection: &Connection, table: &str) -> String {
     iter::from_fn(next).collect()
 }
 
-/// Dumps a directory as text: the seal, followed by the database as SQL statements. Also returns the names of the empty
-/// tables.
+/// Dumps a directory as text: the seal, the state file, and then the database as SQL statements. Also returns the names
+/// of the empty tables.
 fn dump(dir: &Path) -> (String, Vec<String>) {
     let connection = Connection::open(dir.join("node.db")).unwrap();
     let seal = fs::read_to_string(dir.join("seal")).unwrap();
