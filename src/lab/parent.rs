@@ -26,7 +26,7 @@ pub struct Request {
 pub struct Parent(Mutex<BufReader<UnixStream>>);
 
 impl Parent {
-    /// Connects to the parent process, which runs [`serve`] at the other end of this socket.
+    /// Wraps a socket that is connected to the parent process, which runs [`serve`] at the other end.
     #[must_use]
     pub fn new(socket: UnixStream) -> Self {
         Self(Mutex::new(BufReader::new(socket)))

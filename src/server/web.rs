@@ -175,8 +175,8 @@ impl http::Service for LocalWeb {
 }
 
 impl Web {
-    /// Whether the request is addressed to another node of this cluster; see [`node_id`]. Returns `false` for a request
-    /// to another cluster, because that request gets a different fault, which names both clusters.
+    /// Whether the request is addressed to another node of this cluster; see [`node_id`]. Returns `false` for a POST to
+    /// another cluster, because that request gets a different fault, which names both clusters.
     fn is_for_another_node(&self, request: &Request<'_>) -> bool {
         let Some(node) = request.headers.value(node_id::HEADER) else { return false };
         let (handle, cluster) = (&self.nodes.handle, request.headers.value(cluster_id::HEADER));

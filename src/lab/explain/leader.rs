@@ -68,8 +68,8 @@ pub fn tell(trace: &Trace) -> Option<Vec<String>> {
     let (&end, later) = elections.split_first()?;
     let (leader, epoch) = (events[end].node?, events[end].about.ballot.clone()?);
     let start = events[..end].iter().rposition(|event| event.is(Kind::Tell, "Coordinates")).map_or(0, |at| at + 1);
-    // The trace may lack the events of a crashed leader, so `start` can lie before the election that this leader won.
-    // The followers' events identify the previous epoch instead.
+    // The trace may lack the events of a crashed leader, so `start` can lie before the election that the crashed leader
+    // won. The followers' events identify the previous epoch instead.
     let follows = |event: &Event| event.is(Kind::Tell, "Follows").then(|| event.ballot()).flatten();
     let previous = events[start..end].iter().filter_map(follows).max();
     let is_lost = |event: &Event| {

@@ -29,8 +29,8 @@ fn instance_events(events: &[Event]) -> Vec<&Event> {
     selected
 }
 
-/// Selects the events to draw. A client has no lane, so no arrow can show a response to it. A response that saved no
-/// record is therefore drawn as a local event.
+/// Selects the events to draw. A client has no lane, so no arrow can show a response to it. A response that no drawn
+/// disk record reflects (a Reject, or a Promise for the node's own ballot) is therefore drawn as a local event.
 pub(super) fn select(events: &[Event]) -> Vec<Event> {
     let to_drawable = |event: &Event| {
         let is_own = event.ballot().map(|(_, node)| node) == event.node;

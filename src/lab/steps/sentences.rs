@@ -140,8 +140,8 @@ impl Context<'_> {
         }
     }
 
-    /// A sentence noting that the proposer has not accepted its own ballot yet; empty if it has. The note is needed
-    /// because a gate can hold a proposer's Accept to itself, and no arrow shows that message.
+    /// For a held Accept, a sentence noting that the proposer has not accepted its own ballot yet; otherwise empty. The
+    /// note is needed because a gate can hold a proposer's Accept to itself, and no arrow shows that message.
     fn own_vote_note(&self) -> String {
         let waiting = self
             .ballot

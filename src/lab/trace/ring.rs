@@ -166,7 +166,7 @@ impl Ring {
         // start from the oldest event.
         let since = if since > inner.next { 0 } else { since };
         let from = since.max(first);
-        // The ring never stores more events than it has numbered, so the subtraction cannot underflow.
+        // `from` is at least `first`, so the subtraction cannot underflow.
         let skipped = usize::try_from(from - first).unwrap_or(usize::MAX);
         let entries = inner.entries.starting_at(skipped).take(limit);
         let rows: Vec<Row> = (from..).zip(entries).map(|(seq, entry)| Row::of(seq, entry)).collect();

@@ -108,8 +108,8 @@ fn undecided_verdict(cluster: &Cluster) -> Verdict {
     Verdict { outcome, what: what.to_owned(), why: why.join(" ") }
 }
 
-/// The values that a node might have to adopt in a new ballot. Each majority that the node can reach contributes the
-/// value of its highest accepted ballot.
+/// The values that a node might propose in a new ballot. Each majority that the node can reach contributes the value of
+/// its highest accepted ballot, or the node's own value if that majority has accepted nothing.
 fn next_values(cluster: &Cluster, reach: &Reach) -> Vec<String> {
     let voters = reach.voters.iter().filter_map(|node| cluster.up.get(node));
     let mut accepted: Vec<_> = voters.map(|node| node.acceptor.accepted.as_ref()).collect();

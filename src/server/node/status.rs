@@ -87,8 +87,8 @@ pub struct RecoveryStatus {
     /// Whether all of the node's promises and votes are intact. If not, it does not vote in the protocols whose state
     /// it may have lost.
     pub whole: bool,
-    /// The parts of its state that the node may have lost. Each row lists the members that must respond before that
-    /// part is recovered.
+    /// The parts of its state that the node may have lost. Each row lists the members that have not responded yet, and
+    /// how many responses the node needs to recover that part.
     pub forgotten: Vec<ForgottenRow>,
     /// The corrupt log entries, which another node must supply.
     pub gaps: Vec<GapRow>,

@@ -27,7 +27,8 @@ const SLICE: Duration = Duration::from_millis(5);
 pub(super) struct Watches {
     next_id: u64,
     waiting: BTreeMap<u64, Waiting>,
-    /// The periodic rechecks, as pairs of the tick at which the recheck is due and the call's ID.
+    /// Each call's next unconditional check (a periodic recheck or its deadline), as a pair of the tick and the call's
+    /// ID.
     due: BTreeSet<(u64, u64)>,
     topics: Topics,
     /// The calls to be checked, in order.

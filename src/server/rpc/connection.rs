@@ -85,7 +85,8 @@ struct State {
     is_retry: bool,
     closed: bool,
     stream: Option<Arc<Stream>>,
-    /// The HTTP request line and headers, which are the same for every request on this stream.
+    /// The start of every request on this stream: the HTTP request line and the headers, up to the value of
+    /// `Content-Length`.
     head: String,
     in_flight: Option<InFlightRequest>,
 }

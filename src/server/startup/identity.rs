@@ -27,8 +27,8 @@ pub(super) struct Start<'a> {
     pub(super) was_empty: bool,
 }
 
-/// Refuses the first start from a restored directory if the contacts in the start options differ from the restored
-/// members. Such a mismatch usually means that each node was mistakenly restored as a separate cluster.
+/// Refuses the first start from a restored directory if the start options list a contact that is not among the restored
+/// members. This usually means that each node was mistakenly restored as a separate cluster.
 pub(super) fn check_restored(dir: &Path, durable: &Durable, contacts: &Membership) -> Result<(), NodeError> {
     let recovery = &durable.recovery;
     let is_restored = recovery.life.start == 0 && recovery.is_founded && recovery.damages.is_empty();

@@ -138,7 +138,8 @@ impl Panel {
 }
 
 /// Renders a panel with its heading, if this node offers the panel and the user may see it. On the stage page, adds a
-/// container that shows the panel at the selected replay step. That container hides the elements of class `current`.
+/// container that shows the panel at the selected replay step. While that container has content, the live panel's
+/// elements of class `current` are hidden.
 pub(super) fn section(panel: Panel, view: &View, context: &Context<'_>, selection: Option<&Selection<'_>>) -> Markup {
     let exists = match panel {
         Panel::Eventual => view.eventual.is_some(),

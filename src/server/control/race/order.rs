@@ -19,7 +19,8 @@ use synod_protocol::types::Instance;
 struct SortKey {
     broadcast: usize,
     part: Part,
-    /// The index of the recorded event that caused this event: a call to a proposer, or the release of a message.
+    /// The index of the recorded event that caused this event: a call to a proposer, the release of a message, or a
+    /// node's message to itself.
     cause: usize,
 }
 

@@ -63,7 +63,7 @@ fn verdict(step: &Step) -> Markup {
     }
 }
 
-/// Shows, for each ballot, which nodes have promised it and which nodes have accepted it.
+/// Shows, for each ballot, the nodes whose latest promise it is, and the nodes that accepted it last.
 fn votes(step: &Step) -> Markup {
     let ballots = step.nodes.iter().flat_map(|cells| [&cells.promised, &cells.accepted_ballot]).flatten();
     let ballots: BTreeSet<(usize, &String)> = ballots.map(|number| (number.len(), number)).collect();

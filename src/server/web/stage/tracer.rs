@@ -170,8 +170,8 @@ impl Tracer {
         Ok(Fetched { next, uptime_us, origin_us, process_id, generation, rows })
     }
 
-    /// Adds a crash event for a node that has stopped responding, because a crashed node cannot record one. The event
-    /// is placed just after the node's last known activity.
+    /// Adds a crash event for a node that refuses connections, because a crashed node cannot record one. The event is
+    /// placed just after the node's last known activity.
     fn record_crash(&mut self, node: NodeId, generation: Generation) {
         let rows = self.traces.values().flat_map(|trace| trace.rows.values().flatten());
         let received = rows.filter(|row| row.kind == Kind::Receive && row.peer == Some(node.number()));
