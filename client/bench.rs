@@ -69,8 +69,8 @@ fn load(args: &LoadArgs, interrupted: &AtomicBool) -> Result<Status, Failure> {
             args.batch, args.value_bytes
         )));
     }
-    // Ignore the default context: a benchmark never removes the data that it writes, so the user must name the cluster
-    // explicitly.
+    // Ignore the default context: a benchmark never removes the data that it writes, so it uses an existing cluster
+    // only if the user names one.
     let connection = Connection::find(&args.connection, false)?;
     if args.node_down && args.own.nodes < 3 {
         return Err(Failure::Usage("--node-down needs at least three nodes".to_owned()));

@@ -53,8 +53,7 @@ pub(crate) fn write_completions(mut program: Command, shell: Shell) -> Status {
     print(&text)
 }
 
-/// Writes fully generated text to stdout. If the generator wrote to stdout directly, a closed pipe could kill the
-/// program halfway through the text.
+/// Writes fully generated text to stdout. A closed pipe is not an error.
 fn print(text: &[u8]) -> Status {
     output::print(&String::from_utf8_lossy(text), "")
 }

@@ -70,7 +70,7 @@ impl<'a> Client<'a> {
                 Ok(verdict) => {
                     self.measured.count(Verdict { done: 0, ..verdict }, None);
                     self.work.maintenance_done()?;
-                    // Set the requests' target address again, because the maintenance call may have replaced the
+                    // Set the requests' target address again, because `maintenance_done` may have replaced the
                     // requests.
                     self.caller.readdress(self.work.requests());
                 }

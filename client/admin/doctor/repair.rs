@@ -135,7 +135,7 @@ fn diverged_nodes<'a>(observation: &'a Observation, members: &[&Process]) -> Vec
         2 * against.len() > observation.nodes.len()
     };
     let outvoted: Vec<&Process> = observation.own().filter(is_outvoted).collect();
-    // If every node disagrees with all others, spare one node, so that a copy of the data survives.
+    // If every node disagrees with a majority, spare one node, so that a copy of the data survives.
     let spared = usize::from(outvoted.len() >= observation.nodes.len());
     outvoted.into_iter().skip(spared).collect()
 }

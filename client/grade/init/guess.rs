@@ -13,7 +13,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// The prefix of the synthetic fault for a response that is not XML-RPC.
 const NO_XML_RPC: &str = "HTTP status";
 
-/// The lab file keys that name a method. Each key has a list of common method names, the most likely first.
+/// The lab file keys that name a method. Each key has a list of words that such a method's name usually contains, the
+/// most likely first.
 const WORDS: [(&str, &[&str]); 7] = [
     ("prepare", &["prepare", "phase1", "promise"]),
     ("accept", &["accept", "phase2"]),

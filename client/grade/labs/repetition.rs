@@ -11,7 +11,7 @@ use super::script::{Plan, Script};
 use crate::results::{Failure, Verdict};
 use crate::servers::{Stop, Submission};
 
-/// The maximum number of reruns used to decide whether a failure is intermittent or does not recur.
+/// The maximum number of runs, including the first, used to decide whether a failure is intermittent or does not recur.
 const MAX_RUNS: usize = 12;
 /// The number of failed start-ups, with no successful one, after which the grader gives up.
 const MAX_FAILED_STARTS: usize = 4;

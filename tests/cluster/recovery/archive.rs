@@ -253,7 +253,7 @@ fn contending_proposers_agree_throughout_a_rolling_upgrade() {
 }
 
 #[test]
-fn learners_and_removed_nodes_never_report_a_chosen_value_as_undecided() {
+fn learners_and_removed_nodes_refuse_to_report_an_instance_as_undecided() {
     let mut cluster = Cluster::bootstrap(4, &[1, 2, 3]);
     cluster.put(1, "k", "v");
     cluster.start(&[4], &[1, 2, 3], &["--join"]);

@@ -171,8 +171,8 @@ const UNLISTED: [(Space, &str, &str); 4] = [
     (Space::Flood, "flood.set", "flood.get"),
     (Space::Index, "index.set", "index.get"),
 ];
-/// The JSON members whose numbers are user data. All other numbers are log positions, times and ports, which differ
-/// between clusters.
+/// The JSON members whose numbers are the same in every cluster. All other numbers are log positions, times and ports,
+/// which differ between clusters.
 const DATA: [&str; 9] = ["code", "deleted", "count", "value", "version", "items", "posts", "deliveries", "position"];
 
 struct Line {

@@ -170,7 +170,7 @@ fn single(lab: &Paxos) -> Schedules {
 
 fn kinds(lab: &Paxos) -> Schedules {
     // Each language writes dates and arrays to a file in its own format. So if the chosen value is read from a file,
-    // check only the calls.
+    // only the calls show the value, and the schedule does not wait for every server to learn it.
     let check = if matches!(lab.dialect.read, dialect::Read::Method(_)) { Learn } else { Read };
     let (b, between, _) = race(lab);
     let both = |kind: &dialect::ValueKind| {
@@ -308,8 +308,8 @@ fn counts_once(lab: &Paxos) -> Schedules {
 fn unique_ballots(lab: &Paxos) -> Schedules {
     let all = (1..=lab.count).fold(ScheduleBuilder::new(lab), |script, node| script.propose(node).lose(node, Prepare));
     let restarted = ScheduleBuilder::new(lab).propose(A).lose(A, Prepare).then([Restart(A)]).propose(A);
-    // The proposer with the lower ballot must raise it above the other proposer's ballot. One schedule lets the
-    // proposer promise the other ballot first; the second schedule does not.
+    // The proposer with the lower ballot must raise it above the other proposer's ballot. In the first two schedules
+    // the proposer has promised the other ballot; in the next two it has not.
     let outbid = |to: Vec<usize>| {
         [(A, lab.count), (lab.count, A)].map(|(first, second)| {
             ScheduleBuilder::new(lab).propose(first).send(first, Prepare, &to, Delivered).propose(second).end()

@@ -37,8 +37,8 @@ pub(super) struct Findings {
 }
 
 impl Findings {
-    /// Repeats the single-fault experiments for a larger cluster, because the servers may wrongly require more votes
-    /// than a majority.
+    /// Lets the single-fault experiments run again for a larger cluster, unless they have already found a defect. The
+    /// servers may wrongly require more votes than a majority.
     pub(super) fn recheck_faults(&mut self) {
         self.has_tried_single_faults = self.after_failed_call.is_some();
     }
