@@ -4,6 +4,7 @@
 //!
 //! Every public path of late 0.1.0 and of 0.2.0 still resolves. `guide::upgrading` defines the two builds of 0.1.0.
 //! All paths below are relative to `synod::`. In 0.3.0, `protocol::paxos::Options::thrifty` has no effect.
+//! Some protocol methods have new names in 0.3.0, such as `durable` for `memory`; `src/protocol/compat.rs` lists them.
 //!
 //! **0.2.0 added fields to public structs**, which breaks complete struct literals and patterns. That affects every
 //! program that embeds a node, because 0.1.0 had no constructor for `Settings`.

@@ -251,7 +251,7 @@ impl Lab {
         line.filter(|typed| !typed.eq_ignore_ascii_case("q"))
     }
 
-    /// Asks for confirmation, and returns whether the user withholds it. Without a terminal, nothing is asked.
+    /// Prompts for confirmation, and returns whether the user refuses. Without a terminal there is no prompt.
     pub(super) fn declines(&mut self, question: &str) -> bool {
         let is_interactive = self.can_prompt() && io::stdin().is_terminal() && io::stdout().is_terminal();
         let is_yes = |answer: String| ["y", "yes"].contains(&answer.to_lowercase().as_str());

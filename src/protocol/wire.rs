@@ -317,7 +317,7 @@ impl<'de, D: Deserializer<'de>> VariantAccess<'de> for Members<D> {
     type Error = D::Error;
 
     fn unit_variant(self) -> Result<(), D::Error> {
-        self.0.deserialize_map(NoMembers)
+        self.0.deserialize_map(IgnoredFields)
     }
 
     fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value, D::Error> {
@@ -334,9 +334,9 @@ impl<'de, D: Deserializer<'de>> VariantAccess<'de> for Members<D> {
 }
 
 /// Accepts a struct and ignores its fields.
-struct NoMembers;
+struct IgnoredFields;
 
-impl<'de> Visitor<'de> for NoMembers {
+impl<'de> Visitor<'de> for IgnoredFields {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

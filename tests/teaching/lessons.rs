@@ -28,7 +28,7 @@ fn outcome_of(name: &str) -> Outcome {
 }
 
 #[test]
-fn a_real_race_reports_every_run_and_the_last_can_be_explained() {
+fn race_command_reports_every_run_and_explain_describes_the_last() {
     let mut nodes = Nodes::lab(5);
     let race = format!("race {} {} red blue", nodes.ports.at(0), nodes.ports.at(1));
     let ran = Shell::connect(nodes.ports.first()).with(["--output", "json"]).commands([format!("{race} --times 12")]);

@@ -234,7 +234,7 @@ pub struct PeerState {
 }
 
 impl PeerState {
-    /// Whether the node itself has sent a message. A node known only through its peers has an incarnation, but start 0.
+    /// Whether this peer has sent a message directly. If only other nodes have reported it, its boot ID has `start == 0`.
     #[must_use]
     pub const fn is_first_hand(&self) -> bool {
         self.life.start > 0

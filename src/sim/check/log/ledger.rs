@@ -622,7 +622,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn node_may_report_its_replaced_log_but_not_vote_with_it() {
+    fn old_log_length_may_appear_in_reports_but_not_in_votes() {
         let node = NodeId::new(1).unwrap();
         let epoch = Ballot { round: 1, node };
         let mut stored_log = StoredLog { accepted: Some(epoch), hashes: vec![7, 8], ..StoredLog::empty(false) };
