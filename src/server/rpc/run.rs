@@ -75,14 +75,14 @@ pub(super) enum Started {
 
 /// The handle on which a thread waits for a result.
 pub(super) struct Waiter {
-    answer: Receiver<WaiterMessage>,
+    answer: Receiver<Wakeup>,
     /// The callback that cancels the call if the client disconnects. `None` if the waiting thread does not watch for
     /// disconnects.
     on_disconnect: Option<Arc<Mutex<Option<OnDisconnect>>>>,
 }
 
 /// A message to a [`Waiter`].
-enum WaiterMessage {
+enum Wakeup {
     Answer(Outcome),
     /// The waiting thread must compute the result itself with this blocking function.
     Run(Box<dyn FnOnce() -> Outcome + Send>),
@@ -141,7 +141,7 @@ impl CallTimer {
 
 enum Destination {
     Connection(DeferredReply, I8),
-    Thread(Sender<WaiterMessage>, Option<Arc<Mutex<Option<OnDisconnect>>>>),
+    Thread(Sender<Wakeup>, Option<Arc<Mutex<Option<OnDisconnect>>>>),
     /// The result is discarded.
     NoCaller,
 }
@@ -221,7 +221,7 @@ impl Recipient {
                 }
             }
             // The waiting thread may have given up.
-            Some(Destination::Thread(waiter, _)) => _ = waiter.send(WaiterMessage::Answer(answer)),
+            Some(Destination::Thread(waiter, _)) => _ = waiter.send(Wakeup::Answer(answer)),
             Some(Destination::NoCaller) | None => {}
         }
         // Report a slow call last, because the diagnostic log may be slow.
@@ -430,7 +430,7 @@ fn execute(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipient)
                         None => answer,
                     }
                 };
-                _ = waiter.send(WaiterMessage::Run(Box::new(run)));
+                _ = waiter.send(Wakeup::Run(Box::new(run)));
             }
             other => {
                 to.caller = other;
@@ -476,8 +476,8 @@ impl Waiter {
             },
         };
         match sent {
-            WaiterMessage::Answer(answer) => answer,
-            WaiterMessage::Run(run) => run(),
+            Wakeup::Answer(answer) => answer,
+            Wakeup::Run(run) => run(),
         }
     }
 }
@@ -489,10 +489,10 @@ fn cancel(on_disconnect: &Mutex<Option<OnDisconnect>>, handle: &Arc<Handle>) {
 }
 
 fn wait_or_cancel(
-    answer: &Receiver<WaiterMessage>,
+    answer: &Receiver<Wakeup>,
     on_disconnect: &Mutex<Option<OnDisconnect>>,
     handle: &Arc<Handle>,
-) -> Result<WaiterMessage, Fault> {
+) -> Result<Wakeup, Fault> {
     loop {
         match answer.recv_timeout(DISCONNECT_POLL) {
             Ok(sent) => return Ok(sent),
