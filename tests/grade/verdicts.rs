@@ -246,6 +246,7 @@ fn a_failure_counts_only_if_it_recurs() {
 
 #[test]
 fn a_sample_of_the_generated_class_gets_correct_verdicts() {
-    let output = Command::new(format!("{FIXTURES}/generated")).args([SYNOD, "--sample"]).output().unwrap();
+    let output =
+        Command::new(synod_testkit::root().join("tests/grade/generated")).args([SYNOD, "--sample"]).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
 }
