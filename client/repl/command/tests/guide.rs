@@ -68,16 +68,20 @@ fn commands_typed_in_the_guide_parse() {
 #[test]
 fn commands_in_the_tables_of_the_guide_exist() {
     let mut checked = 0;
-    let mut is_about_commands = false;
+    let mut column = None;
     for line in documents().flat_map(str::lines) {
-        is_about_commands = line.starts_with("| command") || is_about_commands && line.starts_with('|');
-        let first_cell = line.strip_prefix("| `").and_then(|rest| rest.split(" | ").next());
-        let Some(cell) = first_cell.filter(|_| is_about_commands) else { continue };
-        for command in cell.split('`').step_by(2) {
+        let mut cells = line.strip_prefix("| ").into_iter().flat_map(|row| row.split(" | "));
+        if !line.starts_with('|') {
+            column = None;
+        } else if column.is_none() {
+            column = Some(cells.position(|heading| heading.starts_with("command")));
+        }
+        let Some(cell) = column.flatten().and_then(|column| cells.nth(column)) else { continue };
+        for command in cell.split('`').skip(1).step_by(2) {
             let name = command.split([' ', '\\']).next().unwrap();
             assert!(find(name).is_some(), "{line}");
             checked += 1;
         }
     }
-    assert!(checked > 5, "{checked}");
+    assert!(checked > 40, "{checked}");
 }
