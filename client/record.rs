@@ -66,9 +66,13 @@ fn races() -> String {
     format!("| command | case | result |\n|---|---|---|\n{}", COMMANDS.iter().filter_map(row).collect::<String>())
 }
 
+/// One table of findings for each severity.
 fn findings() -> String {
-    let rows = RULES.iter().map(|rule| format!("| `{}` | {} | {} |\n", rule.name, rule.severity, rule.meaning));
-    format!("| finding | severity | condition |\n|---|---|---|\n{}", rows.collect::<String>())
+    let tables = RULES.chunk_by(|a, b| a.severity == b.severity).map(|rules| {
+        let rows: String = rules.iter().map(|rule| format!("| `{}` | {} |\n", rule.name, rule.meaning)).collect();
+        format!("| {} | condition |\n|---|---|\n{rows}", rules[0].severity)
+    });
+    tables.collect::<Vec<_>>().join("\n")
 }
 
 fn exit_codes() -> String {

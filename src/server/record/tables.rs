@@ -21,9 +21,9 @@ use crate::rpc::methods::{METHODS, Method};
 
 #[test]
 fn doc_tables_match_the_definitions() {
-    golden_tables("src/", |path, _| match path {
+    golden_tables("src/", |path, wanted| match path {
         "src/server/guide.rs" => chapters(),
-        "src/server/rpc/methods.rs" => methods(),
+        "src/server/rpc/methods.rs" => methods(wanted == "lab"),
         "src/protocol/faults.rs" => faults(),
         "src/protocol/service/limits.rs" => limits(),
         "src/protocol/method/limits.rs" => parameter_limits(),
@@ -39,17 +39,18 @@ fn chapters() -> String {
     format!("| section | chapters |\n|---|---|\n{}", guide::sections().map(row).collect::<String>())
 }
 
-/// The table of all methods except peer messages, with the unprefixed ones first.
-fn methods() -> String {
-    let mut methods: Vec<_> = METHODS.iter().filter(|method| !method.help.starts_with("For nodes")).collect();
+/// The table of the methods that only lab nodes serve, or of the others, with the unprefixed ones first. It omits peer
+/// messages and the validation suite.
+fn methods(lab: bool) -> String {
+    let is_peer_message =
+        |method: &Method| ["For nodes", "For production nodes"].iter().any(|it| method.help.starts_with(it));
+    let is_listed = |method: &&Method| !is_peer_message(method) && !method.name.starts_with("validator1.");
+    let mut methods: Vec<_> = METHODS.iter().filter(is_listed).filter(|method| method.lab == lab).collect();
     methods.sort_by_key(|method| method.name.split_once('.').map(|(family, _)| family));
     let row = |method: &&Method| {
-        let whose = match (method.role, method.lab) {
-            (Role::Reader | Role::Client, false) => "",
-            (Role::Reader | Role::Client, true) => " Lab nodes only.",
-            (_, false) => " Administrators only.",
-            (_, true) => " Administrators and lab nodes only.",
-        };
+        let is_for_admins = !matches!(method.role, Role::Reader | Role::Client);
+        assert!(is_for_admins || !lab, "the guide states that the lab's methods need an administrator");
+        let whose = if is_for_admins && !lab { " Administrators only." } else { "" };
         format!("| `{}({})` | {}.{whose} |\n", method.name, method.usage, first_clause(method.help))
     };
     format!("| method | what it does |\n|---|---|\n{}", methods.iter().map(row).collect::<String>())

@@ -29,11 +29,12 @@ fn the_guides_race_explanations_match_the_recorded_races() {
     });
 }
 
-/// Returns the explanation of a race (for `B_wins`, with its steps), and asserts that it agrees with the steps and the
-/// lecture.
+/// Returns an excerpt of a race's explanation (for `B_wins`, after its steps), and asserts that the explanation agrees with
+/// the steps and the lecture.
 fn walk(case: Case) -> String {
     let (trace, picture, steps) = recorded(case);
-    let explanation = explain::paragraphs(&trace).unwrap().join("\n\n");
+    let paragraphs = explain::paragraphs(&trace).unwrap();
+    let explanation = paragraphs.join("\n\n");
     let choosing = steps.iter().find(|step| step.chosen.is_some()).unwrap();
     let ballot = trace.events[choosing.events[0]].about.ballot.as_ref().unwrap();
     let verdict = format!("'{}' is the value of 'default', chosen in {ballot}", choosing.chosen.as_ref().unwrap());
@@ -44,8 +45,16 @@ fn walk(case: Case) -> String {
     let order: Vec<u8> =
         of_ballot.flat_map(|step| step.lecture.clone()).filter(|number| seen.insert(*number)).collect();
     assert_eq!(order, [1, 2, 3, 4, 5, 6, 7], "{case:?}");
+    let shown = match case {
+        Case::AWins => 1..2,
+        // The table describes the two ballots, so only the conclusions follow it.
+        Case::BWins => 2..4,
+        Case::BBWins => 0..3,
+        _ => 0..2,
+    };
+    let excerpt = paragraphs[shown].join("\n\n");
     if case != Case::BWins {
-        return format!("{explanation}\n");
+        return format!("{excerpt}\n");
     }
 
     let mut table = "| picture | lecture | what happens, and why |\n|---|---|---|\n".to_owned();
@@ -55,7 +64,7 @@ fn walk(case: Case) -> String {
         let sentences = format!("{} {}", step.what, step.why);
         table.push_str(&format!("| {} | {lecture} | {} |\n", row.label, sentences.trim_end()));
     }
-    format!("{table}\n{explanation}\n")
+    format!("{table}\n{excerpt}\n")
 }
 
 #[test]
