@@ -68,7 +68,7 @@ fn try_run(args: &SimArgs, out: &mut impl Write) -> io::Result<Status> {
     }
     let steps = args.steps.unwrap_or_else(|| args.protocol.steps());
     let options = Options { protocol: args.protocol, nodes: args.nodes, steps, faults: args.faults };
-    let Range { start: first, end } = args.own_seeds();
+    let Range { start: first, end } = args.shard_seeds();
     let seeds = end - first;
     if args.shard.is_some() {
         writeln!(out, "This shard runs seeds {first} to {}.", end - 1)?;

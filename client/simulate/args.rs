@@ -60,7 +60,7 @@ pub(crate) struct SimArgs {
 
 impl SimArgs {
     /// The seeds that this process runs.
-    pub(crate) fn own_seeds(&self) -> Range<u64> {
+    pub(crate) fn shard_seeds(&self) -> Range<u64> {
         let (first, count) = self.all_seeds();
         let Shard { index, of } = self.shard.unwrap_or(Shard { index: 0, of: 1 });
         // Compute both ends with the same formula, so that each shard ends exactly where the next shard begins.
@@ -151,11 +151,11 @@ mod tests {
     use super::*;
     use crate::args::{Action, Args};
 
-    fn own_seeds(line: &str) -> Range<u64> {
+    fn shard_seeds(line: &str) -> Range<u64> {
         let args = Args::try_parse_from(format!("synod sim {line}").split_whitespace()).unwrap();
         let Some(Action::Sim(sim)) = args.action else { panic!("not sim: {line}") };
         check(&sim).unwrap();
-        sim.own_seeds()
+        sim.shard_seeds()
     }
 
     #[test]
@@ -165,7 +165,7 @@ mod tests {
         {
             let mut next = first;
             for index in 0..of {
-                let seeds = own_seeds(&format!("--seed {first} --seeds {count} --shard {index}/{of}"));
+                let seeds = shard_seeds(&format!("--seed {first} --seeds {count} --shard {index}/{of}"));
                 assert_eq!(seeds.start, next, "{index}/{of} of {count}");
                 let length = seeds.end - seeds.start;
                 assert!((count / of..=count.div_ceil(of)).contains(&length), "{index}/{of} of {count}: {length}");
@@ -178,7 +178,7 @@ mod tests {
     #[test]
     fn unsharded_run_covers_all_seeds() {
         for (line, seeds) in [("", 0..1000), ("--seed 5", 5..6), ("--seeds 3", 0..3), ("--seed 5 --seeds 3", 5..8)] {
-            assert_eq!(own_seeds(line), seeds, "{line}");
+            assert_eq!(shard_seeds(line), seeds, "{line}");
         }
     }
 }

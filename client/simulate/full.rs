@@ -17,7 +17,7 @@ use crate::interrupt;
 use crate::status::Status;
 
 pub(super) fn run(args: &SimArgs, out: &mut impl Write) -> io::Result<Status> {
-    let (seeds, since) = (args.own_seeds(), Instant::now());
+    let (seeds, since) = (args.shard_seeds(), Instant::now());
     let (count, options) = (seeds.end - seeds.start, Options { nodes: args.nodes, ..Options::default() });
     // On Ctrl-C, let the running seeds finish, so that they delete their files.
     let is_interrupted = interrupt::stop_flag()?;

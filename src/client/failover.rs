@@ -221,8 +221,8 @@ impl Failover {
     /// is cut off reports no changes.
     pub fn find_current_node(&mut self, keep_waiting: KeepWaiting<'_>) -> Result<(), Failure> {
         self.read::<_, IgnoredAny>(hedge::PROBE, |options| (options,), keep_waiting)?;
-        // The watch must poll the node that served this read. If that was not the node on the Unix socket, stop
-        // preferring the socket.
+        // The watch must poll the node that served this read. If that was not the first endpoint (`at` wraps
+        // around), stop preferring the Unix socket.
         self.prefers_first &= self.at.is_multiple_of(self.count());
         Ok(())
     }

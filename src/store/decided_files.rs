@@ -81,7 +81,7 @@ impl Case {
 pub struct Line {
     /// The instance, which names the file.
     pub instance: Instance,
-    /// The line.
+    /// The time and the chosen value, as text.
     pub text: String,
 }
 

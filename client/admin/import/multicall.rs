@@ -29,7 +29,7 @@ pub(super) fn call_all<P: Serialize>(caller: &mut Caller, calls: &[Call<P>]) -> 
     if calls.is_empty() { Ok(Vec::new()) } else { Ok(caller.ask("system.multicall", &(calls,))?.answer) }
 }
 
-/// Splits rows that have a key each into batches for [`call_all`].
+/// Splits rows, one per key, into batches for [`call_all`].
 pub(super) fn key_batches<T>(rows: impl Iterator<Item = T>, key: fn(&T) -> &Key) -> impl Iterator<Item = Vec<T>> {
     batches(rows, BATCH_KEYS, move |row| key(row).name.len() + key(row).value.as_str().len())
 }

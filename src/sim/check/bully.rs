@@ -47,7 +47,7 @@ mod rule {
         LEADS = "the log's leader is the coordinator";
     }
     // Liveness.
-    pub(super) const FEW: &str = "an election costs at most c·n² messages";
+    pub(super) const MESSAGE_BOUND: &str = "an election costs at most c·n² messages";
     pub(super) const SOON: &str = "a fully healed cluster elects a coordinator in bounded time";
     pub(super) const KEPT: &str = "a healed core keeps its coordinator";
 }
@@ -189,7 +189,7 @@ impl ElectionChecker {
             format!("{} ticks after healing, the coordinators by node are {views:?}", healing.ticks)
         })?;
         let n = self.members.len() as u64;
-        ensure(!all || healing.messages <= MESSAGE_FACTOR * n * n, rule::FEW, || {
+        ensure(!all || healing.messages <= MESSAGE_FACTOR * n * n, rule::MESSAGE_BOUND, || {
             format!("{} election messages among {n} nodes", healing.messages)
         })?;
         let Some((epoch, since)) = healing.kept.filter(|_| healing.core.contains(&node)) else { return Ok(()) };

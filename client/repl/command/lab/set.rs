@@ -40,7 +40,7 @@ Examples:
 /// Parses `value <v> on <port>`. An unquoted `<v>` extends to the last `on`.
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     if words.takes("diagram") {
-        return draw_races(words);
+        return parse_diagram_setting(words);
     }
     if !words.takes("value") {
         return Err(words.error("expected 'value' or 'diagram' after 'set'"));
@@ -83,7 +83,7 @@ fn split_last_word(text: &str) -> (&str, &str) {
     }
 }
 
-fn draw_races(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
+fn parse_diagram_setting(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     let on = words.takes("on");
     if !on && !words.takes("off") {
         return Err(words.error("expected 'on' or 'off' after 'set diagram'"));

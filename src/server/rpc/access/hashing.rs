@@ -533,7 +533,7 @@ mod tests {
         assert_eq!(pauses, [1, 2, 4, 8, 16, 32, 60, 60, 60]);
         now += FAILURE_TTL;
         failures.record_failure(HERE, now);
-        assert_eq!(failures.admit(HERE, now), Ok(()), "it begins anew");
+        assert_eq!(failures.admit(HERE, now), Ok(()), "the count is reset");
     }
 
     #[test]
