@@ -590,12 +590,17 @@ class _Call:
 
     def failed(self, node: _Address, error: Exception) -> None:
         """Returns if another node may do better."""
+        # The last attempt may have almost no time left, so a timeout never replaces an earlier reason.
+        is_timeout = isinstance(error.__cause__ or error, socket.timeout)
         if isinstance(error, _Unreached):
-            self.unreached[node] = (str(error), error.advice)
+            if not is_timeout or node not in self.unreached:
+                self.unreached[node] = (str(error), error.advice)
             if not self.was_heard:
                 whys = ", ".join(f"{node} ({why})" for node, (why, _) in self.unreached.items())
                 advice = "; ".join(dict.fromkeys(advice for _, advice in self.unreached.values()))
                 self.nothing = Unavailable(f"cannot reach {whys}; nothing was done; {advice}")
+            return
+        if is_timeout and self.is_read and self.was_heard:
             return
         self.was_heard = True
         if isinstance(error, Fault):

@@ -129,6 +129,29 @@ class WithoutNodes(unittest.TestCase):
             Cluster(f"127.0.0.1:{port}", timeout=0.5).kv.put("a", 1)
         self.assertIn(f"cannot reach 127.0.0.1:{port} (Connection refused); nothing was done", str(caught.exception))
 
+    def test_a_timeout_does_not_hide_an_earlier_failure(self):
+        node = synod._Address.of("127.0.0.1:7", False)
+
+        def error_after(method, *errors):
+            call = synod._Call(method, ["a"], {})
+            for error in errors:
+                call.failed(node, error)
+            return call.ended()
+
+        def unreached(cause):
+            error = synod._Unreached(str(cause))
+            error.__cause__ = cause
+            return error
+
+        refused, timeout = ConnectionRefusedError("refused"), socket.timeout("timed out")
+        self.assertIn("(refused)", str(error_after("kv.get", unreached(refused), unreached(timeout))))
+        self.assertIn("(refused)", str(error_after("kv.get", unreached(timeout), unreached(refused))))
+        self.assertIn("(timed out)", str(error_after("kv.get", unreached(timeout))))
+        no_majority = synod.Fault(100, "no majority")
+        self.assertEqual(error_after("kv.get", no_majority, timeout).code, 100)
+        self.assertIn("timed out", str(error_after("kv.get", timeout)))
+        self.assertIsInstance(error_after("propose", no_majority, timeout), IndefiniteError)
+
     def test_addresses(self):
         for bad in ("here", "127.0.0.1", "ftp://127.0.0.1:7", "", "a:b"):
             self.assertRaises(ValueError, Cluster, bad)
