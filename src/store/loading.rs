@@ -94,13 +94,13 @@ pub(super) struct Inspection {
 struct Expected {
     /// The digests that the tables should have.
     digests: Digests,
-    /// The end of the log according to the seal. Set if the seal counts the same synced batches as the database, or if
-    /// it is at least as new and has a matching digest.
+    /// The end of the log according to the seal. Set if the seal counts all synced batches, and the digests show that
+    /// the database lacks at most entries.
     log_end: Option<(u64, u64)>,
     /// Set if no part of the state can be trusted; holds the reason.
     all_lost_reason: Option<String>,
     /// The number of synced log batches that the seal counts but the database lacks. They may have held a promise as
-    /// well as entries. It is 0 if the seal's digest matches, because then only entries can be missing.
+    /// well as entries. It is 0 if `log_end` is set, because then only entries can be missing.
     missing_log_batches: u64,
     is_row_wrong: bool,
 }
@@ -113,11 +113,15 @@ impl Expected {
         };
         let state = line.and_then(|line| line.state.filter(|state| newer(line, state.noted)));
         // After an unsynced batch the seal's digest is out of date. Its end of the log is still valid, because only
-        // synced batches move that end.
-        let has_same_batches = |line: &&SealRecord| row.is_some_and(|row| (line.log, line.single) == (log, row.single));
+        // synced batches move that end. Such a batch also shows that the row's digests are newer than the seal, so they
+        // cover every promise that the seal counts, even if the last log rows and their batch numbers are lost.
+        let valid_end = |(line, row): (&SealRecord, Counts)| {
+            let state = line.state.filter(|_| line.single == row.single)?;
+            (line.log == log || line.log > log && row.noted > state.noted).then_some(state.end)
+        };
         let mut expected = Self {
             digests: row.map_or(*found, |row| row.digests),
-            log_end: line.filter(has_same_batches).and_then(|line| Some(line.state?.end)),
+            log_end: line.zip(row).and_then(valid_end),
             all_lost_reason: None,
             missing_log_batches: 0,
             is_row_wrong: row.is_none_or(|row| row.digests != *found),
@@ -142,7 +146,9 @@ impl Expected {
         } else if state.is_some_and(|state| (line.log, line.single, state.noted) == (log, row.single, row.noted)) {
             expected.all_lost_reason = Some("the batch counts match the seal, but the digest does not".to_owned());
         }
-        expected.missing_log_batches = line.log.saturating_sub(log);
+        if expected.log_end.is_none() {
+            expected.missing_log_batches = line.log.saturating_sub(log);
+        }
         expected
     }
 }

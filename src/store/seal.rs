@@ -6,7 +6,8 @@
 //! batches, and after each one writes the count, the length of the replicated log and a hash of all
 //! [digests](super::digest) to the seal.
 //!
-//! - If the seal counts more batches than the database, the database has lost some.
+//! - If the seal counts more batches than the database, the database has lost some. If they held only entries, the
+//!   seal's end of the log lets any peer replace them.
 //! - If the counts are equal, the log must have the length in the seal. The database must also match the seal's digest,
 //!   unless an unsynced batch has followed.
 //! - If the seal counts fewer, it is out of date and proves nothing.

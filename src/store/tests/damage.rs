@@ -150,6 +150,21 @@ impl Fixture {
         fixture
     }
 
+    /// Like [`Self::new`], but an unsynced batch follows the last seal, as is usual when a node is killed.
+    fn with_unsynced_batch() -> Self {
+        Self::new().with_batch_after_seal(false)
+    }
+
+    /// Writes one more batch, which has no log records, and keeps the seal as it was.
+    fn with_batch_after_seal(mut self, sync: bool) -> Self {
+        let heard = PeerState { progress: 100, ..self.expected.recovery.heard[&id(8001)] };
+        let record = Record::Recovery(Recovery::Hear { node: id(8001), heard });
+        self.expected.apply(&record);
+        Sqlite::open(self.dir.path(), id(8000)).unwrap().write(&[record], "now", sync).unwrap();
+        super::copy(self.dir.path(), self.last.path(), &["node.db"]);
+        self
+    }
+
     /// A copy of the directory with its final files.
     pub(super) fn fresh_copy(&self) -> TempDir {
         let dir = TempDir::new().unwrap();
@@ -418,7 +433,15 @@ fn fill_gaps(fixture: &Fixture, dir: &Path) -> Durable {
 
 #[test]
 fn corrupt_entries_become_gaps_that_can_be_filled() {
-    let fixture = Fixture::new();
+    assert_corrupt_entries_become_gaps(&Fixture::new());
+}
+
+#[test]
+fn corrupt_entries_become_gaps_after_an_unsynced_batch() {
+    assert_corrupt_entries_become_gaps(&Fixture::with_unsynced_batch());
+}
+
+fn assert_corrupt_entries_become_gaps(fixture: &Fixture) {
     let connection = Connection::open(fixture.last.path().join("node.db")).unwrap();
     let mut statement = connection.prepare("SELECT first FROM log ORDER BY first").unwrap();
     let rows: Vec<i64> = statement.query_map([], |row| row.get(0)).unwrap().collect::<Result<_, _>>().unwrap();
@@ -443,7 +466,7 @@ fn corrupt_entries_become_gaps_that_can_be_filled() {
             assert!(found.recovery.forgotten.is_empty() && found.log.proven, "{what}: {:?}", found.recovery);
             let is_covered = keys == [first.to_string()] && change_of.starts_with("DELETE");
             assert_eq!(found.recovery.damages.is_empty(), is_covered, "{what}");
-            let filled = fill_gaps(&fixture, dir.path());
+            let filled = fill_gaps(fixture, dir.path());
             assert!(filled.log.votes() && filled.recovery.damages.is_empty(), "{what}: {:?}", filled.recovery);
             fixture.assert_intact_or_lost(&filled, &what);
             assert_eq!(filled.log.end(), fixture.expected.log.end(), "{what}");
@@ -458,6 +481,26 @@ fn corrupt_entries_become_gaps_that_can_be_filled() {
         let found = fixture.load(dir.path(), &what);
         assert!(found.log.votes() && found.recovery.forgotten.is_empty(), "{what}: {:?}", found.recovery);
     }
+}
+
+/// The seal has missed a synced batch, so it may have missed entries too.
+#[test]
+fn missing_last_row_with_an_outdated_seal_loses_the_log() {
+    let fixture = Fixture::new().with_batch_after_seal(true);
+    let dir = fixture.fresh_copy();
+    assert_eq!(change(dir.path(), "DELETE FROM log WHERE first = (SELECT max(first) FROM log)"), 1);
+    assert_eq!(fixture.load(dir.path(), "no last row").recovery.forgotten, [Part::Log].into());
+}
+
+/// The database is consistent, and the batch that it lacks adds no entry.
+#[test]
+fn rollback_of_a_promise_after_an_unsynced_batch_loses_the_log() {
+    let fixture = Fixture::with_unsynced_batch();
+    let dir = fixture.fresh_copy();
+    let promise = Record::Log(LogRecord::Promise { epoch: Ballot { round: 9, node: id(8001) } });
+    Sqlite::open(dir.path(), id(8000)).unwrap().write(&[promise], "now", true).unwrap();
+    super::copy(fixture.last.path(), dir.path(), &["node.db"]);
+    assert_eq!(load_dir(dir.path()).recovery.forgotten, [Part::Log].into());
 }
 
 #[test]

@@ -28,13 +28,14 @@ fn zeroed_page_is_detected() {
 
 #[test]
 fn stale_page_is_detected() {
-    let fixture = Fixture::new();
-    let earlier = fs::read(fixture.earlier.path().join("node.db")).unwrap();
-    corrupt_each_page(&fixture, "as it was", |at, bytes| {
-        if let Some(page) = earlier.get(at..at + PAGE) {
-            bytes[at..at + PAGE].copy_from_slice(page);
-        }
-    });
+    for fixture in [Fixture::new(), Fixture::with_unsynced_batch()] {
+        let earlier = fs::read(fixture.earlier.path().join("node.db")).unwrap();
+        corrupt_each_page(&fixture, "as it was", |at, bytes| {
+            if let Some(page) = earlier.get(at..at + PAGE) {
+                bytes[at..at + PAGE].copy_from_slice(page);
+            }
+        });
+    }
 }
 
 #[test]
