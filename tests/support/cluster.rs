@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use rusqlite::Connection;
@@ -17,15 +16,12 @@ use synod::protocol::values::shown;
 use synod::rpc::client::{CallError, Client};
 use tempfile::TempDir;
 
-use super::nodes::{SYNOD, TIMEOUT, address_of, serve_command, spawn_node, wrapped};
+use super::nodes::{SYNOD, TIMEOUT, address_of, print_log_on_failure, serve_command, spawn_node, wrapped};
 use super::ports::Ports;
 use super::process::Process;
 use super::{security, until, wait_for};
 
 pub(crate) const THREE: [u32; 3] = [1, 2, 3];
-
-/// How many lines of each node's log a failed test prints.
-const LOG_TAIL: usize = 30;
 
 pub(crate) struct Cluster {
     // Declared before the directory, so that the nodes are dropped before it is removed.
@@ -327,13 +323,7 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        if thread::panicking() {
-            for node in (1..).take(self.ports.count()) {
-                let logged = self.read_log(node);
-                let lines: Vec<&str> = logged.lines().collect();
-                eprintln!("node {node}:\n{}", lines[lines.len().saturating_sub(LOG_TAIL)..].join("\n"));
-            }
-        }
+        (1..).take(self.ports.count()).for_each(|node| print_log_on_failure(&self.log_file(node)));
     }
 }
 

@@ -373,6 +373,22 @@ impl Nodes {
     }
 }
 
+impl Drop for Nodes {
+    fn drop(&mut self) {
+        self.all().for_each(|node| print_log_on_failure(&self.log(node)));
+    }
+}
+
+/// Prints the end of a node's diagnostic log if the test is failing.
+pub(crate) fn print_log_on_failure(log: &Path) {
+    const LINES: usize = 30;
+    if thread::panicking() {
+        let logged = fs::read_to_string(log).unwrap_or_default();
+        let lines: Vec<&str> = logged.lines().collect();
+        eprintln!("{}:\n{}", log.display(), lines[lines.len().saturating_sub(LINES)..].join("\n"));
+    }
+}
+
 /// The command `synod serve` for a node with these contacts, each an ID and an address.
 pub(crate) fn serve_command(
     program: impl AsRef<OsStr>,

@@ -67,8 +67,9 @@ fn corrupt_and_assert_repair(corrupt: impl FnOnce(&Path)) -> String {
     let [victim, other] = all_but(&nodes, first)[..] else { unreachable!("there are three") };
     for number in 1..=5 {
         put(&nodes, &all, "k", &format!("{TEXT} {number}"), &format!("client/{number}"));
+        // Gives each entry its own row. A slow follower could store the whole log in one.
+        wait_until_caught_up(&nodes, victim, &all);
     }
-    wait_until_caught_up(&nodes, victim, &all);
     wait_until_caught_up(&nodes, other, &all);
     nodes.kill(victim);
     put(&nodes, &[first, other], "k", "the last", "client/6");
