@@ -94,8 +94,8 @@ pub(super) struct Inspection {
 struct Expected {
     /// The digests that the tables should have.
     digests: Digests,
-    /// The end of the log according to the seal. Set if the seal counts all synced batches, and the digests show that
-    /// the database lacks at most entries.
+    /// The end of the log according to the seal. Set if the database counts no synced batch beyond the seal, and
+    /// the digests show that it lacks at most entries.
     log_end: Option<(u64, u64)>,
     /// Set if no part of the state can be trusted; holds the reason.
     all_lost_reason: Option<String>,

@@ -3,8 +3,8 @@
 //! The rows form a hash chain: each row stores the hash before its first entry, and its entries extend the chain to the
 //! next row. So a corrupt, missing or stale row leaves a [`Gap`] between two known hashes, and any entries that connect
 //! them are the right ones. Three sources record where the log ends: `log_epoch` holds its length at the start of the
-//! epoch; `log_lost` holds the end of a trailing gap found earlier; and the seal holds its length, if the seal counts
-//! all synced batches. Within a corrupt row, only the entries that cannot be verified become gaps
+//! epoch; `log_lost` holds the end of a trailing gap found earlier; and the seal holds its length, unless something
+//! shows that the seal is out of date. Within a corrupt row, only the entries that cannot be verified become gaps
 //! ([`entry_salvage`]).
 
 use std::collections::VecDeque;
@@ -30,7 +30,7 @@ pub(super) struct Evidence<'a> {
     pub(super) committed: u64,
     /// The end of the gap at the log's end, if one was found earlier.
     pub(super) lost: Option<Link>,
-    /// The end of the log according to the seal, if the seal counts all synced batches.
+    /// The end of the log according to the seal, unless the batch counts show that the seal is out of date.
     pub(super) sealed: Option<Link>,
 }
 
@@ -348,7 +348,9 @@ impl LogScan {
             self.drop_after(evidence.committed.min(slot));
             self.is_in_doubt = true;
         }
-        for (link, is_new_gap) in [(evidence.lost, false), (floor, true), (evidence.sealed, true)] {
+        let sealed = evidence.sealed.filter(|(end, _)| !self.has_lost_entries_after(*end, evidence.committed));
+        self.is_in_doubt |= sealed != evidence.sealed;
+        for (link, is_new_gap) in [(evidence.lost, false), (floor, true), (sealed, true)] {
             let Some((through, hash)) = link else { continue };
             let (end, _) = self.end();
             if through > end {
@@ -360,11 +362,17 @@ impl LogScan {
             }
         }
         self.is_unlinked |= self.is_in_doubt;
-        if evidence.sealed.is_some_and(|sealed| sealed == self.end()) {
+        if sealed == Some(self.end()) {
             // The seal confirms that the log ends here.
             self.is_in_doubt = false;
         }
         self.lost = self.gaps.back().filter(|gap| gap.rest.is_empty()).map(|gap| (gap.through, gap.hash));
+    }
+
+    /// Whether the log was longer than the seal's `end`, as after a power failure. The evidence is a corrupt row right
+    /// after that end or, if the last rows are missing, a commit index beyond it.
+    fn has_lost_entries_after(&self, end: u64, committed: u64) -> bool {
+        if self.end().0 < end { committed > end } else { self.bad.contains(&end.wrapping_add(1).cast_signed()) }
     }
 
     /// Drops the gaps that the snapshot covers: their entries are no longer needed.

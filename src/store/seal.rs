@@ -6,8 +6,8 @@
 //! batches, and after each one writes the count, the length of the replicated log and a hash of all
 //! [digests](super::digest) to the seal.
 //!
-//! - If the seal counts more batches than the database, the database has lost some. If they held only entries, the
-//!   seal's end of the log lets any peer replace them.
+//! - If the seal counts more batches than the database, the database has lost some. If the digests show that they held
+//!   only entries, these become a gap up to the seal's end of the log.
 //! - If the counts are equal, the log must have the length in the seal. The database must also match the seal's digest,
 //!   unless an unsynced batch has followed.
 //! - If the seal counts fewer, it is out of date and proves nothing.
@@ -25,7 +25,7 @@
 //! # Caveats
 //!
 //! - After a power failure the seal may be a few seconds old. It then never reports corruption falsely, but the loss of
-//!   batches from those seconds goes undetected. (Corruption within them is detected as usual.)
+//!   batches from those seconds goes undetected, unless a corrupt row or the commit index still shows them.
 //! - An unreadable or missing seal proves nothing; the store reports and logs this.
 //! - The store cannot detect a rollback of the whole directory together with its seal. Peers can, because they persist
 //!   this node's progress; so can a seal kept in another directory. The same holds for a stale database that counts more

@@ -483,13 +483,53 @@ fn assert_corrupt_entries_become_gaps(fixture: &Fixture) {
     }
 }
 
-/// The seal has missed a synced batch, so it may have missed entries too.
+/// The database counts a synced batch that the seal has missed, so the seal may have missed entries too.
 #[test]
 fn missing_last_row_with_an_outdated_seal_loses_the_log() {
     let fixture = Fixture::new().with_batch_after_seal(true);
     let dir = fixture.fresh_copy();
     assert_eq!(change(dir.path(), "DELETE FROM log WHERE first = (SELECT max(first) FROM log)"), 1);
     assert_eq!(fixture.load(dir.path(), "no last row").recovery.forgotten, [Part::Log].into());
+}
+
+/// A power failure has lost the seal's write after the last entry. No intact row has that entry's batch number.
+#[test]
+fn lost_entry_beyond_the_sealed_end_loses_the_log() {
+    for fixture in [Fixture::new(), Fixture::with_unsynced_batch()] {
+        let (after, hash) = fixture.expected.log.end();
+        let entries = vec![entry(hash, fixture.expected.log.accepted.unwrap(), "unsealed")];
+        let records = [LogRecord::Append { after, entries }, LogRecord::Commit { slot: after + 1 }].map(Record::Log);
+        for what in [
+            format!("UPDATE log SET hash = 0, entries = x'' WHERE first > {after}"),
+            format!("DELETE FROM log WHERE last >= {after}"),
+        ] {
+            let dir = fixture.fresh_copy();
+            Sqlite::open(dir.path(), id(8000)).unwrap().write(&records, "now", true).unwrap();
+            super::copy(fixture.last.path(), dir.path(), &["seal"]);
+            assert!(change(dir.path(), &what) > 0, "{what}");
+            for start in 1..=2 {
+                assert_eq!(load_dir(dir.path()).recovery.forgotten, [Part::Log].into(), "{what}, start {start}");
+            }
+        }
+    }
+}
+
+/// The stale row also has a lower batch number, as if the last log row were missing. Only its digest reveals it.
+#[test]
+fn stale_promise_before_an_unsynced_batch_loses_the_log() {
+    let mut fixture = Fixture::new();
+    let promise = Record::Log(LogRecord::Promise { epoch: Ballot { round: 9, node: id(8001) } });
+    fixture.expected.apply(&promise);
+    Sqlite::open(fixture.dir.path(), id(8000)).unwrap().write(&[promise], "now", true).unwrap();
+    copy(fixture.last.path(), fixture.earlier.path());
+    copy(fixture.dir.path(), fixture.last.path());
+    let fixture = fixture.with_batch_after_seal(false);
+    let dir = fixture.fresh_copy();
+    let connection = Connection::open(dir.path().join("node.db")).unwrap();
+    connection.execute("ATTACH ?1 AS earlier", [fixture.earlier.path().join("node.db").to_str().unwrap()]).unwrap();
+    connection.execute("INSERT OR REPLACE INTO main.log_epoch SELECT * FROM earlier.log_epoch", []).unwrap();
+    drop(connection);
+    assert_eq!(fixture.load(dir.path(), "a stale promise").recovery.forgotten, [Part::Log].into());
 }
 
 /// The database is consistent, and the batch that it lacks adds no entry.
