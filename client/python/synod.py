@@ -590,7 +590,8 @@ class _Call:
 
     def failed(self, node: _Address, error: Exception) -> None:
         """Returns if another node may do better."""
-        # The last attempt may have almost no time left, so a timeout never replaces an earlier reason.
+        # The last attempt may have almost no time left, so its timeout must not hide why an earlier one failed.
+        # A write that was sent is the exception: its timeout makes the outcome unknown.
         is_timeout = isinstance(error.__cause__ or error, socket.timeout)
         if isinstance(error, _Unreached):
             if not is_timeout or node not in self.unreached:
