@@ -25,7 +25,8 @@
 //! # Caveats
 //!
 //! - After a power failure the seal may be a few seconds old. It then never reports corruption falsely, but the loss of
-//!   batches from those seconds goes undetected, unless a corrupt row or the commit index still shows them.
+//!   batches from those seconds can go undetected. It is detected if a corrupt row follows the seal's end of the log,
+//!   or if the rows end before that and the commit index lies beyond it.
 //! - An unreadable or missing seal proves nothing; the store reports and logs this.
 //! - The store cannot detect a rollback of the whole directory together with its seal. Peers can, because they persist
 //!   this node's progress; so can a seal kept in another directory. The same holds for a stale database that counts more
