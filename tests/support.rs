@@ -11,6 +11,7 @@ pub(crate) mod security;
 pub(crate) mod shell;
 pub(crate) mod tools;
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -35,4 +36,20 @@ pub(crate) fn until<T>(what: &str, mut probe: impl FnMut() -> Option<T>) -> T {
 #[track_caller]
 pub(crate) fn wait_for(what: &str, mut probe: impl FnMut() -> bool) {
     until(what, || probe().then_some(()));
+}
+
+/// Polls until a count reaches `goal`. Panics if it does not grow for [`MAX_WAIT`], so no throughput is required.
+#[track_caller]
+pub(crate) fn wait_for_count(what: &str, goal: usize, mut count: impl FnMut() -> usize) {
+    let mut reached = count();
+    while reached < goal {
+        reached = until(&format!("{what}, at {reached} of {goal}"), || Some(count()).filter(|&now| now > reached));
+    }
+}
+
+/// Polls until a count has grown by `more`, as [`wait_for_count`] does.
+#[track_caller]
+pub(crate) fn wait_for_more(what: &str, more: usize, count: &AtomicUsize) {
+    let load = || count.load(Ordering::Relaxed);
+    wait_for_count(what, load() + more, load);
 }

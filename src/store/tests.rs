@@ -3,7 +3,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use proptest::prelude::*;
 use rusqlite::Connection;
@@ -440,11 +440,11 @@ fn a_long_wal_is_checkpointed_in_the_background_and_restarted() {
     store.write(&records, "now", true).unwrap();
     let written = store.load().unwrap();
     let first = wal_restarts(dir.path());
-    let deadline = Instant::now() + Duration::from_secs(60);
-    let mut beside = 0;
+    let (mut writes, mut beside) = (0, 0);
     while wal_restarts(dir.path()) < first + 3 {
-        assert!(Instant::now() < deadline, "after {} beginnings", wal_restarts(dir.path()) - first);
+        assert!(writes < 1000, "the WAL restarted only {} times", wal_restarts(dir.path()) - first);
         store.write(&records, "now", true).unwrap();
+        writes += 1;
         if store.is_checkpointing() {
             // A process may be killed at any time.
             let killed = crash_copy(dir.path());

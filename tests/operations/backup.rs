@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::fs::{self, File};
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 
 use rusqlite::{Connection, OpenFlags};
@@ -21,7 +21,7 @@ use crate::cluster::replicated_log::load::to_change;
 use crate::support::nodes::{Nodes, SYNOD, address_of, fault, retry_unavailable};
 use crate::support::ports::Ports;
 use crate::support::process::Process;
-use crate::support::{until, wait_for};
+use crate::support::{until, wait_for, wait_for_more};
 use crate::teaching::histories::check_history;
 
 fn synod(arguments: &[&str], paths: &[&Path]) -> Output {
@@ -62,8 +62,8 @@ pub(crate) fn restored(file: &Path) -> Nodes {
 type Written = Vec<(String, u64)>;
 
 /// Writes keys through all nodes while `meanwhile` runs.
-fn under_load<T>(nodes: &Nodes, meanwhile: impl FnOnce(&AtomicU64) -> T) -> (T, Written) {
-    let (count, ends) = (AtomicU64::new(0), AtomicBool::new(false));
+fn under_load<T>(nodes: &Nodes, meanwhile: impl FnOnce(&AtomicUsize) -> T) -> (T, Written) {
+    let (count, ends) = (AtomicUsize::new(0), AtomicBool::new(false));
     let write = |node: usize| {
         let mut written = Vec::new();
         // The limit ends the loop if `meanwhile` panics.
@@ -96,10 +96,9 @@ fn a_backup_under_load_restores_a_consistent_snapshot() {
     let _: Wrote = old.call(0, "files.create", &("file",));
     let (head, written) = under_load(&old, |count| {
         // Over a megabyte, so that the backup takes many chunks.
-        wait_for("some keys", || count.load(Ordering::Relaxed) > 1000);
+        wait_for_more("some keys", 1001, count);
         let head = back_up(&old, &file);
-        let before = count.load(Ordering::Relaxed);
-        wait_for("later keys", || count.load(Ordering::Relaxed) > before + 10);
+        wait_for_more("later keys", 11, count);
         head
     });
 

@@ -12,7 +12,7 @@ use synod::xmlrpc::Value;
 
 use crate::support::files::decided_file;
 use crate::support::nodes::Nodes;
-use crate::support::{until, wait_for};
+use crate::support::{until, wait_for, wait_for_count};
 
 const CLIENTS: usize = 5;
 
@@ -60,7 +60,7 @@ fn load_until_killed(nodes: &mut Nodes, round: usize, enough: usize) -> BTreeMap
             }
         };
         let threads: Vec<_> = (0..CLIENTS).map(|number| scope.spawn(run(number))).collect();
-        wait_for("enough answers", || count.load(Ordering::Relaxed) >= enough);
+        wait_for_count("responses", enough, || count.load(Ordering::Relaxed));
         nodes.kill_all();
         let mut answered = BTreeMap::new();
         for (instance, value) in threads.into_iter().flat_map(|thread| thread.join().unwrap()) {
@@ -129,7 +129,7 @@ fn watch_until_killed(nodes: &mut Nodes, round: usize) -> BTreeMap<(usize, Insta
             }
         };
         let watchers: Vec<_> = nodes.all().map(|node| scope.spawn(watch(node))).collect();
-        wait_for("looks at all nodes", || looks.load(Ordering::Relaxed) >= 20 + round * 40);
+        wait_for_count("status calls", 20 + round * 40, || looks.load(Ordering::Relaxed));
         over.store(true, Ordering::Relaxed);
         nodes.kill_all();
         let mut seen = BTreeMap::new();

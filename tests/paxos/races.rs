@@ -4,7 +4,7 @@ use crate::support::files::decided_file;
 use crate::support::nodes::Nodes;
 use crate::support::process::Ran;
 use crate::support::shell::{Sandbox, Session, Shell};
-use crate::support::wait_for;
+use crate::support::wait_for_count;
 
 /// The expected outcome of a race.
 struct Race {
@@ -190,7 +190,8 @@ fn a_livelock_continues_until_ctrl_c_and_then_decides() {
     let nodes = Nodes::lab(3);
     let [p1, p2] = [0, 1].map(|node| nodes.ports.at(node));
     let race = Shell::connect(p1).start(&format!("Licelock {p1} {p2} 1 2 --rounds forever --pace 0s"));
-    wait_for("more rounds than a number can ask for", || nodes.running_ballot(0, "default").round > 55);
+    let round = || usize::try_from(nodes.running_ballot(0, "default").round).unwrap();
+    wait_for_count("more rounds than a number can ask for", 56, round);
     assert!(nodes.all().all(|node| nodes.row(node, "default").unwrap().accepted_ballot.is_none()));
     race.process.signal("INT");
     let ran = race.finish();

@@ -1,10 +1,12 @@
 //! Expiry of keys with a TTL, and of sessions with their keys and locks, also across a leader failure.
 
+use std::time::{Duration, Instant};
+
 use synod::api::{Got, ListedSessions, LockAnswer, LockRow, Renewed, RenewedAll, WriteOptions, Wrote};
 use synod::protocol::faults::{BAD_OPTION, NO_SESSION};
 
 use crate::support::nodes::{Nodes, fault};
-use crate::support::{until, wait_for};
+use crate::support::wait_for;
 
 fn in_session(session: u64) -> WriteOptions {
     WriteOptions { session: Some(session), ..WriteOptions::default() }
@@ -18,14 +20,17 @@ fn open(nodes: &Nodes, ttl_ms: u64) -> u64 {
 fn a_silent_clients_session_keys_and_locks_expire_on_all_nodes() {
     let nodes = Nodes::production(3);
     let bind = |key: &str, ttl_ms| {
+        let earliest_expiry = Instant::now() + Duration::from_millis(ttl_ms);
         let id = open(&nodes, ttl_ms);
         let put = nodes.client(1).call::<_, Wrote>("kv.put", &(key, 1, in_session(id)));
         let lock = nodes.client(2).call::<_, LockAnswer>("lock.acquire", &(key, "me", 0, 0, in_session(id)));
-        (put.is_ok() && lock.is_ok_and(|lock| lock.granted)).then_some(id)
+        let is_bound = put.is_ok() && lock.as_ref().is_ok_and(|lock| lock.granted);
+        assert!(is_bound || Instant::now() >= earliest_expiry, "failed within the TTL: {put:?}, {lock:?}");
+        is_bound.then_some(id)
     };
     let alive = bind("heard", 300_000).unwrap();
-    // On a busy machine the session may expire before everything is bound to it.
-    let silent = until("a session that lasts so long", || bind("silent", 300));
+    // On a busy machine the session may expire before everything is bound to it, so each attempt doubles the TTL.
+    let silent = (0..8).find_map(|attempt| bind("silent", 300 << attempt)).expect("no session lasted for two writes");
     let timed = WriteOptions { ttl_ms: Some(300), ..WriteOptions::default() };
     nodes.call::<Wrote>(0, "kv.put", &("timed", 1, timed));
     for node in nodes.all() {

@@ -14,12 +14,13 @@ use synod::protocol::values::shown;
 use synod::rpc::client::{CallError, Client};
 use tempfile::TempDir;
 
+use crate::cluster::replicated_log::load::StopOnDrop;
 use crate::python::script;
 use crate::support::http::get;
 use crate::support::nodes::{Nodes, address_of, fault};
 use crate::support::process::{Process as Child, Running};
 use crate::support::shell::{Sandbox, Shell};
-use crate::support::{until, wait_for};
+use crate::support::{until, wait_for, wait_for_count};
 use crate::teaching::histories::{check_history, record_failure};
 
 fn barrier(count: u64) -> LockOptions {
@@ -225,6 +226,7 @@ fn no_item_is_lost_or_done_twice_while_nodes_are_killed() {
                 })
             })
             .collect();
+        let stop_workers = StopOnDrop(&over);
         for node in [0, 1] {
             let enough = done.load(Ordering::Relaxed) + 3;
             wait_for("items to be done", || done.load(Ordering::Relaxed) >= enough || producer.is_finished());
@@ -233,10 +235,11 @@ fn no_item_is_lost_or_done_twice_while_nodes_are_killed() {
             nodes.start(node);
         }
         producer.join().unwrap();
-        wait_for("all items to be done", || {
-            clients[0].call::<_, ListedItems>("queue.list", &("q",)).is_ok_and(|listed| listed.entries.is_empty())
+        wait_for_count("items to leave the queue", ITEMS, || {
+            let listed = clients[0].call::<_, ListedItems>("queue.list", &("q",));
+            listed.map_or(0, |listed| ITEMS.saturating_sub(listed.entries.len()))
         });
-        over.store(true, Ordering::Relaxed);
+        drop(stop_workers);
         workers.into_iter().flat_map(|worker| worker.join().unwrap()).collect::<Vec<_>>()
     });
     let unique: BTreeSet<&String> = finished.iter().collect();

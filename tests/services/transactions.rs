@@ -17,7 +17,7 @@ use crate::cluster::replicated_log::failover::lose_leaders;
 use crate::cluster::replicated_log::impatient_client;
 use crate::cluster::replicated_log::load::StopOnDrop;
 use crate::support::nodes::{Nodes, call_any, fault};
-use crate::support::wait_for;
+use crate::support::wait_for_more;
 
 const ACCOUNTS: usize = 4;
 const START: i64 = 100;
@@ -107,8 +107,7 @@ fn no_client_sees_a_part_of_a_transaction_while_leaders_are_lost() {
         }
         let _over = StopOnDrop(&over);
         lose_leaders(&mut nodes, |_| {
-            let enough = moved.load(Ordering::Relaxed) + 10;
-            wait_for("transfers", || moved.load(Ordering::Relaxed) >= enough);
+            wait_for_more("transfers", 10, &moved);
             let options = KeyOptions { at: Some(Revision::Now), ..KeyOptions::default() };
             let listed: Listed = call_any(&clients, "kv.list", &("account/", options));
             let sum: i64 = listed.entries.iter().map(|row| number_of(&row.value)).sum();

@@ -15,7 +15,7 @@ use synod::rpc::client::{CallError, Client};
 use crate::support::nodes::Nodes;
 use crate::support::process::Ran;
 use crate::support::shell::Shell;
-use crate::support::wait_for;
+use crate::support::wait_for_more;
 
 const CLIENTS: usize = 4;
 /// The number of consecutive calls that each client makes on one instance, so that the clients contend.
@@ -73,10 +73,7 @@ fn record(nodes: &mut Nodes, recorder: &Recorder) {
         }
         for node in [0, 3] {
             // Enough calls for every client to reach every node.
-            let more = |what| {
-                let enough = count.load(Ordering::Relaxed) + 2 * CLIENTS * clients.len();
-                wait_for(what, || count.load(Ordering::Relaxed) >= enough);
-            };
+            let more = |what| wait_for_more(what, 2 * CLIENTS * clients.len(), &count);
             more("calls before a kill");
             nodes.kill(node);
             more("calls while a node is down");

@@ -7,6 +7,7 @@ use std::time::Instant;
 use synod::api::{AddOptions, Listed};
 
 use super::*;
+use crate::support::wait_for_more;
 
 /// Options for a local read that is at most `ms` stale.
 fn stale_by(ms: u32) -> ReadOptions {
@@ -118,8 +119,7 @@ fn no_write_fails_during_a_leadership_transfer() {
     let (writes, transfers) = thread::scope(|scope| {
         let transfers = scope.spawn(|| {
             let transfer = |round: u32| {
-                let before = written.load(Ordering::Relaxed);
-                wait_for("writes between transfers", || written.load(Ordering::Relaxed) >= before + 20);
+                wait_for_more("writes between transfers", 20, &written);
                 let begun = Instant::now();
                 cluster.transfer(round % 2 + 1, round % 2 + 1);
                 (begun, Instant::now())

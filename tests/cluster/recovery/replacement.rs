@@ -16,7 +16,7 @@ use synod::rpc::client::{CallError, Client};
 
 use crate::cluster::replicated_log::load::StopOnDrop;
 use crate::support::cluster::{Cluster, THREE};
-use crate::support::{until, wait_for};
+use crate::support::{until, wait_for, wait_for_count};
 use crate::teaching::histories::{check_history, record_failure};
 
 const CLIENTS: usize = 3;
@@ -74,9 +74,10 @@ impl Load {
     /// Waits until several more calls of each kind have succeeded.
     #[track_caller]
     fn wait_for_progress(&self) {
-        let counts = || self.successes.iter().map(|count| count.load(Ordering::Relaxed));
-        let before: Vec<usize> = counts().collect();
-        wait_for("calls of every kind to succeed", || counts().zip(&before).all(|(now, before)| now >= before + 6));
+        let goals = self.successes.each_ref().map(|count| count.load(Ordering::Relaxed) + 6);
+        for (count, goal) in self.successes.iter().zip(goals) {
+            wait_for_count("calls of every kind to succeed", goal, || count.load(Ordering::Relaxed));
+        }
     }
 }
 

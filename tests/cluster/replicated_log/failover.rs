@@ -11,7 +11,7 @@ use super::load::{Load, StopOnDrop};
 use super::{all_but, assert_states_converge, leader, leader_among, wait_until_caught_up};
 use crate::support::nodes::{Nodes, address_of};
 use crate::support::security;
-use crate::support::wait_for;
+use crate::support::wait_for_more;
 use crate::teaching::histories::check_history;
 
 const CLIENTS: usize = 3;
@@ -93,10 +93,7 @@ pub(super) fn work<S: Default>(nodes: &mut Nodes, step: impl Fn(&mut Worker<'_>,
         }
         // Stop the clients on a panic too, or the test would hang.
         let _over = StopOnDrop(&over);
-        lose_leaders(nodes, |_| {
-            let enough = done.load(Ordering::Relaxed) + 4 * CLIENTS;
-            wait_for("the clients to go on", || done.load(Ordering::Relaxed) >= enough);
-        });
+        lose_leaders(nodes, |_| wait_for_more("completed calls", 4 * CLIENTS, &done));
     });
     check_history(&recorder);
     recorder.history().unwrap()

@@ -23,7 +23,7 @@ use synod::rpc::client::{CallError, Client};
 
 use super::{get, impatient_client, is_definite};
 use crate::support::nodes::Nodes;
-use crate::support::{MAX_WAIT, until, wait_for};
+use crate::support::{MAX_WAIT, until, wait_for_more};
 use crate::teaching::histories::check_history;
 
 /// The number of appends per file. It is also the number of consecutive steps in which a client uses the same shared
@@ -75,8 +75,7 @@ impl Load {
     /// Waits until `more` further writes have been acknowledged.
     #[track_caller]
     pub(super) fn wait_for_writes(&self, more: usize) {
-        let enough = self.acknowledged.load(Ordering::Relaxed) + more;
-        wait_for("more acknowledged writes", || self.acknowledged.load(Ordering::Relaxed) >= enough);
+        wait_for_more("acknowledged writes", more, &self.acknowledged);
     }
 
     #[track_caller]

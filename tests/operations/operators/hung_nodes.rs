@@ -1,6 +1,6 @@
 //! A hung or isolated node, and a planned change of leader, fail no client.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{TryRecvError, channel};
 use std::thread;
 
@@ -9,7 +9,7 @@ use synod::protocol::values::shown;
 
 use super::Workdir;
 use crate::support::nodes::Nodes;
-use crate::support::wait_for;
+use crate::support::{wait_for, wait_for_more};
 
 /// A lab whose first node, which clients try first, is a follower.
 fn lab() -> (Nodes, Workdir) {
@@ -56,7 +56,7 @@ fn a_watch_fails_over_from_an_isolated_node_and_fails_without_a_majority() {
 fn leadership_transfers_fail_no_write() {
     let nodes = &Nodes::production(3);
     Workdir::connect(nodes).run("synod put n 0").success();
-    let count = &AtomicU64::new(0);
+    let count = &AtomicUsize::new(0);
     thread::scope(|scope| {
         let start_writer = |node: usize| {
             let (running, stop) = channel::<()>();
@@ -71,8 +71,7 @@ fn leadership_transfers_fail_no_write() {
         };
         let _writers = [0, 1, 2, 0, 1, 2].map(start_writer);
         for to in (0..3).cycle().take(15) {
-            let before = count.load(Ordering::Relaxed);
-            wait_for("further writes", || count.load(Ordering::Relaxed) > before + 20);
+            wait_for_more("further writes", 21, count);
             let _: StrongStatus = nodes.call(to, "cluster.transfer", &(nodes.ports.at(to),));
         }
     });
