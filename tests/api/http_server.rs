@@ -7,14 +7,16 @@ use std::net::{SocketAddr, TcpStream};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use tempfile::TempDir;
 
-use crate::support::{MAX_WAIT, wait_for, wait_for_more};
+use crate::support::wait_for_count;
 
+/// The timeout after which a test fails.
+const MAX_WAIT: Duration = Duration::from_secs(60);
 const MIB: usize = 1 << 20;
 /// The allowed growth of resident memory, in KiB. It applies once to all attacks together, and once more to 1000 open
 /// connections.
@@ -65,7 +67,7 @@ impl Server {
     /// Puts a key, retrying until the node is the leader.
     fn put(&self, key: &str) {
         let mut writer = self.connect();
-        wait_for("a leader", || {
+        wait_until("a leader", || {
             writer.stream.write_all(&method("kv.put", &[key, "new"])).unwrap();
             writer.receive().unwrap().unwrap();
             !writer.last.contains("<fault>")
@@ -123,6 +125,14 @@ fn connect(addr: SocketAddr) -> io::Result<Client> {
     stream.set_read_timeout(Some(MAX_WAIT))?;
     stream.set_write_timeout(Some(MAX_WAIT))?;
     Ok(Client { stream, ahead: Vec::new(), last: String::new() })
+}
+
+fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
+    let end = Instant::now() + MAX_WAIT;
+    while !holds() {
+        assert!(Instant::now() < end, "waited in vain for {what}");
+        thread::sleep(Duration::from_millis(5));
+    }
 }
 
 struct Client {
@@ -288,14 +298,14 @@ fn hostile_clients_cause_bounded_memory_growth() {
             client
         })
         .collect();
-    wait_for("a thousand connections", || server.connections() >= 1_000);
+    wait_until("a thousand connections", || server.connections() >= 1_000);
     server.connect().assert_served();
 
     let more = server.status_kib("VmHWM") - most;
     eprintln!("{more} KiB for a thousand connections");
     assert!(more < MAX_GROWTH_KIB, "{more} KiB for a thousand connections");
     drop((half, deaf, patient));
-    wait_for("the connections to end", || server.connections() == 0);
+    wait_until("the connections to end", || server.connections() == 0);
     server.connect().assert_served();
 }
 
@@ -326,7 +336,7 @@ fn memory_use_drops_after_a_burst_of_large_invalid_calls() {
     };
     burst("propose", &"x".repeat(3 * MIB));
     burst("propose", &format!("{}<", "x".repeat(3 * MIB)));
-    wait_for("the node to shrink", || server.status_kib("RssAnon") < before + MAX_GROWTH_KIB);
+    wait_until("the node to shrink", || server.status_kib("RssAnon") < before + MAX_GROWTH_KIB);
 
     for name in ["propose", "system.multicall"] {
         burst(name, &format!("<array><data>{structs}</data></array>"));
@@ -343,9 +353,9 @@ fn watches_hold_no_thread_and_wake_only_on_matching_changes() {
     let idle: Vec<Client> = (0..400).map(|_| server.connect()).collect();
     let mut concerned: Vec<Client> = (0..200).map(|_| server.watch("red")).collect();
     let mut others: Vec<Client> = (0..200).map(|_| server.watch("blue")).collect();
-    wait_for("all connections", || server.connections() == 800);
+    wait_until("all connections", || server.connections() == 800);
     // A worker thread stays alive for some seconds after its last call.
-    wait_for("the threads to go", || server.threads() < 40);
+    wait_until("the threads to go", || server.threads() < 40);
     server.put("red rose");
     for client in &mut concerned {
         client.receive().unwrap().unwrap();
@@ -419,7 +429,7 @@ fn sigterm_resets_no_connection() {
                     })
                 })
                 .collect();
-            wait_for_more("load", 2_000, &calls);
+            wait_for_count("load", 2_001, || calls.load(Ordering::Relaxed));
             server.terminate();
             let ends: Vec<_> = clients.into_iter().map(|client| client.join().unwrap()).collect();
             for end in &ends {

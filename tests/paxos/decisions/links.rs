@@ -15,7 +15,7 @@ use super::decide;
 use crate::support::nodes::{Nodes, address_of};
 use crate::support::ports::Ports;
 use crate::support::process::Process;
-use crate::support::{wait_for, wait_for_count};
+use crate::support::wait_for;
 
 /// Three nodes behind proxies.
 struct Proxied {
@@ -84,11 +84,11 @@ fn a_large_value_is_chosen_at_10_mbit_per_second() {
 fn proposals_bypass_a_slow_node() {
     let proxied = Proxied::start(|node, _| Duration::from_millis(if node == 1 { 150 } else { 0 }));
     let (mut number, mut in_a_row) = (0, 0);
-    wait_for_count("consecutive proposals that need only a majority", 50, || {
+    wait_for("50 proposals in a row that need only a majority", || {
         number += 1;
         let Proposed { ballot, attempts, .. } = decide(&proxied.nodes, &format!("i{number}"), "x");
         in_a_row = if (ballot.round, attempts) == (1, 1) { in_a_row + 1 } else { 0 };
-        in_a_row
+        in_a_row == 50
     });
 }
 
