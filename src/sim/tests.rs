@@ -1,6 +1,7 @@
 //! Runs seeds that must have no violation, and tests properties of the simulation itself.
 
 use rayon::prelude::*;
+use synod_testkit::sample_or_full;
 
 use super::*;
 
@@ -23,8 +24,10 @@ mod models {
     synod_protocol::model_tests!();
 }
 
-/// Enough for CI; `synod sim --seeds 100000` runs more.
-const SEEDS: u64 = 2500;
+/// `synod sim --seeds 100000` runs more.
+fn seeds() -> u64 {
+    sample_or_full(500, 2500)
+}
 
 fn assert_passes(seed: u64, options: Options) -> Report {
     run(seed, options).unwrap_or_else(|violation| panic!("{}, {violation}", options.protocol))
@@ -41,7 +44,7 @@ fn run_seeds(seeds: u64, options: Options) -> (Vec<Report>, Tally) {
 #[test]
 #[ignore = "slow"]
 fn no_seed_violates_an_invariant_and_every_fault_happens() {
-    let (reports, all) = run_seeds(SEEDS, Options::default());
+    let (reports, all) = run_seeds(seeds(), Options::default());
     for fault in Fault::ALL {
         assert_eq!(all.of(fault) == 0, fault == Fault::Unsaid, "{}: {}", fault.name(), all.of(fault));
     }
@@ -51,12 +54,12 @@ fn no_seed_violates_an_invariant_and_every_fault_happens() {
     // Ensures that the runs are meaningful: most decide values, and many have crashes, message loss and several
     // ballots.
     let count = |what: fn(&Tally) -> bool| reports.iter().filter(|report| what(&report.tally)).count() as u64;
-    assert!(count(|tally| tally.chosen > 2) > SEEDS / 2);
-    assert!(count(|tally| tally.of(Fault::Crash) > 3) > SEEDS / 5);
-    assert!(count(|tally| tally.of(Fault::Loss) > 20) > SEEDS / 5);
-    assert!(count(|tally| tally.of(Fault::Restart) > 0) > SEEDS / 20);
-    assert!(count(|tally| tally.quarantined > 0) > SEEDS / 20);
-    assert!(count(|tally| tally.ballots > 20) > SEEDS / 5);
+    assert!(count(|tally| tally.chosen > 2) > seeds() / 2);
+    assert!(count(|tally| tally.of(Fault::Crash) > 3) > seeds() / 5);
+    assert!(count(|tally| tally.of(Fault::Loss) > 20) > seeds() / 5);
+    assert!(count(|tally| tally.of(Fault::Restart) > 0) > seeds() / 20);
+    assert!(count(|tally| tally.quarantined > 0) > seeds() / 20);
+    assert!(count(|tally| tally.ballots > 20) > seeds() / 5);
 }
 
 #[test]

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 
-import { PATIENCE_MS, SIZES, WORK, assertAccessible, browser, check, cluster } from './pages.mjs';
+import { PATIENCE_MS, SIZES, WORK, assertAccessible, browser, check, cluster, schemesFor } from './pages.mjs';
 
 let program;
 let url;
@@ -181,8 +181,8 @@ describe('synod explore', () => {
     assert.deepEqual(await once(program, 'exit'), [0, null]);
   });
 
-  for (const [size, viewport] of Object.entries(SIZES)) {
-    for (const colorScheme of ['light', 'dark']) {
+  for (const [nth, [size, viewport]] of Object.entries(SIZES).entries()) {
+    for (const colorScheme of schemesFor(nth)) {
       const [name, options] = [`${size}-${colorScheme}`, { viewport, colorScheme }];
       explore(`each action: ${name}`, options, async () => {
         await messagesAndNodes();

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { describe } from 'node:test';
 
 import { until } from './cluster.mjs';
-import { SIZES, WORK, assertAccessible, check, cluster, withPage } from './pages.mjs';
+import { SIZES, WORK, assertAccessible, check, cluster, schemesFor, withPage } from './pages.mjs';
 
 const onStage = (options, run) => withPage(0, { path: '/', viewport: SIZES.projector, ...options }, run);
 const button = (page, name) => page.locator('#stage').getByRole('button', { name, exact: true });
@@ -93,8 +93,8 @@ async function playEachRace(page, size) {
 }
 
 describe('the stage at each size', () => {
-  for (const [size, viewport] of Object.entries(SIZES)) {
-    for (const colorScheme of ['light', 'dark']) {
+  for (const [nth, [size, viewport]] of Object.entries(SIZES).entries()) {
+    for (const colorScheme of schemesFor(nth)) {
       check(`each button plays its race with the chosen nodes and values: ${size}, ${colorScheme}`, () =>
         onStage({ viewport, colorScheme, expected: [/status of 409/] }, (page) => playEachRace(page, size)));
 

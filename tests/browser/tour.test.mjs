@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe } from 'node:test';
 
-import { SIZES, WORK, assertAccessible, check, withPage } from './pages.mjs';
+import { SIZES, WORK, assertAccessible, check, schemesFor, withPage } from './pages.mjs';
 
 // For each scene: the right choice, and what the nodes have learned at its end.
 const SCENES = [
@@ -34,8 +34,8 @@ async function playTour(page, inspect) {
 }
 
 describe('the tour', () => {
-  for (const width of [1440, 390]) {
-    for (const colorScheme of ['light', 'dark']) {
+  for (const [nth, width] of [1440, 390].entries()) {
+    for (const colorScheme of schemesFor(nth)) {
       const options = { path: '/', viewport: { width, height: 844 }, colorScheme };
       check(`tour: offered once, and played to its end: ${width}, ${colorScheme}`, () => withPage(0, options, async (page) => {
         const inspect = async (name) => {

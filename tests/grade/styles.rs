@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 use std::{env, fs};
 
 use serde_json::{Value, json};
+use synod_testkit::sample_or_full;
 use tempfile::TempDir;
 
 use crate::support::process::Ran;
@@ -87,12 +88,16 @@ fn titles(report: &Value) -> Vec<&str> {
 }
 
 #[test]
-fn thirty_mixed_submissions_are_graded_by_one_command() {
+fn a_mixed_class_is_graded_by_one_command() {
+    // Other tests grade the other styles and defects.
+    let is_graded = |style: &str| sample_or_full(["line", "fixed", "announcing"].contains(&style), true);
     let mut class = Vec::new();
     for (style, defect, title, score) in STYLES {
         assert!(lab_file(style).lines().count() <= 15, "{style}");
-        class.push((style.to_owned(), lab_file(style), json!(["passed", 100.0, [], null])));
-        class.push((defect.to_owned(), with_defect(style, defect), json!(["failed", score, [title], null])));
+        if is_graded(style) {
+            class.push((style.to_owned(), lab_file(style), json!(["passed", 100.0, [], null])));
+            class.push((defect.to_owned(), with_defect(style, defect), json!(["failed", score, [title], null])));
+        }
     }
     for (style, transport) in MISMATCHES {
         let lab =
@@ -109,7 +114,7 @@ fn thirty_mixed_submissions_are_graded_by_one_command() {
 
     let [reports, csv] = ["class.json", "class.csv"].map(|file| fs::read_to_string(dir.path().join(file)).unwrap());
     let reports: Vec<Value> = serde_json::from_str(&reports).unwrap();
-    assert_eq!((reports.len(), csv.lines().count()), (30, 31));
+    assert_eq!((reports.len(), csv.lines().count()), sample_or_full((14, 15), (30, 31)));
     for (((name, _, expected), report), row) in class.iter().zip(&reports).zip(csv.lines().skip(1)) {
         let found = json!([report["status"], report["score"], titles(report), report["mismatch"]["line"]]);
         assert_eq!(found, *expected, "{name}: {:#} {}", report["defects"], report["error"]);
@@ -117,7 +122,10 @@ fn thirty_mixed_submissions_are_graded_by_one_command() {
             expected[1].as_f64().map_or_else(|| format!("'{name},,100,"), |score| format!("{name},{score},100,"));
         assert!(row.starts_with(&start) && row.ends_with(expected[0].as_str().unwrap()), "{row}");
     }
-    let summary = "22 graded, 11 passed every case; the mean score is 88.2 points. 8 could not be graded.";
+    let summary = sample_or_full(
+        "6 graded, 3 passed every case; the mean score is 85.0 points. 8 could not be graded.",
+        "22 graded, 11 passed every case; the mean score is 88.2 points. 8 could not be graded.",
+    );
     assert_eq!(ran.assert_exit(1).last(), Some(&summary));
 }
 

@@ -2,11 +2,13 @@
 
 mod golden;
 pub mod scripts;
+mod size;
 
 use std::fs;
 use std::path::Path;
 
 pub use golden::{golden, golden_tables};
+pub use size::sample_or_full;
 
 /// The root of the repository.
 #[must_use]

@@ -13,7 +13,7 @@
 //! has an enum `Defect` of rules that are known to be wrong, and a test for each that expects a counterexample.
 //!
 //! `cargo test -p synod-model-tests -- --nocapture` prints the state counts and the counterexamples; `--ignored` runs the
-//! larger bounds.
+//! larger bounds, as `tests/slow --full` does.
 
 mod duplicate;
 mod fast_ballot;

@@ -16,6 +16,9 @@
 
 mod node;
 mod rpc;
+#[path = "../kit/size.rs"]
+#[allow(unreachable_pub, reason = "the test kit exports it")]
+mod size;
 mod sync;
 
 use std::panic::{self, AssertUnwindSafe};
@@ -25,16 +28,20 @@ use shuttle::{Config, Runner};
 
 use crate::sync::Race;
 
-/// How many schedules each scenario runs under.
+/// How many schedules each scenario runs under at full size.
 const SCHEDULES: usize = 100_000;
 /// The depth of the PCT scheduler: it finds races that need up to `DEPTH - 1` priority changes.
 const DEPTH: usize = 4;
 
-/// Runs a scenario under [`SCHEDULES`] schedules. Half are random, and half come from the PCT scheduler, which finds
-/// rare interleavings. Panics if any schedule fails or deadlocks.
+/// Runs a scenario under [`SCHEDULES`] schedules, or a sample of them. Panics if any schedule fails or deadlocks.
 fn explore(scenario: fn()) {
-    run(RandomScheduler::new(SCHEDULES / 2), scenario);
-    run(PctScheduler::new(DEPTH, SCHEDULES / 2), scenario);
+    run_schedules(size::sample_or_full(SCHEDULES / 5, SCHEDULES), scenario);
+}
+
+/// Half of the schedules are random, and half come from the PCT scheduler, which finds rare interleavings.
+fn run_schedules(count: usize, scenario: fn()) {
+    run(RandomScheduler::new(count / 2), scenario);
+    run(PctScheduler::new(DEPTH, count / 2), scenario);
 }
 
 fn run(scheduler: impl Scheduler + 'static, scenario: fn()) {
@@ -44,11 +51,11 @@ fn run(scheduler: impl Scheduler + 'static, scenario: fn()) {
     });
 }
 
-/// Asserts that a scenario fails when this race condition is injected.
+/// Asserts that a scenario fails when this race condition is injected. A sample could miss it by chance.
 #[track_caller]
 fn assert_detects(race: Race, scenario: fn()) {
     sync::plant(Some(race));
-    let explored = panic::catch_unwind(AssertUnwindSafe(|| explore(scenario)));
+    let explored = panic::catch_unwind(AssertUnwindSafe(|| run_schedules(SCHEDULES, scenario)));
     sync::plant(None);
     assert!(explored.is_err(), "{race:?} is not found");
 }

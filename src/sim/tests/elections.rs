@@ -2,16 +2,18 @@
 
 use super::*;
 
-/// Enough for CI; `synod sim --protocol bully --seeds 2000` runs more.
-const SEEDS: u64 = 300;
+/// `synod sim --protocol bully --seeds 2000` runs more.
+fn seeds() -> u64 {
+    sample_or_full(60, 300)
+}
 
 #[test]
 #[ignore = "slow"]
 fn no_seed_violates_an_invariant_of_elections() {
-    let (reports, all) = run_seeds(SEEDS, Protocol::Bully.options());
+    let (reports, all) = run_seeds(seeds(), Protocol::Bully.options());
     assert!(reports.iter().all(|report| report.tally.epochs > 0));
-    assert!(reports.iter().filter(|report| report.tally.epochs > 5).count() as u64 > SEEDS / 5);
-    assert!(all.elections > SEEDS * 10, "{}", all.elections);
+    assert!(reports.iter().filter(|report| report.tally.epochs > 5).count() as u64 > seeds() / 5);
+    assert!(all.elections > seeds() * 10, "{}", all.elections);
     for fault in [Fault::Loss, Fault::Delay, Fault::Cut, Fault::Pause, Fault::Crash, Fault::Clock, Fault::Restart] {
         assert!(all.of(fault) > 0, "{}", fault.name());
     }

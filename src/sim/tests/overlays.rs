@@ -2,8 +2,10 @@
 
 use super::*;
 
-/// Enough for CI; `synod sim --protocol overlay --seeds 20000` runs more.
-const SEEDS: u64 = 150;
+/// `synod sim --protocol overlay --seeds 20000` runs more.
+fn seeds() -> u64 {
+    sample_or_full(40, 150)
+}
 
 /// Whether a fault is disabled in overlay runs. Disk loss is, because an overlay cannot recover a lost copy.
 const fn is_disabled(fault: Fault) -> bool {
@@ -13,7 +15,7 @@ const fn is_disabled(fault: Fault) -> bool {
 #[test]
 #[ignore = "slow"]
 fn no_overlay_seed_violates_an_invariant_and_every_event_kind_occurs() {
-    let (reports, all) = run_seeds(SEEDS, Protocol::Overlay.options());
+    let (reports, all) = run_seeds(seeds(), Protocol::Overlay.options());
     for fault in Fault::ALL {
         assert_eq!(all.of(fault) == 0, is_disabled(fault), "{}: {}", fault.name(), all.of(fault));
     }
@@ -22,10 +24,10 @@ fn no_overlay_seed_violates_an_invariant_and_every_event_kind_occurs() {
     }
     // Ensures that the runs are meaningful: most calls end, many find a value, and some fail.
     let count = |what: fn(&Tally) -> bool| reports.iter().filter(|report| what(&report.tally)).count() as u64;
-    assert!(count(|tally| tally.answered_chosen > 20) > SEEDS / 2);
-    assert!(count(|tally| tally.answered_reads > 10) > SEEDS / 2);
-    assert!(count(|tally| tally.answered_refused > 0) > SEEDS / 3);
-    assert!(count(|tally| tally.answered_unknown > 0) > SEEDS / 5);
+    assert!(count(|tally| tally.answered_chosen > 20) > seeds() / 2);
+    assert!(count(|tally| tally.answered_reads > 10) > seeds() / 2);
+    assert!(count(|tally| tally.answered_refused > 0) > seeds() / 3);
+    assert!(count(|tally| tally.answered_unknown > 0) > seeds() / 5);
 }
 
 #[test]

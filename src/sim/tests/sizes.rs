@@ -1,6 +1,7 @@
 //! Each protocol on small clusters, whose sizes the seeds seldom or never draw.
 
 use rayon::prelude::*;
+use synod_testkit::sample_or_full;
 
 use crate::{Options, Protocol, run, traced};
 
@@ -10,8 +11,8 @@ fn invariants_of_every_protocol_hold_on_one_to_five_nodes() {
     let mut runs = Vec::new();
     for protocol in Protocol::ALL {
         let seeds = match protocol {
-            Protocol::Bully | Protocol::Overlay => 6,
-            _ => 28,
+            Protocol::Bully | Protocol::Overlay => sample_or_full(2, 6),
+            _ => sample_or_full(7, 28),
         };
         runs.extend((1..=5).flat_map(|nodes| (0..seeds).map(move |seed| (protocol, nodes, seed))));
     }

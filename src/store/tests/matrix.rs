@@ -1,5 +1,7 @@
 //! Corrupts every page of the database and every row of every table in every way, on one node, on two, and a different
 //! one on each of three. Then it reads and writes everything. Each result is correct, or refused with a reason.
+//!
+//! The sample also corrupts every page and row in every way, but each time in only one of the three patterns.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -7,15 +9,23 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use rusqlite::Connection;
+use synod_testkit::sample_or_full;
 
 use super::cluster::{ClusterFixture, End, NODES, run_with_fault};
 
 const PAGE: usize = 4096;
 
-/// The corruption patterns. Each has a name and a list of nodes to corrupt. A node is given by its index, and by an
-/// offset that is added to the page or row number.
-const PATTERNS: [(&str, &[(usize, usize)]); 3] =
+/// A corruption pattern: a name and a list of nodes to corrupt. A node is given by its index, and by an offset that is
+/// added to the page or row number.
+type Pattern = (&'static str, &'static [(usize, usize)]);
+
+const PATTERNS: [Pattern; 3] =
     [("one node", &[(0, 0)]), ("two nodes", &[(0, 0), (1, 0)]), ("another on each", &[(0, 0), (1, 1), (2, 2)])];
+
+/// The patterns for one fault of the page or row with this number. In the sample they take turns.
+fn patterns(number: usize, fault: Fault) -> Vec<Pattern> {
+    sample_or_full(vec![PATTERNS[(number + fault as usize) % PATTERNS.len()]], PATTERNS.to_vec())
+}
 
 /// The number of cases by kind of corruption and outcome.
 #[derive(Default)]
@@ -33,7 +43,10 @@ impl Tally {
         }
     }
 
+    /// `least` is the minimum number of cases at full size.
     fn end(&self, of: &str, least: usize) {
+        // The sample has a third of them on average: which faults change nothing depends on the pattern.
+        let least = sample_or_full(least / 4, least);
         let of_end =
             |wanted| self.ends.iter().filter(|((_, end), _)| *end == wanted).map(|(_, count)| count).sum::<usize>();
         let (repaired, refused, wrong) = (of_end(End::Repaired), of_end(End::Refused), self.wrong.len());
@@ -103,7 +116,7 @@ fn pages(fixture: &ClusterFixture, faults: &[Fault]) -> Tally {
     let mut tally = Tally::default();
     for page in 0..count(0) {
         for fault in faults {
-            for (pattern, targets) in PATTERNS {
+            for (pattern, targets) in patterns(page, *fault) {
                 let ended = run_with_fault(fixture, |dirs| {
                     let fault = |&(node, further): &(usize, usize)| {
                         let page = (page + further) % count(node);
@@ -137,9 +150,9 @@ fn corrupt_state_files_give_no_wrong_result() {
     let fixture = ClusterFixture::new();
     let mut tally = Tally::default();
     let length = usize::try_from(fs::metadata(fixture.states(0).0).unwrap().len()).unwrap();
-    for at in (0..length).step_by(length / 6) {
+    for (number, at) in (0..length).step_by(length / 6).enumerate() {
         for fault in FAULTS {
-            for (pattern, targets) in PATTERNS {
+            for (pattern, targets) in patterns(number, fault) {
                 let ended = run_with_fault(&fixture, |dirs| {
                     for (node, further) in targets {
                         let (last, earlier) = fixture.states(*node);
@@ -234,7 +247,7 @@ fn rows(fixture: &ClusterFixture, faults: &[Fault], is_wanted: fn(&str) -> bool)
         let rows: Vec<Vec<String>> = (0..NODES).map(|at| table.rows(&fixture.databases(at).0)).collect();
         for number in 0..rows[0].len() {
             for fault in faults {
-                for (pattern, targets) in PATTERNS {
+                for (pattern, targets) in patterns(number, *fault) {
                     let ended = run_with_fault(fixture, |dirs: &[PathBuf]| {
                         let fault = |&(node, further): &(usize, usize)| {
                             let Some(row) = rows[node].get((number + further) % rows[node].len().max(1)) else {

@@ -124,7 +124,7 @@ fn no_write_fails_during_a_leadership_transfer() {
                 cluster.transfer(round % 2 + 1, round % 2 + 1);
                 (begun, Instant::now())
             };
-            (1..=20).map(transfer).collect::<Vec<_>>()
+            (1..=synod_testkit::sample_or_full(4, 20)).map(transfer).collect::<Vec<_>>()
         });
         let (client, mut writes) = (cluster.client(3), Vec::new());
         while !transfers.is_finished() {

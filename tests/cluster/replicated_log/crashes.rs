@@ -1,5 +1,7 @@
 //! SIGKILL of the leader and of all nodes, under load.
 
+use synod_testkit::sample_or_full;
+
 use super::load::Load;
 use super::{all_but, assert_states_converge, leader, leader_among, wait_until_caught_up};
 use crate::support::nodes::Nodes;
@@ -7,10 +9,10 @@ use crate::support::nodes::Nodes;
 const CLIENTS: usize = 3;
 
 #[test]
-fn twenty_leader_kills_under_load_lose_and_duplicate_nothing() {
+fn repeated_leader_kills_under_load_lose_and_duplicate_nothing() {
     let mut nodes = Nodes::production(3);
     Load::default().during(&mut nodes, CLIENTS, |nodes, load| {
-        for round in 0..20 {
+        for round in 0..sample_or_full(4, 20) {
             let (lost, epoch) = leader(nodes);
             // Vary the number of writes before the kill.
             load.wait_for_writes(1 + round % 4 * 7);

@@ -21,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 fn a_kill_during_a_sync_loses_no_acknowledged_write() {
     // strace counts syncs per thread. The first few syncs belong to the thread that opens the store, and the later
     // syncs to a writer thread.
-    kill_at((1..=12).chain((13..OPERATIONS).step_by(14)));
+    kill_at((1..=12).chain((13..OPERATIONS).step_by(synod_testkit::sample_or_full(62, 14))));
 }
 
 #[test]

@@ -13,6 +13,7 @@ use synod::lab::trace::{Kind, Trace};
 use synod::protocol::clock::Relation;
 use synod::protocol::types::{NodeId, Value};
 use synod::rpc::client::{CallError, Client};
+use synod_testkit::sample_or_full;
 
 use crate::support::nodes::Nodes;
 use crate::support::shell::{Sandbox, Shell};
@@ -62,22 +63,22 @@ pub(super) fn file_of(case: Case) -> String {
 }
 
 #[test]
-fn a_wins_race_is_deterministic_over_fifty_runs() {
+fn a_wins_race_is_deterministic() {
     assert_deterministic(RECORDED[0]);
 }
 
 #[test]
-fn b_wins_race_is_deterministic_over_fifty_runs() {
+fn b_wins_race_is_deterministic() {
     assert_deterministic(RECORDED[1]);
 }
 
 #[test]
-fn bb_wins_race_is_deterministic_over_fifty_runs() {
+fn bb_wins_race_is_deterministic() {
     assert_deterministic(RECORDED[2]);
 }
 
 #[test]
-fn livelock_is_deterministic_over_fifty_runs() {
+fn livelock_is_deterministic() {
     assert_deterministic(RECORDED[3]);
 }
 
@@ -91,7 +92,7 @@ fn assert_deterministic(case: Case) {
     }
     let recorded = fs::read_to_string(file_of(case)).unwrap();
     assert_eq!(serialized(&first.trace), recorded);
-    for run in 2..=env::var("RACE_RUNS").map_or(50, |runs| runs.parse().unwrap()) {
+    for run in 2..=env::var("RACE_RUNS").map_or(sample_or_full(4, 50), |runs| runs.parse().unwrap()) {
         let played = play(&nodes, case);
         assert_eq!(serialized(&played.trace), recorded, "run {run}");
         assert_eq!((&played.narration, &played.answers), (&first.narration, &first.answers), "run {run}");
