@@ -5,11 +5,12 @@
 
 # Tests fail instead of skipping, and never rewrite what they compare with.
 export CI=true
-unset UPDATE_GOLDENFILES SYNOD SYNOD_TEST_EARLIER
+unset UPDATE_GOLDENFILES SYNOD SYNOD_TEST_EARLIER SYNOD_TEST_FULL
 # On a clean checkout nothing is built twice, so incremental compilation only costs time.
 export CARGO_INCREMENTAL=0
 # Dependencies are cached, so optimising them pays: our crates also reuse their instances of generic functions.
 export CARGO_PROFILE_DEV_OPT_LEVEL=1
+nextest=0.9.132
 
 # The cache is a target directory per compiler. In it, Cargo keys dependencies by their locked versions, and the scripts
 # key tools by version and earlier releases by commit. It holds no test result.
@@ -19,7 +20,7 @@ open_cache() {
   cache=$(realpath "$cache")
   exec 9>"$cache/lock"
   flock --nonblock 9 || { echo "waiting for another run that uses $cache" && flock 9; }
-  export CARGO_TARGET_DIR=$cache
+  export CARGO_TARGET_DIR=$cache PATH=$PATH:$cache/nextest-$nextest/bin
 }
 
 # Cargo compares file times, so it would rebuild every crate of a new clone. The lanes run in a copy of the checkout, in
@@ -114,4 +115,11 @@ install_debian() {
   [ "${#missing[@]}" != 0 ] || return 0
   apt-get update -qq || echo "apt-get update failed; trying with the old package lists" >&2
   DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
+}
+
+# Installs what tests/slow needs. Its tests kill nodes at a sync with strace.
+install_for_slow_tests() {
+  install_debian strace || return
+  command -v cargo-nextest || micromamba create --yes --quiet --prefix "$cache/nextest-$nextest" \
+    --override-channels --channel conda-forge "cargo-nextest=$nextest"
 }
