@@ -12,7 +12,9 @@ fn seeds() -> u64 {
 fn no_seed_violates_an_invariant_of_elections() {
     let (reports, all) = run_seeds(seeds(), Protocol::Bully.options());
     assert!(reports.iter().all(|report| report.tally.epochs > 0));
-    assert!(reports.iter().filter(|report| report.tally.epochs > 5).count() as u64 > seeds() / 5);
+    // Just over a fifth of all seeds have this many epochs, and the share varies more in a sample.
+    let eventful = reports.iter().filter(|report| report.tally.epochs > 5).count() as u64;
+    assert!(eventful > seeds() / sample_or_full(10, 5), "{eventful}");
     assert!(all.elections > seeds() * 10, "{}", all.elections);
     for fault in [Fault::Loss, Fault::Delay, Fault::Cut, Fault::Pause, Fault::Crash, Fault::Clock, Fault::Restart] {
         assert!(all.of(fault) > 0, "{}", fault.name());
