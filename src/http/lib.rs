@@ -24,13 +24,8 @@
 //! | `listener` | a TCP port or a Unix socket, behind one interface |
 //! | `descriptors` | the file descriptor limit, which determines the size of the table |
 //!
-//! # Why the server is not tiny_http's
-//!
-//! The server of tiny_http 0.12 leaves connections unserved when as few as eight clients connect at once, stops
-//! accepting after any accept error, allocates as many bytes as a `Content-Length` declares, and has no size limits or
-//! timeouts. So this crate has its own event loop on mio, parses request heads with `httparse`, and serialises
-//! responses itself. From tiny_http it uses only three types: `Method`, `HTTPVersion`, and `StatusCode` with its reason
-//! phrases.
+//! From tiny_http this crate uses only `Method`, `HTTPVersion`, and `StatusCode` with its reason phrases. The section
+//! "Dependencies" of `docs/internals/architecture.md` explains why it does not use that server.
 //!
 //! # Guarantees
 //!
