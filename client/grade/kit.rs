@@ -14,12 +14,15 @@ struct Starter {
     servers: &'static str,
     /// The command that starts a server by hand.
     run: &'static str,
+    /// The handout's advice on building, as whole paragraphs.
+    building: &'static str,
 }
 
 const PYTHON: Starter = Starter {
     files: &[("paxos.py", include_str!("kit/python/paxos.py")), ("server.py", include_str!("kit/python/server.py"))],
     servers: "start = \"python3 server.py {id} {port} {peers} {data}\"",
     run: "python3 server.py",
+    building: "",
 };
 
 const RUST: Starter = Starter {
@@ -29,10 +32,15 @@ const RUST: Starter = Starter {
         ("src/value.rs", include_str!("kit/rust/value.rs")),
         // Under its real name, Cargo would exclude the directory from Synod's package.
         ("Cargo.toml", include_str!("kit/rust/manifest.toml")),
+        // Students get the tested versions, and the grader's build needs no network once they are downloaded.
+        ("Cargo.lock", include_str!("kit/rust/lock.toml")),
+        (".gitignore", "/data\n/target\n"),
     ],
     servers: "build = \"cargo build --quiet --target-dir target\"\n\
               start = \"target/debug/server {id} {port} {peers} {data}\"",
     run: "cargo run --",
+    building: "Run `cargo build` first, with a network connection: it downloads and compiles `tiny_http`, `quick-xml` \
+               and `ureq`.\nThe grader builds a copy of this directory, and would otherwise compile them in every run.\n\n",
 };
 
 /// The tasks of the handout: title, description and cases. The last one has all remaining cases.
@@ -68,13 +76,13 @@ pub(super) fn write(dir: &Path, language: Language) -> Result<&'static str, Stri
     if fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_some()) {
         return Err(format!("{shown} is not empty; specify a new directory"));
     }
-    let Starter { files, servers, run } = match language {
+    let Starter { files, servers, run, building } = match language {
         Language::Python => PYTHON,
         Language::Rust => RUST,
     };
     let source = files[0].0;
     let handout = include_str!("kit/handout.md").replace("@source@", source).replace("@run@", run);
-    let handout = handout.replace("@tasks@", &tasks());
+    let handout = handout.replace("@building@", building).replace("@tasks@", &tasks());
     let lab = include_str!("kit/lab.toml").replace("@servers@", servers);
     let deductions @ Deductions { safety, liveness } = Deductions::RECOMMENDED;
     let costs = [("@safety@", safety), ("@liveness@", liveness), ("@limit@", deductions.liveness_limit())];

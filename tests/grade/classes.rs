@@ -3,10 +3,11 @@
 //! The servers are in `tests/data/grade/labs`. `tests/data/grade/kit` has the solutions that complete the starters.
 
 use std::fs;
-use std::net::TcpStream;
+use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -338,10 +339,15 @@ fn usage_errors_suggest_a_fix() {
     }
 }
 
-/// Asserts that the starter kit runs but cannot be graded, and that it gets full points once its four gaps are filled.
-fn check_kit(language: &str, source: &str) {
+/// A directory with a new starter kit in `kit`.
+fn new_kit(language: &str) -> Class {
     let class = Class::new();
     class.run(&format!("lab new kit --language {language}")).success();
+    class
+}
+
+/// Asserts that the starter kit runs but cannot be graded, and that it gets full points once its four gaps are filled.
+fn check_kit(class: &Class, language: &str, source: &str) {
     fs::write(class.path("kit/lab.toml"), class.read("kit/lab.toml").replace("python3", &PYTHON)).unwrap();
     let report = class.grade("kit --case single");
     assert!(report["error"].to_string().contains("not implemented yet"), "{report:#}");
@@ -355,16 +361,44 @@ fn check_kit(language: &str, source: &str) {
     assert_eq!(report["status"], "passed", "{report:#}");
     assert_eq!([&report["score"], &report["possible"]], [100.0, 100.0], "{report:#}");
     for case in report["cases"].as_array().unwrap() {
+        assert_eq!(case["verdict"], "passed", "{case:#}");
         assert!(class.read("kit/README.md").contains(&format!("| `{}` |", case["id"].as_str().unwrap())));
     }
 }
 
 #[test]
 fn the_completed_python_starter_gets_full_points() {
-    check_kit("python", "kit/paxos.py");
+    check_kit(&new_kit("python"), "python", "kit/paxos.py");
 }
 
 #[test]
 fn the_completed_rust_starter_gets_full_points() {
-    check_kit("rust", "kit/src/paxos.rs");
+    let class = new_kit("rust");
+    // The grader follows this link, so the kit's dependencies are compiled once for all runs of the test.
+    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).join("rust-starter");
+    fs::create_dir_all(&target).unwrap();
+    std::os::unix::fs::symlink(&target, class.path("kit/target")).unwrap();
+    let mut cargo = Command::new("cargo");
+    cargo.args(["build", "--quiet", "--locked", "--target-dir", "target"]).current_dir(class.path("kit"));
+    let built = cargo.output().unwrap();
+    let messages = String::from_utf8_lossy(&built.stderr);
+    assert!(built.status.success() && !messages.contains("src/"), "{messages}");
+
+    check_kit(&class, "rust", "kit/src/paxos.rs");
+    check_silent_majority(&target.join("debug/server"), &class.path("data"));
+}
+
+/// Asserts that a completed starter's calls time out. In the grader's cases, a majority always responds or refuses.
+fn check_silent_majority(server: &Path, data: &Path) {
+    let (ports, silent) = (Ports::take(1), TcpListener::bind("127.0.0.1:0").unwrap());
+    let (own, silent) = (format!("127.0.0.1:{}", ports.first()), silent.local_addr().unwrap());
+    let arguments = ["1", &ports.first().to_string(), &format!("{own},{silent},{silent}")];
+    let _server = Process(Command::new(server).args(arguments).arg(data).spawn().unwrap());
+    wait_for("the server to listen", || TcpStream::connect(&own).is_ok());
+
+    let timeout = Some(Duration::from_millis(LONG_MS.into()));
+    let request = ureq::post(format!("http://{own}")).config().proxy(None).timeout_global(timeout).build();
+    let call = "<methodCall><methodName>decided</methodName><params><param><value/></param></params></methodCall>";
+    let response = request.send(call).unwrap().into_body().read_to_string().unwrap();
+    assert!(response.contains("<name>ok</name><value><boolean>0<"), "{response}");
 }

@@ -5,16 +5,17 @@
 mod paxos;
 mod value;
 
+use std::error::Error;
 use std::hash::{BuildHasher, RandomState};
-use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::io::{self, Write};
 use std::path::PathBuf;
 use std::sync::{Mutex, mpsc};
 use std::time::Duration;
 use std::{env, fs, thread};
 
 use paxos::Paxos;
-use value::Value;
+use tiny_http::{Header, Request, Response, Server};
+use value::{Value, elements};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -80,27 +81,27 @@ pub fn random_below(bound: u64) -> u64 {
     RandomState::new().hash_one(()) % bound
 }
 
-fn main() -> Result<(), Box<dyn std::error::Error>> {
+fn main() -> Result<(), Box<dyn Error + Send + Sync>> {
     let [_, me, port, addresses, directory] = &env::args().collect::<Vec<_>>()[..] else {
         return Err("usage: server ID PORT HOST:PORT,HOST:PORT,... DIRECTORY".into());
     };
     fs::create_dir_all(directory)?;
     let network = Network(addresses.split(',').map(String::from).collect());
     let paxos = &Paxos { me: me.parse()?, network, disk: Mutex::new(Disk(directory.into())) };
-    let listener = TcpListener::bind(("127.0.0.1", port.parse()?))?;
+    let server = Server::http(("127.0.0.1", port.parse()?))?;
     // Each call has its own thread, so a server responds while it proposes.
     thread::scope(|scope| {
-        for stream in listener.incoming().flatten() {
-            scope.spawn(move || answer(paxos, &stream));
+        loop {
+            let request = server.recv()?;
+            scope.spawn(|| respond(paxos, request));
         }
-    });
-    Ok(())
+    })
 }
 
-fn answer(paxos: &Paxos, stream: &TcpStream) -> io::Result<()> {
-    let body = read_http(stream)?;
-    let method = body.split_once("<methodName>").and_then(|(_, rest)| rest.split('<').next()).unwrap_or_default();
-    let result = match (method, &Value::all_in(&body)[..]) {
+fn respond(paxos: &Paxos, mut request: Request) -> io::Result<()> {
+    let body = io::read_to_string(request.as_reader())?;
+    let (_, method) = elements(&body, |tag| tag == "methodName").pop().unwrap_or_default();
+    let result = match (method.as_str(), &Value::all_in(&body)[..]) {
         ("propose", [value, instance]) => paxos.propose(value, instance),
         ("prepare", [ballot, instance]) => paxos.prepare(ballot, instance),
         ("accept", [ballot, value, instance]) => paxos.accept(ballot, value, instance),
@@ -108,34 +109,16 @@ fn answer(paxos: &Paxos, stream: &TcpStream) -> io::Result<()> {
         ("decided", [instance]) => paxos.decided(instance),
         ("learn", [instance]) => paxos.learn(instance),
         ("reset", []) => paxos.reset(),
-        _ => return write_http(stream, "HTTP/1.0 400 Unknown method or wrong number of arguments", ""),
+        _ => return request.respond(Response::from_string("unknown method or wrong arguments").with_status_code(400)),
     };
     let body = format!("<methodResponse><params><param>{}</param></params></methodResponse>", result.to_xml());
-    write_http(stream, "HTTP/1.0 200 OK", &body)
+    request.respond(Response::from_string(body).with_header(Header::from_bytes("Content-Type", "text/xml").unwrap()))
 }
 
 fn call(address: &str, body: &str) -> Option<Value> {
-    let stream = TcpStream::connect(address).ok()?;
-    write_http(&stream, &format!("POST /RPC2 HTTP/1.0\r\nHost: {address}"), body).ok()?;
-    Value::all_in(&read_http(&stream).ok()?).pop()
-}
-
-fn write_http(mut stream: &TcpStream, start: &str, body: &str) -> io::Result<()> {
-    let length = body.len();
-    stream.write_all(format!("{start}\r\nContent-Type: text/xml\r\nContent-Length: {length}\r\n\r\n{body}").as_bytes())
-}
-
-/// The body of a request or a response.
-fn read_http(stream: &TcpStream) -> io::Result<String> {
-    stream.set_read_timeout(Some(CALL_TIMEOUT))?;
-    let (mut reader, mut length) = (BufReader::new(stream), 0);
-    for line in reader.by_ref().lines() {
-        let line = line?.to_ascii_lowercase();
-        if line.is_empty() {
-            break;
-        } else if let Some(number) = line.strip_prefix("content-length:") {
-            length = number.trim().parse().map_err(io::Error::other)?;
-        }
-    }
-    io::read_to_string(reader.take(length))
+    let request = ureq::post(format!("http://{address}/RPC2")).content_type("text/xml").config().proxy(None);
+    // In a debug build, filling the default buffers would take longer than the call.
+    let request = request.input_buffer_size(4096).output_buffer_size(4096);
+    let response = request.timeout_global(Some(CALL_TIMEOUT)).build().send(body).ok()?;
+    Value::all_in(&response.into_body().read_to_string().ok()?).pop()
 }

@@ -1,5 +1,7 @@
 //! XML-RPC values. This file is complete, and just large enough for the lab.
 
+use quick_xml::{Reader, events::Event};
+
 /// A value. Ballots compare as they should: arrays element by element, and `Nil` below everything.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Value {
@@ -66,35 +68,24 @@ impl Value {
     }
 
     /// The outermost values of a document.
-    pub fn all_in(mut xml: &str) -> Vec<Self> {
-        let mut values = Vec::new();
-        while let Some((_, tag)) = next_tag(&mut xml) {
-            if tag == "value" {
-                values.extend(Self::parse(&mut xml));
-            }
-        }
-        values
+    pub fn all_in(xml: &str) -> Vec<Self> {
+        elements(xml, |tag| tag == "value").into_iter().map(|(_, contents)| Self::parse(contents)).collect()
     }
 
-    /// Reads from behind `<value>` to behind its `</value>`.
-    fn parse(xml: &mut &str) -> Option<Self> {
-        let opaque = |tag: &str, text: &str| Self::Opaque { tag: tag.to_owned(), text: text.to_owned() };
-        let (mut value, mut names, mut items) = (None, Vec::new(), Vec::new());
-        loop {
-            let (text, tag) = next_tag(xml)?;
-            // `<nil/>` is short for `<nil></nil>`.
-            match tag.strip_prefix('/').or(tag.strip_suffix('/')).map(str::trim) {
-                None if tag == "value" => items.push(Self::parse(xml)?),
-                None | Some("data" | "member") => {}
-                Some("value") => return value.or(Some(opaque("string", text))),
-                Some("name") => names.push(text.to_owned()),
-                Some("nil") => value = Some(Self::Nil),
-                Some("boolean") => value = Some(Self::Bool(text.trim() == "1")),
-                Some("int" | "i4") => value = Some(Self::Int(text.trim().parse().ok()?)),
-                Some("array") => value = Some(Self::Array(items.split_off(0))),
-                Some("struct") => value = Some(Self::Struct(names.drain(..).zip(items.drain(..)).collect())),
-                Some(tag) => value = Some(opaque(tag, text)),
+    /// Parses the contents of a `<value>`, which are a string unless a tag names their type.
+    fn parse(xml: String) -> Self {
+        let (tag, text) = elements(&xml, |_| true).pop().unwrap_or(("string".to_owned(), xml));
+        match tag.as_str() {
+            "nil" => Self::Nil,
+            "boolean" => Self::Bool(text.trim() == "1"),
+            "int" | "i4" => text.trim().parse().map_or(Self::Opaque { tag, text }, Self::Int),
+            "array" => Self::Array(Self::all_in(&text)),
+            "struct" => {
+                let parts = elements(&text, |tag| tag == "name" || tag == "value");
+                let names = parts.into_iter().filter(|(tag, _)| tag == "name").map(|(_, name)| name);
+                Self::Struct(names.zip(Self::all_in(&text)).collect())
             }
+            _ => Self::Opaque { tag, text },
         }
     }
 }
@@ -109,10 +100,18 @@ impl std::fmt::Display for Value {
     }
 }
 
-/// Consumes the next tag; returns the text before it, and its name.
-fn next_tag<'a>(xml: &mut &'a str) -> Option<(&'a str, &'a str)> {
-    let (text, rest) = xml.split_once('<')?;
-    let (tag, rest) = rest.split_once('>')?;
-    *xml = rest;
-    Some((text, tag))
+/// The tag and the contents of each wanted element, except those inside another one.
+pub fn elements(xml: &str, is_wanted: fn(&str) -> bool) -> Vec<(String, String)> {
+    let (mut reader, mut found) = (Reader::from_str(xml), Vec::new());
+    reader.config_mut().expand_empty_elements = true;
+    loop {
+        match reader.read_event() {
+            Ok(Event::Start(start)) if is_wanted(start.name().0) => {
+                let Ok(contents) = reader.read_text(start.name()) else { return found };
+                found.push((start.name().0.to_owned(), contents.to_string()));
+            }
+            Ok(Event::Eof) | Err(_) => return found,
+            Ok(_) => {}
+        }
+    }
 }
