@@ -2,8 +2,8 @@
 //!
 //! `httparse` parses headers and chunk sizes. The rest does not use an HTTP library, because students' servers often
 //! parse HTTP by hand and the proxies must be transparent to them. Header names keep their case, and a message is sent
-//! in one write; `ureq` lowercases names and writes the body separately. A proxy must also be able to close a connection
-//! without responding and to stop listening temporarily, which `tiny_http` cannot do.
+//! in one write; `ureq` lowercases names and writes the body separately. A proxy must also be able to close a
+//! persistent connection without responding, which `tiny_http` cannot do.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
