@@ -208,19 +208,28 @@ const fn priority(level: Level) -> u8 {
 }
 
 fn builder(verbose: u8, quiet: &str) -> Builder {
-    match verbose {
+    let mut builder = match verbose {
         0 => Builder::from_env(Env::new().default_filter_or(quiet)),
         1 => with_filters("warn,synod=info,audit=info"),
         2 => with_filters("warn,synod=debug,audit=info"),
         // Rustyline logs every key, on the very terminal where they are typed.
         _ => with_filters("trace,rustyline=warn"),
-    }
+    };
+    builder.format(format_text);
+    builder
 }
 
 fn with_filters(filters: &str) -> Builder {
     let mut builder = Builder::new();
     builder.parse_filters(filters);
     builder
+}
+
+/// Formats a record like env_logger's default, whose timestamps would need a second version of jiff.
+fn format_text(out: &mut Formatter, record: &Record<'_>) -> io::Result<()> {
+    let (level, style) = (record.level(), out.default_level_style(record.level()));
+    let message = record.args().to_string().replace('\n', "\n    ");
+    writeln!(out, "[{:.0} {style}{level:<5}{style:#} {}] {message}", Timestamp::now(), record.target())
 }
 
 /// Formats a record like the shell's own errors and warnings, for a user who has not requested a log.
@@ -231,7 +240,7 @@ fn format_plain(out: &mut Formatter, record: &Record<'_>) -> io::Result<()> {
 
 /// Formats a record as a line of JSON.
 fn line(out: &mut Formatter, record: &Record<'_>) -> io::Result<()> {
-    let at = out.timestamp_millis().to_string();
+    let at = format!("{:.3}", Timestamp::now());
     writeln!(out, "{}", as_json(&at, record.level().as_str(), record.target(), &record.args().to_string()))
 }
 

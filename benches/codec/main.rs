@@ -1,5 +1,5 @@
 //! Compares the XML-RPC codec with others on the same data: bare quick-xml (the codec's fallback for unusual markup),
-//! the crates dxr and serde_xmlrpc, and Python's `xmlrpc.client`.
+//! the crate dxr, and Python's `xmlrpc.client`.
 //!
 //! `cargo bench -p synod-codec-bench` runs each case under criterion, then prints a table from interleaved runs, so
 //! that machine noise affects all Rust cases alike. Instruction counts come from callgrind: if valgrind is installed,
@@ -73,11 +73,10 @@ impl Case {
 const OURS: &str = "synod";
 
 /// The goals: an engine, an operation, and the minimum ratio of that engine's time to ours.
-const GOALS: [(&str, &str, f64); 6] = [
+const GOALS: [(&str, &str, f64); 5] = [
     ("quick-xml", "decode", 1.0 / 1.4),
     ("dxr", "decode", 2.5),
     ("dxr", "encode", 10.0),
-    ("serde_xmlrpc", "decode", 1.0),
     ("python", "decode", 12.0),
     ("python", "encode", 20.0),
 ];
@@ -133,37 +132,13 @@ fn dxr_encode_response(rows: &Vec<Row>) -> String {
     dxr::MethodResponse { value }.to_xml().expect("a response")
 }
 
-fn serde_xmlrpc_decode_call(document: &str) -> Prepare {
-    let (_, values) = serde_xmlrpc::request_from_str(document).expect("a call");
-    serde_xmlrpc::from_values(values).expect("the parameters of prepare")
-}
-
-fn serde_xmlrpc_decode_response(document: &str) -> Vec<Row> {
-    serde_xmlrpc::response_from_str(document).expect("a response")
-}
-
-fn serde_xmlrpc_encode_call((ballot, instance, envelope): &Prepare) -> String {
-    let envelope = serde_xmlrpc::to_value(envelope).expect("a value");
-    let params = [ballot.as_str().into(), instance.as_str().into(), envelope];
-    serde_xmlrpc::request_to_string("prepare", params.into_iter()).expect("a call")
-}
-
-fn serde_xmlrpc_encode_response(rows: &Vec<Row>) -> String {
-    let value = serde_xmlrpc::to_value(rows).expect("a value");
-    serde_xmlrpc::response_to_string(std::iter::once(value)).expect("a response")
-}
-
 /// The cases that run in this process, which excludes Python.
 fn cases() -> Vec<Case> {
     let [(_, call), (_, response)] = documents();
     assert_eq!(dxr_decode_call(&call), prepare());
-    assert_eq!(serde_xmlrpc_decode_call(&call), prepare());
     assert_eq!(decode_call(&dxr_encode_call(&prepare())), prepare());
-    assert_eq!(decode_call(&serde_xmlrpc_encode_call(&prepare())), prepare());
     assert_eq!(dxr_decode_response(&response), rows());
-    assert_eq!(serde_xmlrpc_decode_response(&response), rows());
     assert_eq!(decode_response(&dxr_encode_response(&rows())), rows());
-    assert_eq!(decode_response(&serde_xmlrpc_encode_response(&rows())), rows());
 
     let mut cases = Vec::new();
     let mut add = |message, work, engine, run: Box<dyn Fn()>| cases.push(Case { message, work, engine, run });
@@ -175,11 +150,9 @@ fn cases() -> Vec<Case> {
         add(message, "decode", "quick-xml", on(document, |text| pull_all(text)));
     }
     add("call", "decode", OURS, on(call.clone(), |text| decode_call(text)));
-    add("call", "decode", "dxr", on(call.clone(), |text| dxr_decode_call(text)));
-    add("call", "decode", "serde_xmlrpc", on(call, |text| serde_xmlrpc_decode_call(text)));
+    add("call", "decode", "dxr", on(call, |text| dxr_decode_call(text)));
     add("response", "decode", OURS, on(response.clone(), |text| decode_response(text)));
-    add("response", "decode", "dxr", on(response.clone(), |text| dxr_decode_response(text)));
-    add("response", "decode", "serde_xmlrpc", on(response, |text| serde_xmlrpc_decode_response(text)));
+    add("response", "decode", "dxr", on(response, |text| dxr_decode_response(text)));
     let encode_call = |params: &Prepare| {
         let mut out = Vec::new();
         to_call("prepare", params, &mut out).expect("a call");
@@ -187,7 +160,6 @@ fn cases() -> Vec<Case> {
     };
     add("call", "encode", OURS, on(prepare(), encode_call));
     add("call", "encode", "dxr", on(prepare(), dxr_encode_call));
-    add("call", "encode", "serde_xmlrpc", on(prepare(), serde_xmlrpc_encode_call));
     let encode_response = |rows: &Vec<Row>| {
         let mut out = Vec::new();
         to_response(rows, &mut out).expect("a response");
@@ -195,7 +167,6 @@ fn cases() -> Vec<Case> {
     };
     add("response", "encode", OURS, on(rows(), encode_response));
     add("response", "encode", "dxr", on(rows(), dxr_encode_response));
-    add("response", "encode", "serde_xmlrpc", on(rows(), serde_xmlrpc_encode_response));
     cases
 }
 

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use parking_lot::Mutex;
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
@@ -108,7 +109,7 @@ impl Calling {
         let Some(authorities) = &self.authorities else { return Ok(None) };
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(authorities.certificates().into_iter().map(CertificateDer::from));
-        let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+        let builder = ClientConfig::builder_with_provider(crypto_provider());
         let builder =
             builder.with_safe_default_protocol_versions().map_err(io::Error::other)?.with_root_certificates(roots);
         let config = match &self.identity {
@@ -121,6 +122,12 @@ impl Calling {
         };
         Ok(Some(Arc::new(config)))
     }
+}
+
+/// The provider of every TLS configuration, whatever default the program has installed.
+#[expect(deprecated, reason = "for its lack of post-quantum key exchange; Cargo.toml explains the choice")]
+fn crypto_provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
 }
 
 /// The only certificate authorities that a client trusts.
@@ -201,7 +208,7 @@ fn check_identity(certificate: &[u8], key: &[u8]) -> Result<(), String> {
     }
     let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| error.to_string())?;
     let chain = vec![CertificateDer::from(certificate.to_vec())];
-    match CertifiedKey::from_der(chain, key, &rustls::crypto::ring::default_provider()) {
+    match CertifiedKey::from_der(chain, key, &crypto_provider()) {
         Ok(_) => Ok(()),
         Err(rustls::Error::InconsistentKeys(_)) => Err("the private key does not match the certificate".to_owned()),
         Err(error) => Err(format!("cannot use the certificate and its key: {error}")),
@@ -322,7 +329,8 @@ impl Client {
                 (Agent::with_parts(config.build(), connector, NoAddress), "http://localhost".to_owned())
             }
             (None, Some(Authorities(roots))) => {
-                let tls = TlsConfig::builder().root_certs(roots).client_cert(identity.map(|Identity(own)| own)).build();
+                let tls = TlsConfig::builder().root_certs(roots).client_cert(identity.map(|Identity(own)| own));
+                let tls = tls.unversioned_rustls_crypto_provider(crypto_provider()).build();
                 let agent =
                     Agent::with_parts(config.tls_config(tls).build(), DefaultConnector::default(), resolver.clone());
                 (agent, format!("https://{address}"))

@@ -8,6 +8,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use parking_lot::RwLock;
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::{ParsedCertificate, VerifierBuilderError, WebPkiClientVerifier};
@@ -285,7 +286,7 @@ impl Loaded {
     fn verify(&self, authorities: &[&[u8]]) -> Result<(), rustls::Error> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(authorities.iter().map(|der| CertificateDer::from(*der)));
-        let algorithms = rustls::crypto::ring::default_provider().signature_verification_algorithms.all;
+        let algorithms = crypto_provider().signature_verification_algorithms.all;
         let own = ParsedCertificate::try_from(&self.certificate)?;
         verify_server_cert_signed_by_trust_anchor(&own, &roots, &self.intermediates, UnixTime::now(), algorithms)
     }
@@ -338,6 +339,12 @@ fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     Ok(key)
 }
 
+/// The provider of every TLS configuration, whatever default the program has installed.
+#[expect(deprecated, reason = "for its lack of post-quantum key exchange; Cargo.toml explains the choice")]
+pub(super) fn crypto_provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
+
 fn configure(
     files: &Files,
     chain: Vec<CertificateDer<'static>>,
@@ -351,8 +358,7 @@ fn configure(
             source => TlsError::Unusable { certificates, key, source },
         }
     };
-    // Choose the crypto provider explicitly, so that a default installed by another crate has no effect here.
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = crypto_provider();
     let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()
         .map_err(unusable)?;

@@ -49,7 +49,7 @@ impl Files {
     fn client(&self, version: &'static rustls::SupportedProtocolVersion, certified: bool) -> ClientConfig {
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_file(self.path("ca.pem")).unwrap()).unwrap();
-        let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        let builder = ClientConfig::builder_with_provider(crate::tls::crypto_provider())
             .with_protocol_versions(&[version])
             .unwrap()
             .with_root_certificates(roots);
