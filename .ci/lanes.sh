@@ -8,7 +8,7 @@ export CI=true
 unset UPDATE_GOLDENFILES SYNOD SYNOD_TEST_EARLIER SYNOD_TEST_FULL
 # On a clean checkout nothing is built twice, so incremental compilation only costs time.
 export CARGO_INCREMENTAL=0
-# Dependencies are cached, so optimising them pays: our crates also reuse their instances of generic functions.
+# As in tests/slow, so that all lanes share one build.
 export CARGO_PROFILE_DEV_OPT_LEVEL=1
 nextest=0.9.132
 

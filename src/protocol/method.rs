@@ -693,6 +693,8 @@ macro_rules! __methods {
         impl $crate::method::Methods for $Name {
             type Node = $Node;
 
+            // The server then compiles the code that probes each method's shapes, which needs no optimisation.
+            #[inline]
             fn all() -> Vec<&'static $crate::method::Entry> {
                 vec![$(&const { $crate::method::Entry::of::<$Method>() },)+]
             }
