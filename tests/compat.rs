@@ -89,10 +89,11 @@ fn recordings_call_every_listed_client_method() {
 #[test]
 fn recordings_run_every_listed_shell_command() {
     // `help all` lists the chapters of the guide too.
-    const CHAPTERS: &str = "access architecture backups breaking configuration consistency contributing exploring \
-                            glossary grading guarantees histories instances log machines membership monitoring \
-                            operating performance protocols python races reconfiguration recovery reference scripts \
-                            security seeing simulation storage teaching tls upgrading walks";
+    const CHAPTERS: &str = "access algorithms architecture backups breaking code configuration consistency \
+                            contributing exploring glossary grading guarantees histories instances kubernetes log \
+                            machines membership monitoring operating performance protocols python races \
+                            reconfiguration recovery reference rust scripts security seeing simulation storage \
+                            teaching tls troubleshooting upgrading walks";
     for release in releases() {
         let recording = recording(release, "shell");
         let (_, listed) = recording.iter().find(|(step, _)| step.action.starts_with("commands ")).unwrap();

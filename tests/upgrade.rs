@@ -1,7 +1,7 @@
 //! Everything that a release has stored opens intact in the current binary.
 //!
 //! The fixtures are written by the releases' own binaries. Rolling upgrades need those binaries running, so they are
-//! in `tests/upgrade/run`. The fixtures of commits between releases are in the slow tier.
+//! in `tests/upgrade/run`. A format that no release writes has one fixture, from a commit between two releases.
 
 mod fixture;
 mod migration;
@@ -35,68 +35,70 @@ fn directories_of_eff641d_open_intact() {
     directories_open_intact("eff641d", 8);
 }
 
-/// The first commit with version 6 of the log's commands in its final form.
 #[test]
-#[ignore = "slow"]
-fn directories_of_1429ac8_open_intact() {
-    directories_open_intact("1429ac8", 7);
+fn directories_of_d66019c_open_intact() {
+    directories_open_intact("d66019c", 8);
 }
 
-/// The first commit with version 7 of the log commands, and with the file `cluster`.
+/// No release writes version 6 of the log commands, or the snapshot of that version.
 #[test]
 #[ignore = "slow"]
-fn directories_of_eb0803e_open_intact() {
-    directories_open_intact("eb0803e", 7);
+fn directories_with_command_version_6_open_intact() {
+    fixture_opens_intact("1429ac8", "snapshot", 7);
 }
 
-/// The first commit with database format 8, and with the limit on instances.
+/// The same for version 7. This is also the only fixture that has the file `cluster` before a migration.
 #[test]
 #[ignore = "slow"]
-fn directories_of_e129a8c_open_intact() {
-    directories_open_intact("e129a8c", 8);
-}
-
-/// The first commit with version 8 of the log commands.
-#[test]
-#[ignore = "slow"]
-fn directories_of_b6b64eb_open_intact() {
-    directories_open_intact("b6b64eb", 8);
-}
-
-/// The first commit with version 9 of the log commands, which retires instances.
-#[test]
-#[ignore = "slow"]
-fn directories_of_a48978e_open_intact() {
-    directories_open_intact("a48978e", 8);
+fn directories_with_command_version_7_open_intact() {
+    fixture_opens_intact("eb0803e", "snapshot", 7);
 }
 
 fn directories_open_intact(release: &str, format: i64) {
-    let is_migrated = format < synod_store::FORMAT;
     for name in ["lab", "killed", "snapshot", "snapshot-killed"] {
-        let fixture = Fixture::unpack(release, name);
-        let nodes = &fixture.recorded.nodes;
-        let has_original = |node| fixture.data(node).join("before-upgrade/node.db").exists();
-        for node in nodes {
-            let report = Ran::run(Command::new(SYNOD).arg("verify").arg(fixture.data(node)), "");
-            assert_eq!(report.success().last(), Some(&"intact"), "{name}: {}", report.stdout);
-            let note = format!("format {format}, from an older release");
-            assert_eq!(report.stdout.contains(&note), is_migrated, "{}", report.stdout);
-
-            let _alone = fixture.start(node);
-            fixture.assert_intact(node);
-            assert_eq!(has_original(node), is_migrated, "{name}: node {} has not voted yet", node.id);
-        }
-
-        let _cluster = fixture.start_all();
-        fixture.recorded.replay(&fixture.client(&nodes[0]), |_| true);
-        // A new request from a client known to the old release is applied, and its retry is deduplicated.
-        let put = json!(["after the upgrade", 1, {"request": "put-first/8"}]);
-        let answers: Vec<_> = nodes.iter().map(|node| call(&fixture.client(node), "kv.put", &put)).collect();
-        assert!(answers.iter().all(|answer| *answer == answers[0]), "{answers:?}");
-        wait_for("all nodes to vote and delete their originals", || !nodes.iter().any(has_original));
-        let state = |node| call(&fixture.client(node), "bully.status", &json!([]))["state_hash"].clone();
-        wait_for("equal state hashes", || nodes.iter().all(|node| state(node) == state(&nodes[0])));
+        fixture_opens_intact(release, name, format);
     }
+}
+
+fn fixture_opens_intact(commit: &str, name: &str, format: i64) {
+    let is_migrated = format < synod_store::FORMAT;
+    let fixture = Fixture::unpack(commit, name);
+    let nodes = &fixture.recorded.nodes;
+    let has_original = |node| fixture.data(node).join("before-upgrade/node.db").exists();
+    for node in nodes {
+        let report = Ran::run(Command::new(SYNOD).arg("verify").arg(fixture.data(node)), "");
+        assert_eq!(report.success().last(), Some(&"intact"), "{name}: {}", report.stdout);
+        let note = format!("format {format}, from an older release");
+        assert_eq!(report.stdout.contains(&note), is_migrated, "{}", report.stdout);
+
+        let _alone = fixture.start(node);
+        fixture.assert_intact(node);
+        assert_eq!(has_original(node), is_migrated, "{name}: node {} has not voted yet", node.id);
+    }
+
+    let _cluster = fixture.start_all();
+    fixture.recorded.replay(&fixture.client(&nodes[0]), |_| true);
+    // A new request from a client known to the old release is applied, and its retry is deduplicated.
+    let put = json!(["after the upgrade", 1, {"request": "put-first/8"}]);
+    let answers: Vec<_> = nodes.iter().map(|node| call(&fixture.client(node), "kv.put", &put)).collect();
+    assert!(answers.iter().all(|answer| *answer == answers[0]), "{answers:?}");
+    wait_for("all nodes to vote and delete their originals", || !nodes.iter().any(has_original));
+    let state = |node| call(&fixture.client(node), "bully.status", &json!([]))["state_hash"].clone();
+    wait_for("equal state hashes", || nodes.iter().all(|node| state(node) == state(&nodes[0])));
+}
+
+#[test]
+fn the_journal_of_d66019c_is_continued() {
+    let fixture = Fixture::unpack("d66019c", "snapshot");
+    let node = fixture.recorded.nodes.last().unwrap();
+    let journal = || fs::read_to_string(fixture.data(node).join("decided/journal.log")).unwrap();
+    let recorded = journal();
+    assert!(recorded.contains("third"), "{recorded}");
+    let _cluster = fixture.start_all();
+    call(&fixture.client(node), "propose", &json!([1, "upgraded"]));
+    wait_for("the new decision in the journal", || journal().contains("upgraded"));
+    let continued = journal();
+    assert_eq!(continued.strip_prefix(&recorded).map(|added| added.lines().count()), Some(1), "{continued}");
 }
 
 #[test]
@@ -169,15 +171,8 @@ fn a_backup_of_eff641d_restores_intact() {
 }
 
 #[test]
-#[ignore = "slow"]
-fn a_backup_of_format_2_restores_intact() {
-    backup_restores_intact("b6b64eb", &["decided", "register.read", "board.eventual.list"]);
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_backup_of_format_3_restores_intact() {
-    backup_restores_intact("a48978e", &["decided", "register.read", "board.eventual.list"]);
+fn a_backup_of_d66019c_restores_intact() {
+    backup_restores_intact("d66019c", &["decided", "decisions", "register.read", "board.eventual.list"]);
 }
 
 /// Asserts that a release's backup restores intact. `leaderless` lists the methods that read any state that the backup
@@ -210,9 +205,8 @@ fn an_export_of_eff641d_imports_intact() {
 }
 
 #[test]
-#[ignore = "slow"]
-fn an_export_of_format_2_imports_intact() {
-    export_imports_intact("b6b64eb");
+fn an_export_of_d66019c_imports_intact() {
+    export_imports_intact("d66019c");
 }
 
 fn export_imports_intact(release: &str) {

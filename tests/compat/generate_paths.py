@@ -133,8 +133,14 @@ class Api:
             self.type(arg["type"]) if "type" in arg else "'_" if arg["lifetime"] == "'_" else "'static"
             for arg in args["args"]
         ]
-        parts += [f"{c['name']} = {self.type(c['binding']['equality']['type'])}" for c in args["constraints"]]
-        return name + angled(parts)
+        return name + angled(parts + [self.constraint(constraint) for constraint in args["constraints"]])
+
+    def constraint(self, value: Json) -> str:
+        """Format the constraint on an associated type. `impl Trait` is not allowed in a bound, so it becomes one."""
+        type_ = value["binding"]["equality"]["type"]
+        if "impl_trait" in type_:
+            return f"{value['name']}: {self.bounds(type_['impl_trait'])}"
+        return f"{value['name']} = {self.type(type_)}"
 
     def bounds(self, bounds: list[Json]) -> str:
         """Format the bounds of a type parameter."""

@@ -6,11 +6,13 @@
 
 #![allow(dead_code, deprecated, non_snake_case, unused_imports, clippy::all, reason = "code that never runs")]
 
+mod programs_d66019c;
 mod programs_eff641d;
 
 // The types and traits of other crates that occur in bounds.
 use std::borrow::Cow;
 use std::io::{BufRead, Read, Write};
+use std::path::PathBuf;
 
 use serde::de::{DeserializeOwned, DeserializeSeed};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -45,4 +47,10 @@ mod release_eff641d {
     use super::*;
 
     include!("paths_eff641d.rs");
+}
+
+mod release_d66019c {
+    use super::*;
+
+    include!("paths_d66019c.rs");
 }
