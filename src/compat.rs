@@ -2,8 +2,8 @@
 //!
 //! # Porting from late 0.1.0
 //!
-//! Every public path of late 0.1.0 and of 0.2.0 still resolves. `guide::upgrading` defines the two builds of 0.1.0.
-//! All paths below are relative to `synod::`. In 0.3.0, `protocol::paxos::Options::thrifty` has no effect.
+//! Every public path of late 0.1.0, 0.2.0 and 0.3.0 still resolves. `guide::upgrading` defines the two builds of 0.1.0.
+//! All paths below are relative to `synod::`. Since 0.3.0, `protocol::paxos::Options::thrifty` has no effect.
 //! Some protocol methods have new names in 0.3.0, such as `durable` for `memory`; `src/protocol/compat.rs` lists them.
 //!
 //! **0.2.0 added fields to public structs**, which breaks complete struct literals and patterns. That affects every
