@@ -267,6 +267,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn text_line_has_time_level_and_target_and_indents_further_lines() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let logger = builder(1, QUIET).target(Target::Pipe(Box::new(file.reopen().unwrap()))).build();
+        logger.log(&Record::builder().level(Level::Warn).target("synod").args(format_args!("one\ntwo")).build());
+        let text = std::fs::read_to_string(file.path()).unwrap();
+        let (at, rest) = text.strip_prefix('[').unwrap().split_once(' ').unwrap();
+        assert_eq!(at.parse::<Timestamp>().unwrap().subsec_nanosecond(), 0);
+        assert_eq!(rest, "WARN  synod] one\n    two\n");
+    }
+
+    #[test]
     fn message_is_extracted_from_json_and_text_lines() {
         assert_eq!(message_of(r#"{"at":"x","message":"it \"ended\""}"#), "it \"ended\"");
         assert_eq!(message_of("[2026-11-20T10:00:00Z ERROR synod] it ended"), "it ended");
