@@ -1,4 +1,4 @@
-//! The process tests that `cargo test` neither builds nor runs. `tests/slow` runs all of them, and
+//! The process tests that `cargo test` neither builds nor runs. `tests/slow` runs them, and
 //! `cargo test --test slow NAME` those that match. The rules of `main.rs` apply.
 
 #[allow(dead_code, reason = "the quick tests use the rest")]

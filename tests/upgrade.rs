@@ -2,6 +2,7 @@
 //!
 //! The fixtures are written by the releases' own binaries. Rolling upgrades need those binaries running, so they are
 //! in `tests/upgrade/run`. A format that no release writes has one fixture, from a commit between two releases.
+//! To keep fixtures small, `tests/upgrade/record` deletes log rows that a snapshot has made obsolete.
 
 mod fixture;
 mod migration;

@@ -10,6 +10,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use synod_testkit::sample_or_full;
 use tempfile::TempDir;
 
 use crate::support::ports::Ports;
@@ -373,6 +374,10 @@ fn the_completed_python_starter_gets_full_points() {
 
 #[test]
 fn the_completed_rust_starter_gets_full_points() {
+    if sample_or_full(false, true) {
+        // A submission has no build directory, so the grader compiles the dependencies too.
+        check_kit(&new_kit("rust"), "rust", "kit/src/paxos.rs");
+    }
     let class = new_kit("rust");
     // The grader follows this link, so the kit's dependencies are compiled once for all runs of the test.
     let target = Path::new(env!("CARGO_TARGET_TMPDIR")).join("rust-starter");
