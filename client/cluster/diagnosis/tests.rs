@@ -52,7 +52,7 @@ fn tls_server(dir: &Path, host: &str) -> String {
     let key = KeyPair::generate().unwrap();
     let certificate = CertificateParams::new(vec![host.to_owned()]).unwrap().signed_by(&key, &authority).unwrap();
     fs::write(dir.join("ca.pem"), authority.pem()).unwrap();
-    // This panics unless ring is the only provider that the build enables.
+    #[expect(deprecated, reason = "it panics unless the build enables exactly one provider, which this checks too")]
     let config = ServerConfig::builder()
         .with_no_client_auth()
         .with_single_cert(vec![certificate.der().clone()], key.into())
