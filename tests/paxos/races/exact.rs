@@ -92,7 +92,7 @@ fn assert_deterministic(case: Case) {
     }
     let recorded = fs::read_to_string(file_of(case)).unwrap();
     assert_eq!(serialized(&first.trace), recorded);
-    for run in 2..=env::var("RACE_RUNS").map_or(sample_or_full(4, 50), |runs| runs.parse().unwrap()) {
+    for run in 2..=env::var("RACE_RUNS").map_or_else(|_| sample_or_full(4, 50), |runs| runs.parse().unwrap()) {
         let played = play(&nodes, case);
         assert_eq!(serialized(&played.trace), recorded, "run {run}");
         assert_eq!((&played.narration, &played.answers), (&first.narration, &first.answers), "run {run}");
