@@ -139,8 +139,25 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has stopped writing decided files."
           description: "The values are in its database. Free disk space or inodes, or use the journal; see 'synod help storage'."
+      - alert: SynodCannotDecide
+        expr: |
+          sum by (job) ((synod_memory_has_state or synod_memory_whole) unless synod_paxos_quorum == 0)
+            < max by (job) (synod_paxos_quorum)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Too few nodes of {{ $labels.job }} are up and have their state, so proposals fail."
+          description: "Start the stopped nodes, and stop no other. 'synod doctor' shows which are recovering."
+      - alert: SynodHandoffStuck
+        expr: max by (job) (synod_paxos_handoff) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The Paxos instances of {{ $labels.job }} still depend on former members."
+          description: "Start a majority of the former members; see 'synod help reconfiguration'."
       - alert: SynodMemoryIncomplete
-        expr: synod_memory_whole == 0
+        # Releases up to 0.3.0 have only the second metric.
+        expr: (synod_memory_has_state or synod_memory_whole) == 0
         for: 10m
         labels: {severity: critical}
         annotations:
@@ -150,7 +167,7 @@ groups:
         expr: synod_diverged == 1
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} disagrees with its peers, and refuses calls."
+          summary: "{{ $labels.instance }} refuses calls: it disagrees with its peers, or its database is gone."
           description: "'synod doctor' prints the commands that repair it."
       - alert: SynodNeedsRepair
         expr: synod_problems > 0

@@ -1,5 +1,6 @@
 //! `synod doctor`: diagnoses a running cluster and suggests fixes.
 
+mod healing;
 pub(crate) mod probe;
 mod repair;
 pub(crate) mod rules;
@@ -11,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use probe::Observation;
-use repair::{Repair, Step};
+use repair::{RankedNode, Repair, Step};
 use rules::{Finding, Severity};
 use serde_json::json;
 use synod::protocol::text::shell_word;
@@ -83,7 +84,16 @@ fn options_of(connection: &Connection) -> String {
     user.into_iter().chain(files.into_iter().flatten()).collect()
 }
 
-fn print_repair(console: &mut Console, Repair { now, otherwise }: &Repair) {
+fn print_repair(console: &mut Console, Repair { now, otherwise, survivors }: &Repair) {
+    console.put("survivors", json!(survivors));
+    if !survivors.is_empty() {
+        console.tell("The survivors, the best first:");
+    }
+    for RankedNode { node, holds } in survivors {
+        let has_more = (holds.epoch, holds.entry) > (survivors[0].holds.epoch, survivors[0].holds.entry);
+        let warning = if has_more { "; its log is newer than the best one's, so back its directory up" } else { "" };
+        console.tell(format!("  node {node} {holds}{warning}"));
+    }
     let sections = [
         ("repair", "Run this, and then 'synod doctor' again:", now),
         (

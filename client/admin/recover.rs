@@ -8,6 +8,7 @@ use std::process::{Command, ExitCode};
 use std::{env, fmt, fs, io};
 
 use log::LevelFilter;
+use synod::protocol::recovery::Survivor;
 use synod::store::recover::{self, NewCluster, Plan, Preview, RecoverError, look};
 
 use super::backup::revision_notice;
@@ -79,14 +80,12 @@ fn become_owner(dir: &Path) -> Option<io::Error> {
 
 fn new_cluster(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
     let (dir, seal) = (args.dir.display(), args.seal.as_deref());
-    let describe = |NewCluster { node, last, instances, losses, revision, .. }: &NewCluster| {
+    let describe = |NewCluster { node, holds, losses, revision, .. }: &NewCluster| {
         format!(
-            "{dir}: node {node} has the log up to entry {} of epoch {}, and {instances} Paxos instances. The best survivor \
-             has the highest epoch, then the highest entry.\nA new cluster from it may lack:\n  - acknowledged writes that \
+            "{dir}: node {node} {holds}.\n{}\nA new cluster from it may lack:\n  - acknowledged writes that \
              never reached it, so Paxos may choose a second value\n  - the other nodes' accounts and overlay keys\n{}Writes \
              of unknown outcome may count as done, and all locks are released. {}",
-            last.counter,
-            last.epoch,
+            Survivor::RANKING,
             list_losses(losses),
             revision_notice(*revision)
         )

@@ -11,6 +11,7 @@
 //! | `contacts` | the addresses of other nodes |
 //! | `admission` | one process per node ID |
 //! | `readmission` | recovery from state loss |
+//! | `joining` | bringing a node up to date before it becomes a member |
 //! | `handoff` | moving the acceptors' state to new members |
 //! | `restarts` | generations, restarts and resets, as described below |
 //! | `disk_full` | low disk space and failed saves |
@@ -60,6 +61,7 @@ mod contacts;
 mod disk_full;
 mod handoff;
 mod identity;
+mod joining;
 mod problems;
 mod readmission;
 mod restarts;
@@ -418,7 +420,7 @@ impl Host {
     }
 
     /// Whether this node is an acceptor, or may soon become one. If so, a client's call should wait instead of failing.
-    fn may_decide(&self) -> bool {
+    pub(crate) fn may_decide(&self) -> bool {
         let is_designated = |strong: &Strong| strong.is_member() && strong.acceptors_track_members();
         self.decides()
             || self.strong.as_ref().is_some_and(|strong| self.state() != State::Voting || is_designated(strong))

@@ -233,6 +233,8 @@ pub struct Log {
     followed_ticks: Option<u64>,
     /// The learners and their addresses. Some may be members by now.
     learners: BTreeMap<NodeId, Arc<str>>,
+    /// Whether a joining node needs state beyond the log before it becomes a member.
+    members_need_state: bool,
     notices: Vec<Notice>,
     /// The commit index on disk.
     saved_commit: u64,
@@ -269,6 +271,7 @@ impl Log {
             repair: Repair::default(),
             followed_ticks: None,
             learners: BTreeMap::new(),
+            members_need_state: false,
             notices: Vec::new(),
             saved_commit,
         };
@@ -481,7 +484,7 @@ impl Log {
 
     // The effective membership, and the peer set that follows from it.
 
-    fn membership_at(&self, slot: u64) -> &Membership {
+    pub(crate) fn membership_at(&self, slot: u64) -> &Membership {
         self.durable.members_at(slot).map_or(&self.initial_members, |members| &**members)
     }
 

@@ -90,6 +90,7 @@ pub mod forced;
 mod identity;
 pub mod message;
 pub mod state;
+mod survivor;
 mod trace;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -101,6 +102,7 @@ use message::{Inquiry, InquiryResponse, Page};
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 use state::{BootId, DurableState, Part, PeerState, Record};
+pub use survivor::Survivor;
 use synod_base::{error, info, warn};
 
 use super::cluster::Stored;

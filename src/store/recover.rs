@@ -88,15 +88,11 @@ fn state_files(dir: &Path) -> Result<Vec<PathBuf>, StoreError> {
 
 /// Copies the state files and the seal into `copy`, and returns the new paths.
 fn copy_state(dir: &Path, id: NodeId, seal_dir: Option<&Path>, copy: &Path) -> Result<Vec<PathBuf>, StoreError> {
-    let mut files: Vec<_> =
-        state_files(dir)?.into_iter().map(|file| (copy.join(file.file_name().unwrap_or_default()), file)).collect();
-    if seal_dir.is_some() {
-        let seals = copy.join(SEALS);
-        fs::create_dir(&seals).map_err(io_error(&seals))?;
-        files.push((seal::path(copy, id, Some(&seals)), seal::path(dir, id, seal_dir)));
-    }
-    let present = files.into_iter().filter(|(_, from)| from.exists());
-    present.map(|(to, from)| fs::copy(&from, &to).map(|_| to).map_err(io_error(&from))).collect()
+    let copy_file = |from: PathBuf| {
+        let to = copy.join(from.file_name().unwrap_or_default());
+        fs::copy(&from, &to).map(|_| to).map_err(io_error(&from))
+    };
+    state_files(dir)?.into_iter().map(copy_file).chain(seal::copy_into(copy, dir, id, seal_dir).transpose()).collect()
 }
 
 fn owner(dir: &Path, seal_dir: Option<&Path>) -> Result<NodeId, RecoverError> {

@@ -42,7 +42,7 @@ use synod_base::warn;
 use synod_protocol::types::NodeId;
 
 use super::StoreError;
-use super::files::sync_directory;
+use super::files::{io_error, sync_directory};
 use super::schema::{self, bits, int, text};
 
 /// The content of the seal.
@@ -137,11 +137,16 @@ pub(super) struct Seal {
 impl Seal {
     /// Opens or creates the seal, and returns its content.
     pub(super) fn open(dir: &Path, id: NodeId, elsewhere: Option<&Path>) -> Result<(Self, SealContent), StoreError> {
-        let path = path(dir, id, elsewhere);
-        let mut found = read(&path, dir, id)?;
+        let (stored, path) = (path(dir, id, elsewhere), usual_path(dir, id, elsewhere));
+        let mut found = read(&stored, dir, id)?;
         if let Some(elsewhere) = elsewhere {
             let io = |source| StoreError::Io { path: elsewhere.to_owned(), source };
             super::create_directory(elsewhere).map_err(io)?;
+            if stored != path {
+                fs::copy(&stored, &path).and_then(|_| File::open(&path)?.sync_all()).map_err(io)?;
+                fs::remove_file(&stored).map_err(io_error(&stored))?;
+                sync_directory(dir)?;
+            }
             if found == SealContent::Missing {
                 // Fall back to the seal in the node's own directory, where it was kept before a separate seal directory
                 // was configured.
@@ -172,8 +177,35 @@ impl Seal {
     }
 }
 
-/// The path of a node's seal.
+/// The file in a copy of a data directory that holds the seal from another disk. If the copy is put back, for example
+/// to undo a forced recovery, this seal replaces the newer one, which would report a rollback.
+const COPIED: &str = "seal.copy";
+
+/// Adds a seal that is kept `elsewhere` to a copy of the data directory, and returns the new file.
+pub(super) fn copy_into(
+    copy: &Path,
+    dir: &Path,
+    id: NodeId,
+    elsewhere: Option<&Path>,
+) -> Result<Option<PathBuf>, StoreError> {
+    if elsewhere.is_none() {
+        return Ok(None);
+    }
+    let (from, to) = (path(dir, id, elsewhere), copy.join(COPIED));
+    let content = if from.exists() { fs::read(&from).map_err(io_error(&from))? } else { Vec::new() };
+    fs::write(&to, content).map_err(io_error(&to))?;
+    Ok(Some(to))
+}
+
+/// The path from which a node's seal is read.
 pub(super) fn path(dir: &Path, id: NodeId, elsewhere: Option<&Path>) -> PathBuf {
+    elsewhere
+        .map(|_| dir.join(COPIED))
+        .filter(|copied| copied.exists())
+        .unwrap_or_else(|| usual_path(dir, id, elsewhere))
+}
+
+fn usual_path(dir: &Path, id: NodeId, elsewhere: Option<&Path>) -> PathBuf {
     elsewhere.map_or_else(|| dir.join("seal"), |elsewhere| elsewhere.join(format!("seal-{id}")))
 }
 

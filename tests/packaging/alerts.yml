@@ -28,7 +28,13 @@ tests:
       - {series: 'synod_kv_keys_limit{job="s", instance="1"}', values: 100x60}
       - {series: 'synod_kv_bytes{job="s", instance="1"}', values: 70x60}
       - {series: 'synod_kv_bytes_limit{job="s", instance="1"}', values: 100x60}
-      - {series: 'synod_memory_whole{job="s", instance="1"}', values: 1x60}
+      - {series: 'synod_memory_has_state{job="s", instance="1"}', values: 1x60}
+      - {series: 'synod_paxos_quorum{job="s", instance="1"}', values: 2x60}
+      - {series: 'synod_paxos_handoff{job="s", instance="1"}', values: 0x60}
+      # A member of an earlier release, and a learner, which has no eventual board.
+      - {series: 'synod_memory_whole{job="s", instance="2"}', values: 1x60}
+      - {series: 'synod_memory_whole{job="s", instance="4"}', values: 0x60}
+      - {series: 'synod_memory_has_state{job="s", instance="4"}', values: 1x60}
       - {series: 'synod_memory_alarm{job="s", instance="1"}', values: 0x60}
       - {series: 'synod_diverged{job="s", instance="1"}', values: 0x60}
       - {series: 'synod_problems{job="s", instance="1"}', values: 0x60}
@@ -63,7 +69,13 @@ tests:
       - {series: 'synod_kv_keys_limit{job="s", instance="1"}', values: 100x60}
       - {series: 'synod_kv_bytes{job="s", instance="1"}', values: 90x60}
       - {series: 'synod_kv_bytes_limit{job="s", instance="1"}', values: 100x60}
-      - {series: 'synod_memory_whole{job="s", instance="1"}', values: 0x60}
+      - {series: 'synod_memory_has_state{job="s", instance="1"}', values: 0x60}
+      - {series: 'synod_paxos_handoff{job="s", instance="1"}', values: 1x60}
+      - {series: 'synod_memory_has_state{job="s", instance="2"}', values: 1x60}
+      - {series: 'synod_paxos_quorum{job="s", instance="2"}', values: 2x60}
+      # A learner does not count.
+      - {series: 'synod_memory_has_state{job="s", instance="4"}', values: 1x60}
+      - {series: 'synod_paxos_quorum{job="s", instance="4"}', values: 0x60}
       - {series: 'synod_memory_alarm{job="s", instance="1"}', values: 1x60}
       - {series: 'synod_diverged{job="s", instance="1"}', values: 1x60}
       - {series: 'synod_problems{job="s", instance="1"}', values: 1x60}
@@ -86,6 +98,8 @@ tests:
           - {labels: '{alertname="SynodKeysNearLimit"}', value: 1}
           - {labels: '{alertname="SynodInstancesNearLimit"}', value: 1}
           - {labels: '{alertname="SynodDecidedFilesPaused"}', value: 1}
+          - {labels: '{alertname="SynodCannotDecide"}', value: 1}
+          - {labels: '{alertname="SynodHandoffStuck"}', value: 1}
           - {labels: '{alertname="SynodMemoryIncomplete"}', value: 1}
           - {labels: '{alertname="SynodCommittedEntriesLost"}', value: 1}
           - {labels: '{alertname="SynodNodeDiverged"}', value: 1}

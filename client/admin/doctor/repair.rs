@@ -2,14 +2,15 @@
 //! each round can only use what the running nodes report.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
 
 use serde::Serialize;
 use synod::api::{Problem, Status};
+use synod::protocol::recovery::{Survivor, state::Part};
 use synod::protocol::text::shell_word;
 
+use super::healing::Healing;
 use super::probe::{Node, Observation, Process};
-use super::rules::lab_nodes;
+use super::rules::{lab_nodes, lacks_database};
 
 const DIVERGED: [&str; 2] = [Problem::LOG_DIVERGED, Problem::INSTANCES_DIVERGED];
 
@@ -39,17 +40,30 @@ pub(crate) struct Repair {
     pub(crate) now: Vec<Step>,
     /// The commands to run if `now` does not help because a machine is permanently lost.
     pub(crate) otherwise: Vec<Step>,
+    /// If `otherwise` creates a new cluster, the candidates for it, the best first.
+    pub(crate) survivors: Vec<RankedNode>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct RankedNode {
+    pub(crate) node: u32,
+    #[serde(flatten)]
+    pub(crate) holds: Survivor,
 }
 
 /// Plans the repair. `options` are this program's connection options, without `--connect`.
 pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
-    let Repair { mut now, mut otherwise } = Repair::default();
+    let Repair { mut now, mut otherwise, mut survivors } = Repair::default();
     let members: Vec<&Process> = observation.own().filter(|process| observation.is_member(process)).collect();
     let leader = members.iter().find(|it| it.status.log.as_ref().is_some_and(|log| log.leader == Some(it.status.node)));
     let shell = |line: String| {
         let command = format!("synod --connect {}{options} -c {}", shell_word(&leader?.address), shell_word(&line));
         Some(Step { node: None, address: None, command, loses_data: false })
     };
+
+    if let Some(now) = rescue(observation, options) {
+        return Repair { now, ..Repair::default() };
+    }
 
     // If two clusters both hold data, only the operator can decide which cluster to keep.
     let overlapping = observation.foreign().filter(|process| observation.overlaps_with(process));
@@ -88,30 +102,51 @@ pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
         }
     }
 
-    // A node that has lost state can be readmitted only if the intact members intersect every majority.
+    let healing = Healing::new(observation, leader.copied());
     let corrupt: Vec<_> =
         members.iter().filter(|it| it.status.memory.is_reported() && !it.status.memory.whole).collect();
-    let is_with_leader = |it: &Process| leader.is_none_or(|leader| leader.status.generation == it.status.generation);
-    let intact =
-        members.iter().filter(|it| is_with_leader(it) && corrupt.iter().all(|other| other.address != it.address));
-    let can_readmit =
-        intact.map(|it| it.status.node).collect::<BTreeSet<_>>().len() >= observation.nodes.len().div_ceil(2);
-    if can_readmit {
-        otherwise.extend(corrupt.iter().flat_map(|process| recover(process, " --discard", false)));
-    } else if now.is_empty() && members.len() == observation.nodes.len() {
-        now.extend(corrupt.iter().flat_map(|process| recover(process, "", true)));
-    }
-    let is_stuck = leader.is_none_or(|leader| leader.status.handoff)
+    let can_readmit = corrupt.iter().all(|process| healing.can_readmit(process));
+    let awaits_recovery = corrupt.iter().any(|it| !it.status.has(Part::Log) && !healing.may_be_blocked(it));
+    let is_stuck = leader.map_or_else(|| !healing.had_leader() && !awaits_recovery, |_| !healing.can_hand_off())
         || !can_readmit
         || 2 * observation.nodes.iter().filter(is_down).count() >= observation.nodes.len()
         || diverged.is_empty() && has_problem(observation, &DIVERGED);
-    if is_stuck && observation.nodes.iter().all(|node| !node.is_closed) {
-        otherwise = new_cluster(observation, &diverged);
+    if !healing.is_advancing() {
+        if can_readmit {
+            let blocked = corrupt.iter().filter(|process| healing.may_be_blocked(process));
+            otherwise.extend(blocked.flat_map(|process| recover(process, " --discard", false)));
+        } else if now.is_empty()
+            && members.len() == observation.nodes.len()
+            && leader.is_none_or(|it| !it.status.handoff)
+        {
+            // During a handoff, a former member that was not examined may still supply the state.
+            now.extend(corrupt.iter().flat_map(|process| recover(process, "", true)));
+        }
+        if is_stuck && rivals.is_empty() && observation.nodes.iter().all(|node| !node.is_closed) {
+            let ranked = rank_survivors(observation, &diverged);
+            otherwise = new_cluster(&ranked);
+            survivors =
+                ranked.iter().map(|(it, holds)| RankedNode { node: it.status.node.number(), holds: *holds }).collect();
+        }
     }
     if !rivals.is_empty() {
         otherwise = order_by_phase(rivals.iter().map(|process| recover(process, " --discard", true)));
     }
-    Repair { now, otherwise }
+    Repair { now, otherwise, survivors }
+}
+
+/// If nodes have lost their databases while running, backs the data up. Such a node loses its data when it stops, so it
+/// is restarted only if the others can readmit it.
+fn rescue(observation: &Observation, options: &str) -> Option<Vec<Step>> {
+    let affected: Vec<&Process> = observation.own().filter(|process| lacks_database(&process.status)).collect();
+    let intact: Vec<&Process> =
+        observation.own().filter(|it| observation.is_member(it) && it.status.has_state()).collect();
+    let can_readmit = intact.len() >= observation.nodes.len().div_ceil(2);
+    let source = intact.first().filter(|_| 2 * intact.len() > observation.nodes.len()).unwrap_or(affected.first()?);
+    let command = format!("synod backup --connect {}{options} rescue.backup", shell_word(&source.address));
+    let restart = |it: &&Process| Step::service("restart", Some(it.status.node.number()), &it.address);
+    let backup = Step { node: None, address: None, command, loses_data: false };
+    Some([backup].into_iter().chain(affected.iter().filter(|_| can_readmit).map(restart)).collect())
 }
 
 /// The peers that a node's status names in problems with one of these `names`.
@@ -130,7 +165,7 @@ fn diverged_nodes<'a>(observation: &'a Observation, members: &[&Process]) -> Vec
     let is_outvoted = |process: &&Process| {
         let against: Vec<_> = members
             .iter()
-            .filter(|other| other.status.memory.whole && (names(process, other) || names(other, process)))
+            .filter(|other| other.status.has_state() && (names(process, other) || names(other, process)))
             .collect();
         2 * against.len() > observation.nodes.len()
     };
@@ -140,24 +175,35 @@ fn diverged_nodes<'a>(observation: &'a Observation, members: &[&Process]) -> Vec
     outvoted.into_iter().skip(spared).collect()
 }
 
-/// Creates a new cluster from the node with the most data. The next round adds the others to it.
-fn new_cluster(observation: &Observation, diverged: &[&Process]) -> Vec<Step> {
-    let rank = |process: &&Process| {
-        let log = process.status.log.as_ref().map_or((0, 0), |log| (log.committed, log.length));
-        (
-            diverged.iter().all(|other| other.address != process.address),
-            // Prefer the node that has seen fewer lab restarts, because each restart deletes Paxos instances.
-            Reverse(process.status.restarts),
-            log,
-            process.status.counters.get("decided").copied(),
-        )
-    };
-    let has_data = |process: &&Process| process.status.log.as_ref().is_some_and(|log| log.length > 0);
-    let Some(best) = observation.own().filter(has_data).max_by_key(rank) else { return Vec::new() };
-    let others = observation.own().filter(|process| process.address != best.address);
-    order_by_phase(
-        [recover(best, " --new-cluster", true)].into_iter().chain(others.map(|it| recover(it, " --discard", true))),
-    )
+/// The running nodes and what they hold, the best survivor first.
+fn rank_survivors<'a>(observation: &'a Observation, diverged: &[&Process]) -> Vec<(&'a Process, Survivor)> {
+    let do_all_report = observation.own().all(|process| process.status.memory.holds.is_some());
+    let holds = |status: &Status| status.memory.holds.filter(|_| do_all_report).unwrap_or_else(|| estimate(status));
+    let mut ranked: Vec<_> = observation.own().map(|process| (process, holds(&process.status))).collect();
+    ranked.sort_by_key(|(process, holds)| {
+        let agrees = diverged.iter().all(|other| other.address != process.address);
+        // Each restart of a lab deletes Paxos instances.
+        (holds.entry > 0, agrees, Reverse(process.status.restarts), holds.rank())
+    });
+    ranked.reverse();
+    ranked
+}
+
+/// What a node holds, as far as releases up to 0.3.0 report it.
+fn estimate(status: &Status) -> Survivor {
+    let mut holds = Survivor::default();
+    holds.intact_acceptor =
+        status.founders.contains(&status.node) && status.has(Part::Single) && status.has(Part::Register);
+    holds.entry = status.log.as_ref().map_or(0, |log| log.committed);
+    holds.instances = status.counters.get("instances").copied().unwrap_or(0);
+    holds
+}
+
+/// Creates a new cluster from the best survivor. The next round adds the others to it.
+fn new_cluster(ranked: &[(&Process, Survivor)]) -> Vec<Step> {
+    let [(best, Survivor { entry: 1.., .. }), others @ ..] = ranked else { return Vec::new() };
+    let others = others.iter().map(|(other, _)| recover(other, " --discard", true));
+    order_by_phase([recover(best, " --new-cluster", true)].into_iter().chain(others))
 }
 
 /// Orders the nodes' steps phase by phase. All nodes must stop first, or a wiped node would rejoin its former cluster.

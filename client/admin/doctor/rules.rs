@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::Serialize;
-use synod::api::{InstanceUsage, Problem, StrongStatus};
+use synod::api::{InstanceUsage, Problem, Status, StrongStatus};
 use synod::node::FreeSpace;
 use synod::protocol::recovery::state::Part;
 
@@ -77,7 +77,7 @@ const MAX_SLOW_FRACTION: f64 = 0.01;
 /// The tolerated rate of refused calls, averaged over a node's uptime.
 const MAX_REFUSED_PER_SECOND: f64 = 0.1;
 
-pub(crate) const RULES: [Rule; 30] = [
+pub(crate) const RULES: [Rule; 32] = [
     Rule {
         name: "none_reachable",
         severity: Severity::Error,
@@ -87,6 +87,13 @@ pub(crate) const RULES: [Rule; 30] = [
             Vec::from_iter(is_down.then(|| "no member is reachable".to_owned()))
         },
         advice: "start the members, or list their new addresses in every node's start options",
+    },
+    Rule {
+        name: "database_missing",
+        severity: Severity::Error,
+        meaning: "a running node's database was deleted",
+        check: |observation| problems(observation, &[Problem::DATABASE_MISSING]),
+        advice: "then restart it if enough other members are intact, and otherwise restore that backup",
     },
     Rule {
         name: "diverged",
@@ -158,6 +165,13 @@ pub(crate) const RULES: [Rule; 30] = [
         advice: "start the members that are down, and wait for recovery; separate restores need the same backup on \
                  all members; if too few members have intact state, see \
                  'synod recover --help'",
+    },
+    Rule {
+        name: "cannot_decide",
+        severity: Severity::Error,
+        meaning: "keys work, but too few acceptors have their state",
+        check: cannot_decide,
+        advice: "proposals and registers are unavailable; start the acceptors that are down, and wait for recovery",
     },
     Rule {
         name: "unreachable",
@@ -350,11 +364,25 @@ fn no_leader(observation: &Observation) -> Vec<String> {
     if each.is_empty() { each } else { vec![format!("no node has a leader ({})", each.join("; "))] }
 }
 
+/// Counts the acceptors that are known to be down or recovering. Former members are not examined.
+fn cannot_decide(observation: &Observation) -> Vec<String> {
+    let abstains = |node: &&Node| node.report.as_ref().map_or(!node.is_closed, |report| !report.status.has_state());
+    let abstaining: Vec<u32> = observation.nodes.iter().filter(abstains).map(|node| node.id.number()).collect();
+    let mut statuses = reachable(observation).map(|(_, report)| &report.status);
+    let leader = statuses.find(|status| status.log.as_ref().is_some_and(|log| log.leader == Some(status.node)));
+    let mut sets = leader.into_iter().flat_map(|status| [&status.founders, &status.memory.previous_acceptors]);
+    Vec::from_iter(sets.find_map(|set| {
+        let (voting, all) = (set.iter().filter(|node| !abstaining.contains(&node.number())).count(), set.len());
+        (all > 0 && voting <= all / 2).then(|| format!("only {voting} of {all} acceptors are up and have their state"))
+    }))
+}
+
 fn cut_off(observation: &Observation) -> Vec<String> {
     if logs(observation).all(|(_, log)| log.leader.is_none()) {
         return Vec::new();
     }
-    let lost = logs(observation).filter(|(_, log)| log.leader.is_none());
+    let lost = logs(observation)
+        .filter(|(node, log)| log.leader.is_none() && node.report.as_ref().is_ok_and(|it| !lacks_database(&it.status)));
     let describe = |(node, log): (&Node, &StrongStatus)| {
         format!("node {} has no leader while others have one; it {}", node.id, links(log, observation.nodes.len()))
     };
@@ -394,6 +422,10 @@ fn other_cluster(observation: &Observation) -> Vec<String> {
 fn problems(observation: &Observation, names: &[&str]) -> Vec<String> {
     let all = observation.own().flat_map(|process| &process.status.problems);
     all.filter(|problem| names.contains(&&*problem.name)).map(|problem| problem.what.clone()).collect()
+}
+
+pub(super) fn lacks_database(status: &Status) -> bool {
+    status.problems.iter().any(|problem| problem.name == Problem::DATABASE_MISSING)
 }
 
 /// The lab nodes of a cluster that also has production nodes.
@@ -459,10 +491,9 @@ fn left_behind(observation: &Observation) -> Vec<String> {
 fn lost_state(report: &NodeReport) -> Option<String> {
     let memory = &report.status.memory;
     if !memory.is_reported() {
-        let abstains = report.status.log.as_ref().is_some_and(|log| !log.votes);
-        return abstains.then(|| "does not vote, because its state is empty or corrupt".to_owned());
+        return (!report.status.has_state()).then(|| "does not vote, because its state is empty or corrupt".to_owned());
     }
-    if memory.whole {
+    if memory.whole || lacks_database(&report.status) {
         return None;
     }
     let entries = memory.gaps.iter().map(|gap| gap.last.saturating_sub(gap.first).saturating_add(1));

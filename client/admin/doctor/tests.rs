@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use synod::api::{KvUsage, Status, StrongStatus};
-use synod::node::status::{GapRow, RecoveryStatus};
+use synod::node::status::{ForgottenRow, GapRow, RecoveryStatus};
 use synod::protocol::types::{Ballot, NodeId};
 
 use super::probe::{Clock, Metrics, Node, NodeReport, Observation, Process};
@@ -69,6 +69,47 @@ fn repair_wipes_only_the_minority_and_ignores_unrelated_clusters() {
     assert_eq!(steps[1].command, "synod recover '/my data' --discard --yes");
 }
 
+/// Makes a member lose a part of its state.
+fn lose(observation: &mut Observation, node: usize, part: &str) {
+    let memory = &mut report(observation, node).status.memory;
+    memory.forgotten.push(ForgottenRow { part: part.to_owned(), waits_for: Vec::new(), needed: 2 });
+    memory.whole = false;
+    observation.processes[node].status = report(observation, node).status.clone();
+}
+
+#[test]
+fn repair_loses_no_data_while_the_cluster_heals() {
+    let plan = |observation: &Observation| super::repair::plan(observation, "");
+    let mut observation = healthy();
+    observation.processes[2].status.handoff = true;
+    observation.processes[2].status.memory.has_state = Some(true);
+    assert_eq!(plan(&observation), Default::default(), "the handoff can complete");
+    observation.processes[2].status.memory.previous_acceptors = [3, 8, 9].map(id).into();
+    assert_eq!(plan(&observation).survivors.len(), 3, "the previous acceptors are gone");
+
+    let mut observation = healthy();
+    lose(&mut observation, 0, "single");
+    lose(&mut observation, 1, "register");
+    assert_eq!(plan(&observation), Default::default(), "two nodes have each part");
+    lose(&mut observation, 1, "single");
+    assert!(plan(&observation).now.iter().any(|step| step.loses_data));
+    report(&mut observation, 1).before.0 += "synod_paxos_instances 256\n";
+    report(&mut observation, 1).metrics.0 += "synod_paxos_instances 512\n";
+    assert_eq!(plan(&observation), Default::default(), "decisions are still arriving");
+}
+
+#[test]
+fn node_without_database_is_backed_up_and_restarted_only_if_it_can_recover() {
+    let mut observation = healthy();
+    add_problem(&mut observation, "database_missing");
+    let backup = |node| format!("synod backup --connect 10.0.0.{node}:7001 rescue.backup");
+    for (node, commands) in [(0, vec![backup(2), "systemctl restart synod".to_owned()]), (1, vec![backup(1)])] {
+        observation.processes[node].status.memory.has_state = Some(false);
+        let repair = super::repair::plan(&observation, "");
+        assert_eq!(Vec::from_iter(repair.now.into_iter().chain(repair.otherwise).map(|step| step.command)), commands);
+    }
+}
+
 fn node(number: u32) -> Node {
     let log = StrongStatus {
         instance_limit: Some(10),
@@ -97,7 +138,7 @@ fn node(number: u32) -> Node {
         node: id(number),
         address: format!("10.0.0.{number}:7001"),
         members: Vec::new(),
-        founders: Vec::new(),
+        founders: (1..=3).map(id).collect(),
         cluster_id: Some("00c0ffee00c0ffee".to_owned()),
         initial_members: Vec::new(),
         members_without_contacts: Vec::new(),
@@ -149,6 +190,15 @@ const CASES: &[Case] = &[
         "error: no member is reachable",
     ),
     (|observation| add_problem(observation, "instances_diverged"), &["diverged"], "error: its words"),
+    (
+        |observation| {
+            lose(observation, 0, "single");
+            observation.nodes[1].report = Err("down".to_owned());
+        },
+        &["memory_damaged", "cannot_decide", "unreachable"],
+        "node 1 has lost part",
+    ),
+    (|observation| add_problem(observation, "database_missing"), &["database_missing"], "error: its words"),
     (|observation| add_problem(observation, "stale_address"), &["wrong_address"], "warning: its words"),
     (|observation| observation.processes.push(process(4)), &["not_a_member"], "node 4 at 10.0.0.4:7001"),
     (|observation| observation.silent.push("a:1".to_owned()), &["no_response"], "a:1 does not respond"),

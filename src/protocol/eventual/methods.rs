@@ -16,6 +16,7 @@ use crate::method::{Caller, Method, NodeInfo, Options, Plan, Topic, method, meth
 use crate::registry::methods::Callable;
 use crate::service::cursor::WatchCursor;
 use crate::service::limits::Limits;
+use crate::strong::methods::check_membership_is_settled;
 use crate::types::NodeId;
 
 /// The size of a list row without its text.
@@ -307,12 +308,14 @@ impl Method for Status {
 
 /// Returns the board for a read, or a fault if this node is not a member.
 fn readable_board(me: NodeId, host: &Host) -> Result<&Eventual, Fault> {
+    check_membership_is_settled(host, "nothing was read")?;
     let eventual = host.protocol::<Eventual>().ok_or_else(no_board)?;
     if eventual.is_member() { Ok(eventual) } else { Err(to_fault(me, &Refusal::NoMember)) }
 }
 
 /// Returns the board for a write. It does not check that this node is a member, because the write operations do.
 fn board_mut(host: &mut Host) -> Result<&mut Eventual, Fault> {
+    check_membership_is_settled(host, "nothing was changed")?;
     host.protocol_mut().ok_or_else(no_board)
 }
 

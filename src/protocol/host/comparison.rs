@@ -31,9 +31,16 @@ impl Host {
 
     pub(super) fn tick_comparison(&mut self, out: &mut Out) {
         let is_due = self.clock.now_ticks % COMPARE_TICKS == 1 && !self.paxos.is_recovering();
-        let Some(strong) = self.comparable_log().filter(|_| is_due) else { return };
+        let Some(digests) = is_due.then(|| self.digests()).flatten() else { return };
+        for member in self.current_members().others(self.id) {
+            out.send(member, Recovery::Compare { digests: Box::new(digests.clone()) });
+        }
+    }
+
+    pub(super) fn digests(&self) -> Option<Digests> {
+        let strong = self.comparable_log()?;
         let (position, (names, values)) = (strong.services().applied(), self.paxos.digests());
-        let digests = Digests {
+        Some(Digests {
             version: VERSION,
             epoch: position.epoch,
             applied: strong.applied(),
@@ -42,14 +49,13 @@ impl Host {
             restarts: self.identity().restarts,
             names,
             values: values.cast_signed(),
-        };
-        for member in strong.log().members().others(self.id) {
-            out.send(member, Recovery::Compare { digests: Box::new(digests.clone()) });
-        }
+            addition: None,
+        })
     }
 
     pub(super) fn on_compare(&mut self, from: NodeId, theirs: &Digests, out: &mut Out) {
-        let verdict = Verdict { log: self.has_same_log(theirs), instances: self.has_same_values(theirs) };
+        let has_state = theirs.addition.map(|addition| self.prepare_to_join(addition));
+        let verdict = Verdict { log: self.has_same_log(theirs), instances: self.has_same_values(theirs), has_state };
         out.send(from, Recovery::Compared { verdict });
         self.on_verdict(from, verdict);
     }

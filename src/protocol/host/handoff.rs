@@ -15,6 +15,8 @@ const REPORT_TICKS: u64 = 3;
 pub(super) struct Handoff {
     /// The number of the last view for which this node has passed the acceptors' addresses to the log.
     pub(super) assignment: u64,
+    /// The last addition for which this node has begun to copy the acceptors' state: see `joining`.
+    pub(super) addition: Option<u64>,
 }
 
 impl Host {
@@ -57,7 +59,10 @@ impl Host {
     /// On a new acceptor, reports to the leader once the previous acceptors' state is copied. After the handoff the
     /// node copies the instances once more, from the current acceptors; only then may it use the fast ballot.
     pub(super) fn tick_handoff(&mut self, out: &mut Out) {
-        if self.paxos.needs_copy() && self.recovery.finish_copying(&self.paxos.acceptors().members) {
+        if !self.decides() {
+            // Ends the copy for an addition that the leader has abandoned.
+            self.recovery.finish_copying(&self.paxos.acceptors().members);
+        } else if self.paxos.needs_copy() && self.recovery.finish_copying(&self.paxos.acceptors().members) {
             self.paxos.mark_copied();
         }
         let Configuration { members, previous: Some(previous) } = self.paxos.acceptors() else { return };

@@ -30,6 +30,20 @@ impl Problem {
     pub const NOT_ADMITTED: &str = "not_admitted";
     /// A member responds at another address than the one in the replicated log.
     pub const STALE_ADDRESS: &str = "stale_address";
+    /// The node's database was deleted, moved or replaced while the node was running.
+    #[doc(hidden)]
+    pub const DATABASE_MISSING: &str = "database_missing";
+
+    /// The one problem that the driver finds, and not the host.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn database_missing(node: NodeId) -> Self {
+        let what = format!(
+            "the database of node {node} was deleted, moved or replaced, so the node acknowledges nothing; run 'synod \
+             backup' before you stop it"
+        );
+        Self { name: Self::DATABASE_MISSING.to_owned(), what, peers: Vec::new(), refuses: true }
+    }
 
     /// Creates a problem that concerns `peers`; `None` if there are none. `describe` receives the peers' IDs, separated
     /// by commas.
@@ -48,6 +62,7 @@ impl Host {
         self.tick_contacts(out);
         self.tick_admission(out);
         self.tick_comparison(out);
+        self.tick_joining(out);
         let is_diverged = self.log_divergence().is_some_and(|problem| problem.refuses);
         self.strong.iter_mut().for_each(|strong| strong.set_diverged(is_diverged));
     }

@@ -26,8 +26,8 @@ pub(super) const LISTEN_TICKS: u64 = 30;
 pub(super) struct Readmission {
     /// The remaining ticks for which a sole member listens for former peers before it votes.
     pub(super) listening_ticks: u64,
-    /// Whether this process has changed the cluster's ID in a forced recovery.
-    has_changed_id: bool,
+    /// If this process has changed the cluster's ID in a forced recovery, the members that had responded by then.
+    forced_members: Option<Members>,
 }
 
 impl Readmission {
@@ -39,7 +39,7 @@ impl Readmission {
 
     /// The state to keep after a failed save: the listening period continues unchanged.
     pub(super) const fn after_reload(&self) -> Self {
-        Self { listening_ticks: self.listening_ticks, has_changed_id: false }
+        Self { listening_ticks: self.listening_ticks, forced_members: None }
     }
 }
 
@@ -71,7 +71,10 @@ impl Host {
             Recovery::Inquire(inquiry) => self.on_inquire(from, inquiry, out),
             Recovery::Told(response) => self.on_inquiry_response(from, response, out),
             Recovery::Compare { digests } => self.on_compare(from, &digests, out),
-            Recovery::Compared { verdict } => self.on_verdict(from, verdict),
+            Recovery::Compared { verdict } => {
+                self.on_verdict(from, verdict);
+                self.on_joining_report(from, verdict, out);
+            }
             Recovery::Probe { .. } | Recovery::Present { .. } | Recovery::Refused { .. } => {
                 out.ignore(from, "the sender has no boot ID")
             }

@@ -42,3 +42,17 @@ impl Host {
         }
     }
 }
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Host {
+    /// Whether this node *has its state*: the log, the Paxos instances and the registers. Only then does it count
+    /// towards fault tolerance, so readiness, the addition of a member, the doctor and the alerts all depend on this.
+    ///
+    /// The eventual board and the overlays are left out: they have no quorums, and only members recover the board.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_state(&self) -> bool {
+        self.state() == State::Voting && (self.recovery.durable().has_acceptor_state() || mutant!(ReadyWithLogAlone))
+    }
+}

@@ -68,6 +68,10 @@ pub(super) struct JoiningNode {
     pub(super) learns: bool,
     /// Whether [`Notice::Ready`] was emitted for it.
     is_ready: bool,
+    /// The tick at which the addition began.
+    since_ticks: u64,
+    /// Whether it has reported that it has the state beyond the log.
+    has_state: bool,
 }
 
 /// A removed node that must still learn of its removal.
@@ -212,6 +216,7 @@ impl Leading {
     pub(super) fn discard_votes(&mut self, node: NodeId) {
         self.followers.remove(&node);
         self.round.confirmed.remove(node);
+        self.newcomer.iter_mut().for_each(|newcomer| newcomer.has_state &= newcomer.node != node);
     }
 
     pub(super) const fn is_writing(&self, committed: u64) -> bool {
@@ -512,8 +517,9 @@ impl Log {
     /// The change is invalid, or cannot begin now.
     pub fn change(&mut self, change: &Change, out: &mut Out) -> Option<Result<Begun, ChangeRefusal>> {
         let (now, length, may_begin) = (self.now_ticks, self.durable.length(), self.may_begin_change());
+        let next = self.membership.after(change).map_err(|why| self.refusal(why));
         let Role::Leader(leading) = &mut self.role else { return None };
-        let next = match self.membership.after(change) {
+        let next = match next {
             Ok(next) => next,
             Err(why) => return Some(Err(why)),
         };
@@ -529,8 +535,9 @@ impl Log {
                 // date.
                 leading.followers.remove(&node);
                 leading.removed.retain(|removed| removed.node != node);
-                let (goal, contact_ticks, is_ready) = (length, now, false);
-                leading.newcomer = Some(JoiningNode { node, address, goal, contact_ticks, learns, is_ready });
+                let (goal, contact_ticks, since_ticks, is_ready, has_state) = (length, now, now, false, false);
+                leading.newcomer =
+                    Some(JoiningNode { node, address, goal, contact_ticks, learns, is_ready, since_ticks, has_state });
                 self.mark_peers_changed();
                 out.send(node, Message::Prepare { epoch });
                 Begun::Preparing
@@ -579,9 +586,10 @@ impl Log {
     /// Makes the joining node a member once it has caught up. A learner is instead reported as ready, and added by an
     /// entry of the state machine.
     fn admit_newcomer(&mut self) {
+        let lacks_state = self.newcomer_without_state().is_some();
         let Role::Leader(leading) = &mut self.role else { return };
         let Some(JoiningNode { node, goal, .. }) = leading.newcomer else { return };
-        if !leading.has_caught_up(node, goal) {
+        if lacks_state || !leading.has_caught_up(node, goal) {
             return;
         }
         let Some(newcomer) = &mut leading.newcomer else { return };
@@ -613,6 +621,40 @@ impl Log {
         leading.newcomer.as_ref().map(|newcomer| (newcomer.node, newcomer.address.clone()))
     }
 
+    /// Sets whether a joining node needs state beyond the log before it becomes a member.
+    pub(crate) const fn set_members_need_state(&mut self, need: bool) {
+        self.members_need_state = need;
+    }
+
+    /// The joining node, if it has yet to report the state beyond the log, and a number for its addition.
+    pub(crate) fn newcomer_without_state(&self) -> Option<(NodeId, u64)> {
+        let Role::Leader(leading) = &self.role else { return None };
+        let JoiningNode { node, since_ticks, learns, has_state, .. } = *leading.newcomer.as_ref()?;
+        (self.members_need_state && !learns && !has_state).then_some((node, since_ticks))
+    }
+
+    /// Cancels the addition of this node, if it is still copying state.
+    pub(crate) fn cancel_addition(&mut self, node: NodeId) {
+        if self.newcomer_without_state().is_some_and(|(newcomer, _)| newcomer == node) {
+            self.drop_newcomer(ChangeRefusal::Busy);
+        }
+    }
+
+    fn drop_newcomer(&mut self, why: ChangeRefusal) {
+        let Role::Leader(leading) = &mut self.role else { return };
+        let Some(newcomer) = leading.newcomer.take() else { return };
+        leading.followers.remove(&newcomer.node);
+        self.notices.push(Notice::NotJoined { why: Some(why) });
+        self.mark_peers_changed();
+    }
+
+    /// Records that the joining node has the state beyond the log.
+    pub(crate) fn on_newcomer_has_state(&mut self) {
+        let Role::Leader(leading) = &mut self.role else { return };
+        leading.newcomer.iter_mut().for_each(|newcomer| newcomer.has_state = true);
+        self.admit_newcomer();
+    }
+
     /// Sets the learners, which the state machine stores.
     pub fn set_learners(&mut self, learners: &BTreeMap<NodeId, Arc<str>>) {
         if self.learners == *learners {
@@ -638,10 +680,7 @@ impl Log {
         let epoch = leading.epoch;
         match &leading.newcomer {
             Some(newcomer) if newcomer.contact_ticks + timeout <= now => {
-                leading.followers.remove(&newcomer.node);
-                leading.newcomer = None;
-                self.notices.push(Notice::NotJoined { why: Some(ChangeRefusal::Silent) });
-                return self.mark_peers_changed();
+                return self.drop_newcomer(ChangeRefusal::Silent);
             }
             Some(newcomer) if resend && !leading.followers.contains_key(&newcomer.node) => {
                 out.send(newcomer.node, Message::Prepare { epoch });
@@ -820,6 +859,11 @@ impl Log {
     fn may_begin_change(&self) -> bool {
         (!self.durable.is_changing() || mutant!(ChangesOverlap))
             && (!self.is_commit_index_stale() || mutant!(ChangesTooSoon))
+    }
+
+    /// The effective membership is no reason to refuse a change while it is uncommitted: the next leader may drop it.
+    fn refusal(&self, why: ChangeRefusal) -> ChangeRefusal {
+        if self.durable.is_changing() && !mutant!(RefusalUnconfirmed) { ChangeRefusal::Busy } else { why }
     }
 
     /// Counts the leader's own confirmation for a batch of reads. It never confirms for other members, even during a

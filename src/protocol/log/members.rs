@@ -32,8 +32,9 @@
 //! # Adding a member
 //!
 //! The leader first catches the joining node up, without counting its acceptances, so a wrong address or a stopped node
-//! only causes an error ([`ChangeRefusal::Silent`]). It then appends the membership entry. The joining node starts as a
-//! non-member, and does not campaign until its log contains its membership.
+//! only causes an error ([`ChangeRefusal::Silent`]). It appends the membership entry once the node also has the Paxos
+//! instances and the registers (`host::joining`). The joining node starts as a non-member,
+//! and does not campaign until its log contains its membership.
 //!
 //! It can vote before that: it responds to every Prepare, Accept and Election (see [`crate::bully`]), and the requester
 //! counts the response if its own log contains the new member. The leader may therefore crash at any point. If the

@@ -351,6 +351,9 @@ mutants! {
     LatencyIgnored: "uses fixed timeouts on any network", NodeSeeds;
     VoteByPosition: "credits a Paxos response to the request that it arrives for", NodeSeeds;
     AcceptorsStay: "keeps Paxos instances and registers on the initial members", NodeSeeds;
+    ReadyWithLogAlone: "reports that it has its state while it still recovers Paxos instances", NodeSeeds;
+    JoinsWithLogAlone: "adds a member that has not copied the Paxos instances", NodeSeeds;
+    RefusalUnconfirmed: "refuses a membership change because of uncommitted or stale members", NodeSeeds;
     RowLostWhole: "discards a whole row of log entries for one flipped bit", NodeSeeds;
     GapAtEveryWrite: "register: skips timestamps at every write after a state loss, until peers reject them", NodeSeeds;
     RegisterUnsaved: "register: never persists its value", Weak;

@@ -23,6 +23,7 @@ use crate::service::command::Action;
 use crate::service::kv::{Page, page};
 use crate::service::limits::Limits;
 use crate::service::reply::{Reply, Wrote};
+use crate::strong::methods::check_membership_is_settled;
 use crate::types::{Ballot, Instance, NodeId, Value};
 use crate::values::{check_size, shown};
 
@@ -123,8 +124,8 @@ pub fn committed(value: &str) -> String {
 /// The fault of a node that is not an acceptor for instances and registers.
 pub(crate) fn no_acceptor(me: NodeId, outcome: &str) -> Fault {
     NO_MEMBER.fault(format!(
-        "{me} is not a member, or it joined after bootstrap and a current or initial member is not upgraded yet; \
-         {outcome}; call a node that status() lists under 'founders', or see 'synod help upgrading'"
+        "{me} is not a member as far as it knows, or it joined after bootstrap and a current or initial member is not \
+         upgraded yet; {outcome}; call a node that status() lists under 'founders', or see 'synod help upgrading'"
     ))
 }
 
@@ -262,6 +263,11 @@ fn check_learns(host: &Host) -> Result<(), Fault> {
         return Err(
             UNAVAILABLE.fault(format!("unavailable: {} is recovering; {NOTHING_READ}; call another node", host.id()))
         );
+    }
+    check_membership_is_settled(host, NOTHING_READ)?;
+    if host.may_decide() && !host.decides() {
+        let me = host.id();
+        return Err(UNAVAILABLE.fault(format!("unavailable: {me} is not an acceptor yet; {NOTHING_READ}; retry")));
     }
     let is_removed = host.strong().is_some_and(|strong| !strong.is_member() && strong.acceptors_track_members());
     if host.decides() && !is_removed { Ok(()) } else { Err(no_acceptor(host.id(), NOTHING_READ)) }

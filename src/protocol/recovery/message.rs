@@ -120,6 +120,9 @@ pub struct Digests {
     /// The digests of the names and of the values of the learned instances.
     pub(crate) names: u64,
     pub(crate) values: i64,
+    /// If the sender is adding the receiver to the members, a number for that addition: see `host::joining`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) addition: Option<u64>,
 }
 
 /// Whether two nodes agree; `None` where they have no comparable digests.
@@ -130,11 +133,14 @@ pub struct Verdict {
     pub(crate) log: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) instances: Option<bool>,
+    /// Whether the sender has all state for its addition. Releases up to 0.3.0 leave it out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) has_state: Option<bool>,
 }
 
 impl Verdict {
     pub(crate) const fn of_both(agrees: bool) -> Self {
-        Self { log: Some(agrees), instances: Some(agrees) }
+        Self { log: Some(agrees), instances: Some(agrees), has_state: None }
     }
 }
 

@@ -321,6 +321,11 @@ impl DurableState {
         !self.is_founded && self.forgotten.is_empty()
     }
 
+    /// Whether the node has lost neither Paxos instances nor registers.
+    pub(crate) fn has_acceptor_state(&self) -> bool {
+        !self.is_empty() && !self.forgotten.iter().any(|part| part.is_founders())
+    }
+
     /// Applies a record.
     pub fn apply(&mut self, record: &Record) {
         match record {

@@ -440,8 +440,8 @@ pub(crate) fn failed(node_info: &NodeInfo, failure: &Failure, nothing: &str) -> 
             UNAVAILABLE.fault(format!("unavailable: {id} {leader}; {nothing}; {START_NODES}, or retry"))
         }
         Failure::NoMember => NO_MEMBER.fault(format!(
-            "{id} is not a member of the cluster, so it has no leader; {nothing}; call a member, or add this node \
-             through one: cluster.add({id}, '{address}')"
+            "{id} is not a member of the cluster as far as it knows, so it has no leader; {nothing}; call a member, or \
+             add this node through one: cluster.add({id}, '{address}')"
         )),
         Failure::Older { node } => UNAVAILABLE.fault(format!(
             "not supported yet: {node} is down or runs an earlier version of Synod; {nothing}; start or upgrade that \

@@ -480,8 +480,9 @@ impl Strong {
             return;
         }
         let (now, leader) = (self.now_ticks, self.leader().map(|(node, _)| node));
-        let refusal =
-            if self.is_member() || self.is_learner() { Failure::Unavailable { leader } } else { Failure::NoMember };
+        // Neither an uncommitted removal nor a lost log shows that this node is no member.
+        let may_belong = self.knows(self.id) || !self.log.votes();
+        let refusal = if may_belong { Failure::Unavailable { leader } } else { Failure::NoMember };
         let late: Vec<_> = self.calls.extract_if(.., |_, call| call.deadline_ticks <= now).collect();
         for (request, call) in late {
             let failure = self.outdated_member(&call).map_or_else(|| refusal.clone(), |node| Failure::Older { node });

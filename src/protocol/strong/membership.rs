@@ -70,10 +70,11 @@ impl Strong {
         if let Some(why) = self.learner_refusal(change) {
             return self.refuse_change(origin, Some(why), out);
         }
-        if let Change::Remove { node } = change
-            && self.remove_learner(origin, *node)
-        {
-            return;
+        if let Change::Remove { node } = change {
+            self.log.cancel_addition(*node);
+            if self.remove_learner(origin, *node) {
+                return;
+            }
         }
         if self.log.leads().is_some() && !self.log.durable().is_changing() && self.reason_to_defer(change).is_some() {
             return self.defer_change(origin, change, out);
@@ -113,6 +114,22 @@ impl Strong {
                 }
             }
         }
+    }
+
+    /// Why the applied state rules a change out, if it does.
+    pub(super) fn committed_refusal(&self, change: &Change) -> Option<ChangeRefusal> {
+        let (members, learners) = (self.log.membership_at(self.applied), self.services.learners());
+        match (change, members.after(change).err()) {
+            (Change::Learn { node, address }, refusal) => learners.check(*node, address).err().or(refusal),
+            (Change::Remove { node }, Some(ChangeRefusal::NoMember)) if learners.addresses().contains_key(node) => None,
+            (_, refusal) => refusal,
+        }
+    }
+
+    /// Records that the joining node has the Paxos instances and the registers.
+    pub(crate) fn on_newcomer_has_state(&mut self, out: &mut Out) {
+        self.log.on_newcomer_has_state();
+        self.settle(out);
     }
 
     /// Appends the entry that makes the joining node a learner, once it has caught up.
@@ -301,6 +318,13 @@ impl Strong {
         (self.master.knows_initial || self.services.acceptors().number() > 0)
             && self.versions().all_support(V7)
             && !mutant!(AcceptorsStay)
+    }
+
+    /// Makes additions wait for [`Strong::on_newcomer_has_state`], unless that state is with former members, which an
+    /// earlier release has removed.
+    pub(crate) fn require_state_of_new_members(&mut self) {
+        let is_available = self.acceptors_track_members() && (self.handoff_source().is_none() || self.awaits_handoff());
+        self.log.set_members_need_state(is_available && !mutant!(JoinsWithLogAlone));
     }
 
     /// The previous acceptors are retired only after a majority of the members has copied their state.

@@ -20,7 +20,7 @@ use crate::service::calls::{Freshness, ReadOptions, after_read, failed, log_of};
 use crate::service::reply::{Reply, Wrote};
 use crate::types::NodeId;
 
-/// The default deadline of a membership change, which is long because a new member must fetch the whole log.
+/// The default deadline of a membership change, which is long because a new member must copy all state.
 const CHANGE_DEADLINE_MS: u32 = 30_000;
 
 methods! {
@@ -147,36 +147,64 @@ impl Method for Transfer {
     type Node = NodeInfo;
 
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<StrongStatus>, Fault> {
-        let (me, node) = (node_info.id, self.node);
-        let ticks = deadline(self.options.deadline_ms)?;
-        let act = Plan::act(me, move |host, out| {
-            host.strong_mut().into_iter().for_each(|strong| strong.transfer(node, ticks, out));
-            Ok(())
-        });
-        let look = move |host: &Host, is_last: bool| {
-            let result = match log_of(Some(host)) {
-                Err(fault) => Err(fault),
-                Ok(strong) if !strong.log().members().contains(node) => Err(NO_MEMBER.fault(format!(
-                    "{node} is not a member of the cluster, so it cannot lead; cluster.members() lists the members"
-                ))),
-                Ok(strong) if strong.is_led_by(node) => Ok(StrongStatus::of(strong)),
-                Ok(_) if !is_last => return None,
-                Ok(strong) => {
-                    let leads = strong.leader().map_or_else(
-                        || format!("{me} has no leader"),
-                        |(leader, _)| format!("{leader} is still the leader"),
-                    );
-                    Err(UNAVAILABLE.fault(format!(
-                        "unavailable: leadership transfer to {node} timed out, and {leads}; check that {node} is \
-                         running and reachable, and retry"
-                    )))
-                }
-            };
-            Some(Plan::Answer(result))
-        };
-        let watch = Plan::watch(Topic::Leader, ticks, look);
-        Ok(Plan::Beside(Box::new(act), Box::new(watch)))
+        Ok(transfer(*node_info, self.node, deadline(self.options.deadline_ms)?))
     }
+}
+
+fn transfer(node_info: NodeInfo, node: NodeId, ticks: u64) -> Plan<StrongStatus> {
+    let me = node_info.id;
+    let act = Plan::act(me, move |host, out| {
+        host.strong_mut().into_iter().for_each(|strong| strong.transfer(node, ticks, out));
+        Ok(())
+    });
+    let with_current_members = move |strong: &Strong| {
+        if strong.log().members().contains(node) {
+            Ok(transfer(node_info, node, ticks))
+        } else if strong.log().membership_at(strong.applied()).members().contains(node) {
+            Err(UNAVAILABLE.fault(format!("unavailable: {node} is being removed, so it cannot lead; choose another")))
+        } else {
+            Err(NO_MEMBER.fault(format!(
+                "{node} is not a member of the cluster, so it cannot lead; cluster.members() lists the members"
+            )))
+        }
+    };
+    let look = move |host: &Host, is_last: bool| {
+        let result = match log_of(Some(host)) {
+            Err(fault) => Err(fault),
+            Ok(strong) if !strong.log().members().contains(node) => {
+                return Some(after_read(
+                    node_info,
+                    Ask::Read,
+                    ticks,
+                    "the leader was not changed",
+                    with_current_members,
+                ));
+            }
+            Ok(strong) if strong.is_led_by(node) => Ok(StrongStatus::of(strong)),
+            Ok(_) if !is_last => return None,
+            Ok(strong) => {
+                let leads = strong.leader().map_or_else(
+                    || format!("{me} has no leader"),
+                    |(leader, _)| format!("{leader} is still the leader"),
+                );
+                Err(UNAVAILABLE.fault(format!(
+                    "unavailable: leadership transfer to {node} timed out, and {leads}; check that {node} is running \
+                     and reachable, and retry"
+                )))
+            }
+        };
+        Some(Plan::Answer(result))
+    };
+    Plan::Beside(Box::new(act), Box::new(Plan::watch(Topic::Leader, ticks, look)))
+}
+
+/// Fails while this node's removal is uncommitted. It does not serve as a member then, but may remain one.
+pub(crate) fn check_membership_is_settled(host: &Host, nothing: &str) -> Result<(), Fault> {
+    let me = host.id();
+    if host.strong().is_some_and(|strong| strong.log().leaving() == Some(me)) {
+        return Err(UNAVAILABLE.fault(format!("unavailable: {me} is being removed; {nothing}; call another node")));
+    }
+    Ok(())
 }
 
 fn change_deadline(deadline_ms: Option<u32>) -> Result<u64, Fault> {
@@ -187,13 +215,29 @@ fn submit(node_info: &NodeInfo, change: Change, deadline_ms: Option<u32>) -> Res
     let deadline_ticks = change_deadline(deadline_ms)?;
     let (node_info, ask) = (*node_info, Ask::Change(change.clone()));
     let then = move |host: Option<&Host>, done: Done| {
+        let result = done.applied();
+        if let Err(Failure::Unchanged(why)) = result
+            && needs_confirmation(why)
+        {
+            return confirm_refusal(node_info, why, change, deadline_ticks);
+        }
         let alone = host.filter(|_| matches!(change, Change::Add { .. })).map(Host::members_without_contacts);
         Plan::Answer(
-            change_result(&node_info, &change, done.applied())
-                .map(|wrote| with_warning(wrote, &alone.unwrap_or_default())),
+            change_result(&node_info, &change, result).map(|wrote| with_warning(wrote, &alone.unwrap_or_default())),
         )
     };
     Ok(Plan::Ask { ask, deadline_ticks, then: Box::new(then) })
+}
+
+/// Checks the leader's reason for a refusal with a linearizable read.
+fn confirm_refusal(node_info: NodeInfo, why: ChangeRefusal, change: Change, deadline_ticks: u64) -> Plan<Wrote> {
+    after_read(node_info, Ask::Read, deadline_ticks, "the membership was not changed", move |strong| {
+        // Until the first change the addresses come from each node's start options, and the leader's count.
+        let is_by_options =
+            why == ChangeRefusal::AddressTaken && strong.log().durable().members_at(strong.applied()).is_none();
+        let why = strong.committed_refusal(&change).unwrap_or(if is_by_options { why } else { ChangeRefusal::Busy });
+        Err(refusal_fault(why, &change))
+    })
 }
 
 /// Adds a warning about members that would bootstrap a second cluster if they lost their disk.
@@ -224,6 +268,10 @@ fn change_result(node_info: &NodeInfo, change: &Change, result: Result<Reply, Fa
         }
         Ok(reply) => reply.wrote(),
         Err(Failure::Unchanged(why)) => Err(refusal_fault(why, change)),
+        Err(Failure::Unknown) if matches!(change, Change::Add { .. }) => Err(UNKNOWN.fault(
+            "outcome unknown: the new node is still copying the state, or the leader did not respond; the membership \
+             may have changed, or still change: check cluster.members() shortly; cluster.remove cancels the copy",
+        )),
         Err(Failure::Unknown) => Err(UNKNOWN.fault(format!(
             "outcome unknown: {} passed the change to a leader that did not respond; the membership may have changed: \
              check cluster.members() shortly",
@@ -284,7 +332,7 @@ fn refusal_fault(why: ChangeRefusal, change: &Change) -> Fault {
         )),
         ChangeRefusal::Busy => CHANGING.fault(
             "another membership change is in progress, or the leader was only just elected; this change was not \
-             started; retry shortly",
+             started; retry shortly, or cancel a pending addition by removing that node",
         ),
         ChangeRefusal::Silent => NEWCOMER_SILENT.fault(format!(
             "the leader cannot reach {node} at {address}; the membership was not changed; start it there with --join, \
@@ -427,4 +475,12 @@ fn backup_chunk(host: &mut Host, from: Option<&[u8]>) -> Result<BackupChunk, Fau
         )
     })?;
     Ok(BackupChunk { generation, ..chunk })
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// A refusal that states who the members are must be confirmed, because the leader may have been replaced.
+fn needs_confirmation(why: ChangeRefusal) -> bool {
+    !matches!(why, ChangeRefusal::Busy | ChangeRefusal::Silent | ChangeRefusal::NoMajority)
+        && !mutant!(RefusalUnconfirmed)
 }

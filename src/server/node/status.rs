@@ -10,8 +10,8 @@ use synod_protocol::cluster::Cluster;
 use synod_protocol::durable::InstanceState;
 use synod_protocol::host::{Host, Problem};
 use synod_protocol::log::Log;
-use synod_protocol::recovery::MissingResponses;
 use synod_protocol::recovery::state::{Corruption, Part};
+use synod_protocol::recovery::{MissingResponses, Survivor};
 use synod_protocol::strong::Strong;
 pub use synod_protocol::strong::status::StrongStatus; // public for compatibility: see `compat`
 use synod_protocol::types::{Ballot, Instance, NodeId};
@@ -84,9 +84,21 @@ pub struct RecoveryStatus {
     pub incarnation: u64,
     /// How often the node has booted in this incarnation.
     pub start: u64,
-    /// Whether all of the node's promises and votes are intact. If not, it does not vote in the protocols whose state
-    /// it may have lost.
+    /// Whether the node has its log, Paxos instances and registers. Absent before version 0.4.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub has_state: Option<bool>,
+    /// Whether it has these, and also its eventual board and overlays. It takes no part in the protocols whose state it
+    /// may have lost.
     pub whole: bool,
+    /// How much data the node holds. Absent before version 0.4.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub holds: Option<Survivor>,
+    /// Whether the node is fetching log entries or a snapshot.
+    #[serde(default)]
+    pub fetching: bool,
+    /// During a handoff, the acceptors whose state is being copied.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub previous_acceptors: Vec<NodeId>,
     /// The parts of its state that the node may have lost. Each row lists the members that have not responded yet, and
     /// how many responses the node needs to recover that part.
     pub forgotten: Vec<ForgottenRow>,
@@ -156,19 +168,28 @@ impl RecoveryStatus {
             gaps.push(GapRow { first, last: gap.through });
             first = gap.through + gap.rest.len() as u64 + 1;
         }
-        let whole = !status.is_blank && forgotten.is_empty() && gaps.is_empty() && log.is_none_or(Log::votes);
+        let whole = host.has_state() && forgotten.is_empty();
         // Once the node has recovered all its state, report only the data that an operator chose to discard.
         let damage = memory.damages.iter().filter(|damage| !whole || damage.table == Corruption::BY_HAND).cloned();
         Self {
             incarnation: status.life.count(),
             start: status.life.start,
+            has_state: Some(host.has_state()),
             whole,
+            holds: Some(Survivor::running(host)),
+            fetching: log.is_some_and(Log::is_fetching),
+            previous_acceptors: host.acceptors().previous.iter().flat_map(|previous| previous.iter()).collect(),
             forgotten,
             gaps,
             damage: damage.map(|damage| DamageRow { table: damage.table, what: damage.what, at: damage.at }).collect(),
             blank_until: if status.is_blank { host.recovery().unasked(host.members()).collect() } else { Vec::new() },
             alarm: log.and_then(Log::incomplete_epoch),
         }
+    }
+
+    /// Accounts for a database that is no longer at its path, so that a restart would lose everything.
+    pub(super) fn with_database(self, is_present: bool) -> Self {
+        if is_present { self } else { Self { has_state: Some(false), whole: false, ..self } }
     }
 
     /// Describes the state that this node has lost, and how to recover it. The text is added to the faults of the calls

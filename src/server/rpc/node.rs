@@ -15,6 +15,7 @@ use synod_protocol::faults::{NO_MEMBER, NOT_NOW};
 use synod_protocol::host::Problem;
 use synod_protocol::method::{AnswerOptions, Caller, Method, Options, Plan, disk_full, method, methods};
 use synod_protocol::paxos::limit::{ByteUsage, InstanceUsage};
+use synod_protocol::recovery::state::Part;
 use synod_protocol::strong::methods::Member;
 use synod_protocol::strong::status::StrongStatus;
 use synod_protocol::types::{Ballot, Instance, NodeId, Value};
@@ -201,6 +202,26 @@ impl Method for AskStatus {
 }
 
 impl Status {
+    /// Whether the node has its log, Paxos instances and registers.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_state(&self) -> bool {
+        self.memory
+            .has_state
+            .unwrap_or_else(|| [Part::Log, Part::Single, Part::Register].iter().all(|it| self.has(*it)))
+    }
+
+    /// Whether this part of the node's state is intact.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has(&self, part: Part) -> bool {
+        let RecoveryStatus { blank_until, forgotten, gaps, .. } = &self.memory;
+        let has_log = || gaps.is_empty() && self.log.as_ref().is_none_or(|log| log.votes || log.learner);
+        blank_until.is_empty()
+            && forgotten.iter().all(|row| row.part != part.name())
+            && (part != Part::Log || has_log())
+    }
+
     /// The node's number of Paxos instances and the limit on it; `None` if the node reports no limit.
     #[must_use]
     pub fn instance_usage(&self) -> Option<InstanceUsage> {

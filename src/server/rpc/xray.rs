@@ -53,13 +53,10 @@ fn node(status: &Status, instance: &Instance) -> Node {
         accepted: row.accepted_ballot.zip(row.accepted_value.clone()),
         decided: row.value.clone(),
     });
-    let memory = &status.memory;
-    let lacks =
-        |part: Part| !memory.blank_until.is_empty() || memory.forgotten.iter().any(|row| row.part == part.name());
     let abstains = |protocol: &Protocol| match protocol {
-        Protocol::Paxos => lacks(Part::Single),
+        Protocol::Paxos => !status.has(Part::Single),
         Protocol::Log => status.log.as_ref().is_none_or(|log| !log.votes),
-        Protocol::Registers => lacks(Part::Register),
+        Protocol::Registers => !status.has(Part::Register),
     };
     Node {
         acceptor: acceptor.unwrap_or_default(),

@@ -3,6 +3,7 @@
 
 use std::fs;
 use std::io::ErrorKind;
+use std::net::SocketAddr;
 use std::path::Path;
 
 use synod_protocol::Record;
@@ -23,6 +24,10 @@ const LEGACY_FILE: &str = "founders";
 pub(super) struct Start<'a> {
     pub(super) contacts: &'a Membership,
     pub(super) joins: bool,
+    pub(super) id: NodeId,
+    /// This node's address in its member list. The contacts of a joining node omit it.
+    pub(super) listed_address: Option<&'a str>,
+    pub(super) listens_on: SocketAddr,
     /// Whether the disk was empty before this start.
     pub(super) was_empty: bool,
 }
@@ -57,6 +62,11 @@ pub(super) fn startup_record(dir: &Path, durable: &Durable, start: Start<'_>) ->
     }
     if let Some(initial) = &stored.cluster.initial {
         stored.addresses.extend(start.contacts.addresses().clone());
+        stored.addresses.extend(start.listed_address.map(|address| (start.id, address.into())));
+        // A forced recovery or a restore can make a node that has joined an initial member.
+        if recovery.forgotten.is_empty() && !start.listens_on.ip().is_unspecified() {
+            stored.addresses.entry(start.id).or_insert_with(|| start.listens_on.to_string().into());
+        }
         stored.addresses.retain(|node, _| initial.contains(*node));
         stored.generation = durable.generation;
     }
@@ -93,7 +103,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         legacy.into_iter().for_each(|text| fs::write(dir.path().join(LEGACY_FILE), text).unwrap());
         let contacts = Members::new(["1", "2"].map(|id| id.parse().unwrap())).unwrap().into();
-        let start = Start { contacts: &contacts, joins, was_empty: durable.recovery.is_empty() };
+        let (id, listens_on, was_empty) =
+            ("1".parse().unwrap(), ([127, 0, 0, 1], 1).into(), durable.recovery.is_empty());
+        let start = Start { contacts: &contacts, joins, id, listed_address: None, listens_on, was_empty };
         startup_record(dir.path(), &durable, start).unwrap().iter().for_each(|record| durable.apply(record));
         durable.recovery.cluster.cluster.to_string()
     }

@@ -52,7 +52,7 @@ pub(super) fn text(handle: &Handle, streams: usize) -> Result<String, &'static s
         let help = "Seconds until the first certificate in the chain of this node expires.";
         out.gauge("synod_certificate_expiry_seconds", help, certified.expires_in());
     }
-    paxos(&mut out, &snapshot);
+    paxos(&mut out, handle, &snapshot);
     recovery(&mut out, &snapshot);
     let help = "Open event streams to web pages.";
     out.gauge("synod_page_streams", help, streams as u64);
@@ -149,8 +149,10 @@ fn access(out: &mut Exposition, counts: Counts) {
 fn recovery(out: &mut Exposition, snapshot: &Snapshot) {
     let memory = &snapshot.memory;
     let damaged = memory.damage.iter().filter(|row| row.table != Corruption::BY_HAND).count() as u64;
+    let has_state = u64::from(memory.has_state == Some(true));
     let missing: u64 = memory.gaps.iter().map(|gap| gap.last + 1 - gap.first).sum();
     for (name, kind, help, value) in [
+        ("has_state", GAUGE, "Whether the node has its log, Paxos instances and registers.", has_state),
         ("whole", GAUGE, "Whether the node's persistent state is intact.", u64::from(memory.whole)),
         ("forgotten_parts", GAUGE, "Parts of the persistent state not yet recovered.", memory.forgotten.len() as u64),
         ("damaged_records", GAUGE, "Findings of corrupt records not yet repaired.", damaged),
@@ -167,7 +169,8 @@ fn recovery(out: &mut Exposition, snapshot: &Snapshot) {
     out.gauge("synod_problems", "Problems in the node's status that an operator must solve.", snapshot.problems.len());
 }
 
-fn paxos(out: &mut Exposition, snapshot: &Snapshot) {
+fn paxos(out: &mut Exposition, handle: &Handle, snapshot: &Snapshot) {
+    let quorum = if snapshot.founders.contains(&handle.node_info.id) { snapshot.founders.len() / 2 + 1 } else { 0 };
     let Counters { proposals, ballots, decisions, messages_in, .. } = snapshot.counters;
     for (name, kind, help, value) in [
         ("proposals_total", COUNTER, "Values proposed by clients.", proposals),
@@ -187,6 +190,8 @@ fn paxos(out: &mut Exposition, snapshot: &Snapshot) {
             "Whether decided files or the journal cannot be written.",
             snapshot.are_files_paused.into(),
         ),
+        ("quorum", GAUGE, "Acceptors that a decision needs; 0 if this node is none of them.", quorum as u64),
+        ("handoff", GAUGE, "Whether the acceptors still differ from the members.", snapshot.handoff.into()),
         ("ballots_running", GAUGE, "Ballots in progress.", snapshot.ballots_running as u64),
     ] {
         out.metric(&format!("synod_paxos_{name}"), kind, help, &[], value);

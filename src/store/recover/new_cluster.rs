@@ -11,6 +11,7 @@ use synod_protocol::cluster::{Cluster, ClusterId, Stored};
 use synod_protocol::durable::Durable;
 use synod_protocol::log::state::Record as LogRecord;
 use synod_protocol::quorum::Members;
+use synod_protocol::recovery::Survivor;
 use synod_protocol::recovery::state::{Part, Record as RecoveryRecord};
 use synod_protocol::service::reply::Position;
 use synod_protocol::types::{Ballot, NodeId};
@@ -20,7 +21,7 @@ use crate::backup::{first_snapshot, replay};
 use crate::files::{io_error, lock, sync_directory};
 use crate::migration::IfCorrupt;
 use crate::sqlite::Sqlite;
-use crate::{Store, StoreError};
+use crate::{Store, StoreError, journal, seal};
 
 /// A cluster that is made from one node's state.
 #[derive(Debug, Clone)]
@@ -30,8 +31,9 @@ pub struct NewCluster {
     pub node: NodeId,
     /// The new cluster's ID.
     pub id: ClusterId,
-
-    /// The last entry that the node has. The best survivor has the highest epoch, and then the highest index.
+    /// What the node holds, for the comparison with other survivors.
+    pub holds: Survivor,
+    /// The last entry that the node has.
     pub last: Position,
     /// How many Paxos instances have a value.
     pub instances: u64,
@@ -68,10 +70,7 @@ pub fn new_cluster(
     random: u64,
 ) -> Result<(NewCluster, PathBuf), RecoverError> {
     let node = preview_new_cluster(dir, seal_dir, highest)?.node;
-    let aside = set_aside(dir, |aside| {
-        let sync = |file: &PathBuf| File::open(file).and_then(|file| file.sync_all()).map_err(io_error(file));
-        copy_state(dir, node, seal_dir, aside)?.iter().try_for_each(sync)
-    })?;
+    let aside = set_aside(dir, |aside| copy_state(dir, node, seal_dir, aside)?.iter().try_for_each(|file| sync(file)))?;
     let mut store = Sqlite::open_migrating(dir, node, seal_dir, IfCorrupt::Migrate)?;
     let (cluster, records) = plan(node, &store.load()?, highest, random)?;
     store.write(&records, &crate::local_time(), true)?;
@@ -86,6 +85,7 @@ pub fn new_cluster(
 pub fn discard(dir: &Path, seal_dir: Option<&Path>) -> Result<PathBuf, RecoverError> {
     let node = owner(dir, seal_dir)?;
     let aside = set_aside(dir, |aside| {
+        seal::copy_into(aside, dir, node, seal_dir)?.iter().try_for_each(|file| sync(file))?;
         let rename =
             |file: &PathBuf| fs::rename(file, aside.join(file.file_name().unwrap_or_default())).map_err(io_error(file));
         state_files(dir)?.iter().try_for_each(rename)
@@ -98,6 +98,10 @@ pub fn discard(dir: &Path, seal_dir: Option<&Path>) -> Result<PathBuf, RecoverEr
     Ok(aside)
 }
 
+fn sync(file: &Path) -> Result<(), StoreError> {
+    File::open(file).and_then(|file| file.sync_all()).map_err(io_error(file))
+}
+
 /// Creates and fills the next `set-aside-N`, while the directory is locked.
 fn set_aside(dir: &Path, fill: impl FnOnce(&Path) -> Result<(), StoreError>) -> Result<PathBuf, StoreError> {
     let _lock = lock(dir, Duration::ZERO)?;
@@ -105,6 +109,13 @@ fn set_aside(dir: &Path, fill: impl FnOnce(&Path) -> Result<(), StoreError>) -> 
         (1_u64..).map(|number| dir.join(format!("set-aside-{number}"))).find(|path| !path.exists()).unwrap_or_default();
     fs::create_dir(&aside).map_err(io_error(&aside))?;
     fill(&aside)?;
+    // With the journal's position, an undo repeats no line.
+    let (position, decided) = (dir.join("decided").join(journal::MARKER), aside.join("decided"));
+    if position.exists() {
+        fs::create_dir(&decided)
+            .and_then(|()| fs::copy(&position, decided.join(journal::MARKER)))
+            .map_err(io_error(&decided))?;
+    }
     [&aside, dir].into_iter().try_for_each(sync_directory)?;
     Ok(aside)
 }
@@ -124,21 +135,25 @@ fn plan(
     let state = replay(log)
         .ok_or_else(|| RecoverError::Refused("the log has entries of a later version; use that version".to_owned()))?;
     let last = state.applied();
+    // The node keeps its address, which the start options of a node that has joined need not name.
+    let members = log.members_at(log.length()).map(|members| members.addresses());
+    let known = [members, Some(state.learners().addresses()), Some(&durable.recovery.cluster.addresses)];
+    let addresses = known.iter().flatten().find_map(|all| Some((node, all.get(&node)?.clone()))).into_iter().collect();
     let snapshot = first_snapshot(state, crate::timestamp(), highest).map_err(RecoverError::Refused)?;
 
-    let with_value = durable.instances.values().filter(|state| state.accepted.is_some() || state.decided.is_some());
+    let holds = Survivor::stopped(node, durable);
     let new = NewCluster {
         node,
         id: ClusterId { random, generation: *generation },
-
+        holds,
         last,
-        instances: durable.archive.loaded.count + with_value.count() as u64,
+        instances: holds.instances,
         revision: snapshot.slot,
         losses: durable.losses(),
     };
 
     let cluster = Cluster { id: Some(new.id), initial: Members::new([node]), view: None };
-    let stored = Stored { cluster, generation: *generation, is_used: true, ..Stored::default() };
+    let stored = Stored { cluster, generation: *generation, addresses, is_used: true };
     let epoch = Ballot { round: log.promised.map_or(0, |epoch| epoch.round).max(last.epoch) + 1, node };
     let mut records = vec![
         Record::Recovery(RecoveryRecord::Cluster(Box::new(stored))),

@@ -147,7 +147,7 @@ fn summary(statuses: &[Answer]) -> (bool, String) {
     let count = |predicate: fn(&NodeStatus) -> bool| {
         statuses.iter().filter(|(_, status)| status.as_ref().map_or_else(is_closed, predicate)).count()
     };
-    let (up, voting) = (count(|_| true), count(|status| status.log.as_ref().is_none_or(|log| log.votes)));
+    let (up, voting) = (count(|_| true), count(NodeStatus::has_state));
     let (total, majority) = (statuses.len(), statuses.len() / 2 + 1);
     let without = if voting == up { String::new() } else { format!(", {} of them not voting", up - voting) };
     match voting.checked_sub(majority) {
@@ -188,6 +188,7 @@ fn as_json(port: Port, row: Option<&InstanceRow>, status: &NodeStatus) -> Json {
         "value": row.and_then(|row| row.value.as_ref()).map(shown),
         "typed_value": row.and_then(|row| row.value.as_ref()).map(typed),
         "log": status.log.as_ref().map(log_as_json),
+        "has_state": status.has_state(),
         "problems": status.problems,
     })
 }
@@ -216,6 +217,8 @@ fn show_logs(console: &mut Console, statuses: &[Answer], is_requested: bool) {
     if logs.iter().all(|(_, log)| log.is_none()) {
         return;
     }
+    let lacking = statuses.iter().filter(|(_, status)| status.as_ref().is_ok_and(|status| !status.has_state()));
+    let lacking: Vec<Port> = lacking.map(|(port, _)| *port).collect();
     let rows = logs.iter().map(|(port, log)| {
         let Some(log) = log else {
             let [epoch, election, committed, applied, votes] = [const { String::new() }; 5];
@@ -229,7 +232,7 @@ fn show_logs(console: &mut Console, statuses: &[Answer], is_requested: bool) {
             log.state.clone(),
             log.committed.to_string(),
             log.applied.to_string(),
-            if log.votes { "yes" } else { "no" }.to_owned(),
+            if log.votes && !lacking.contains(port) { "yes" } else { "no" }.to_owned(),
         ]
     });
     let header = ["replica", "leader", "epoch", "election", "committed", "applied", "voting"];
@@ -249,7 +252,7 @@ fn show_logs(console: &mut Console, statuses: &[Answer], is_requested: bool) {
     for alarm in fullest.into_iter().flat_map(|status| status.instance_alarms()) {
         console.say_bad(format!("Nearly full: {alarm}."));
     }
-    for (port, _) in logs.iter().filter(|(_, log)| log.is_some_and(|log| !log.votes)) {
+    for port in lacking {
         console.say_bad(format!(
             "Node {port} does not vote: its persistent state is wiped, corrupt or not yet verified. Its peers \
              will repair it; 'memory' in its status lists the ones it is waiting for. If they have lost state too, see \

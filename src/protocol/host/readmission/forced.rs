@@ -36,15 +36,9 @@ impl Host {
         let Some((_, best)) = logs.iter().max_by_key(|(_, log)| log.rank()) else { return false };
         let members = best.members.as_ref().map_or_else(|| self.members(), |members| members.members()).clone();
         let previous = best.previous.as_ref().map(|previous| previous.members().clone());
-        // The adopted log may predate the current members, so the nodes known from other sources must respond too.
-        let acceptors = self.cluster().view.iter().flat_map(|view| view.acceptors.members.iter());
-        let running =
-            self.recovery.durable().heard.keys().copied().filter(|node| self.admission.is_running(*node, self.clock));
-        let contacts = self.contacts.members().iter().filter(|_| best.holds.length == 0);
-        let others: Vec<NodeId> = acceptors.chain(running).chain(contacts).collect();
+        let others = self.awaited_nodes(best);
         let is_silent = |node| logs.iter().all(|(responder, _)| *responder != node);
-        let must_wait = !self.readmission.has_changed_id && others.into_iter().any(is_silent);
-        if must_wait || !self.force(Part::Log, &Configuration { members, previous }, out) {
+        if others.into_iter().any(is_silent) || !self.force(Part::Log, &Configuration { members, previous }, out) {
             return false;
         }
         if best.members.is_none() {
@@ -52,6 +46,19 @@ impl Host {
         }
         self.strong.iter_mut().for_each(|strong| strong.inherit(logs.iter().map(|(node, log)| (*node, log)), out));
         true
+    }
+
+    /// The nodes that must respond besides the members of the `best` log so far, which may predate the current ones.
+    fn awaited_nodes(&self, best: &Log) -> Vec<NodeId> {
+        // Only members respond under the new cluster ID. Until they have, this node's own log may be the best one.
+        if let Some(members) = &self.readmission.forced_members {
+            return members.iter().collect();
+        }
+        let acceptors = self.cluster().view.iter().flat_map(|view| view.acceptors.members.iter());
+        let running =
+            self.recovery.durable().heard.keys().copied().filter(|node| self.admission.is_running(*node, self.clock));
+        let contacts = self.contacts.members().iter().filter(|_| best.holds.length == 0);
+        acceptors.chain(running).chain(contacts).collect()
     }
 
     /// Whether a forced recovery of this part can complete, because all nodes of `configuration` have responded.
@@ -65,7 +72,7 @@ impl Host {
         }
 
         if (part == Part::Log || part.is_founders())
-            && !std::mem::replace(&mut self.readmission.has_changed_id, true)
+            && self.readmission.forced_members.replace(nodes.clone()).is_none()
             && let Some(id) = self.cluster().id
         {
             warn!("forced recovery: continuing with what the members still have; cluster {id} gets a new ID");
