@@ -26,6 +26,8 @@ pub(crate) enum Health {
 pub(crate) struct View {
     pub(crate) health: Health,
     pub(crate) is_acceptor_intact: bool,
+    /// What the node reports in its status and its readiness probe.
+    pub(crate) has_state: bool,
     pub(crate) incarnation: u64,
     pub(crate) promised: Option<Ballot>,
     /// The accepted epoch, and the length of the log on disk.
@@ -66,6 +68,7 @@ impl View {
         Self {
             health,
             is_acceptor_intact: !recovery.is_lost(Part::Single) && !recovery.is_lost(Part::Register),
+            has_state: host.has_state(),
             incarnation: host.identity().life.incarnation,
             promised: durable.promised,
             rank: (durable.accepted, log.handed_out()),

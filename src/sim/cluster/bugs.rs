@@ -38,6 +38,9 @@ pub const KNOWN: &[Mutant] = &[
     Mutant::VoteByPosition,
     Mutant::ChangeNotRepeated,
     Mutant::AcceptorsStay,
+    Mutant::ReadyWithLogAlone,
+    Mutant::JoinsWithLogAlone,
+    Mutant::RefusalUnconfirmed,
     Mutant::RowLostWhole,
     Mutant::AnyCallerIsMember,
     // Elections and recovery.

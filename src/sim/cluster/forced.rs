@@ -128,7 +128,8 @@ impl World {
     ) -> Step {
         let works = |host: &Host| {
             let applied = replicated(host).services().applied();
-            host.recovery().durable().forgotten.is_empty()
+            host.has_state()
+                && host.recovery().durable().forgotten.is_empty()
                 && replicated(host).leader().is_some_and(|(_, epoch)| epoch.round == applied.epoch)
                 && applied.counter > committed
                 && host.cluster().id != former

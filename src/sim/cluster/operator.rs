@@ -3,6 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
+use synod_protocol::host::Host;
 use synod_protocol::service::reply::Position;
 use synod_protocol::strong::backup::BackupChunk;
 use synod_protocol::types::NodeId;
@@ -12,8 +13,8 @@ use synod_xmlrpc::Bytes;
 use super::clients::Task;
 use super::coverage::Sometimes;
 use super::machine::Crash;
-use super::oracle::{Oracle, rule};
-use super::world::{Step, Stop, World, node_id};
+use super::oracle::{Oracle, replicated, rule};
+use super::world::{Step, Stop, World, index, node_id};
 use crate::check::{BrokenInvariant, ensure};
 
 #[derive(Default)]
@@ -53,10 +54,21 @@ impl World {
         Ok(())
     }
 
-    /// Shuts down a node after its removal was acknowledged. Sometimes leaves it running instead, as a careless
-    /// operator might.
-    pub(super) fn decommission(&mut self, at: usize) -> Step {
-        let is_needed = self.memberships(&self.in_use()).iter().any(|members| members.contains(node_id(at)));
+    /// Shuts down a node after the node `called` has acknowledged its removal, if the nodes' statuses allow that as the
+    /// manual says. Sometimes leaves it running instead, as a careless operator might.
+    pub(super) fn decommission(&mut self, at: usize, called: usize) -> Step {
+        let Some(host) = self.machines[called].host() else { return Ok(()) };
+        let is_ready =
+            |node: &NodeId| index(*node) != at && self.machines[index(*node)].host().is_some_and(Host::has_state);
+        let awaits_handoff = host
+            .acceptors()
+            .sets()
+            .any(|set| set.contains(node_id(at)) && set.iter().filter(is_ready).count() < set.majority());
+        // Another operator may be adding the node again.
+        let mut logs = self.machines.iter().filter_map(|machine| Some(replicated(machine.host()?).log()));
+        let is_listed = logs
+            .any(|log| log.members().contains(node_id(at)) && (log.leads().is_some() || log.durable().is_changing()));
+        let is_needed = awaits_handoff || is_listed;
         if self.is_fault_phase() && !is_needed && !self.dice.one_in(3) {
             self.machines[at].is_in_use = false;
             self.crash(at, Crash::Process)?;

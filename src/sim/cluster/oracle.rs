@@ -16,6 +16,7 @@ use synod_protocol::log::entries::Command;
 use synod_protocol::log::state::Record as LogRecord;
 use synod_protocol::quorum::Members;
 use synod_protocol::recovery::state::{BootId, Part};
+use synod_protocol::service::command::V7;
 use synod_protocol::service::reply::Position;
 use synod_protocol::types::{Ballot, Instance};
 use synod_protocol::{Message, Record, log, paxos};
@@ -67,6 +68,7 @@ pub(super) struct Observed {
     pub(super) is_rolled_back: bool,
     /// Whether a peer has warned the node, since its last start, that it was rolled back.
     was_warned: bool,
+    has_had_state: bool,
     stale_boots: Vec<BootId>,
     /// The rolled-back peers whose messages this node received while it had no state of its own, and which it still
     /// trusts.
@@ -234,8 +236,9 @@ impl Oracle {
 }
 
 impl Observed {
-    pub(super) fn is_intact(&self) -> bool {
-        !self.is_faulty && !self.is_rolled_back && self.view.health == Health::Voting && self.view.is_acceptor_intact
+    /// Whether the node last reported that it has its state, and its disk has not failed since.
+    pub(super) const fn is_intact(&self) -> bool {
+        !self.is_faulty && !self.is_rolled_back && self.view.has_state
     }
 }
 
@@ -401,6 +404,10 @@ impl World {
         let (Some(host), oracle) = (self.machines[at].host(), &mut self.oracle) else { return Ok(()) };
         let node = &mut oracle.nodes[at];
         node.view = view;
+        node.has_had_state |= view.has_state;
+        ensure(!view.has_state || view.health == Health::Voting && view.is_acceptor_intact, rule::READY, || {
+            format!("node {}: {view}", host.id())
+        })?;
         oracle.witnesses.observe(host.id(), &view, self.now);
         node.highest = (node.highest.0.max(view.promised), node.highest.1.max(view.rank));
         oracle.has_held_data |= view.has_data;
@@ -452,6 +459,11 @@ impl World {
         }
         ledger.check_state(id, replicated(host))?;
         if ledger.members != members {
+            // Before `V7` a new member does not become an acceptor.
+            let has_handoffs = ledger.state_at(common).is_some_and(|state| state.version() >= V7);
+            let is_early = |node: &_| !members.contains(*node) && !oracle.nodes[index(*node)].has_had_state;
+            let early = ledger.members.iter().find(is_early).filter(|_| has_handoffs);
+            ensure(early.is_none(), rule::JOINS, || format!("node {} is added", crate::check::shown(early)))?;
             self.cover_new_members();
         }
         Ok(())

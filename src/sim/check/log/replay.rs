@@ -34,7 +34,7 @@ pub(crate) struct Replay {
     slots: Vec<Slot>,
     bytes: usize,
     pub(crate) members: Members,
-    /// The membership entries, by log index.
+    /// The members at `base`, and the later membership entries, by log index.
     memberships: BTreeMap<u64, Members>,
     pub(crate) expiry: Expiry,
     locks: Vec<LockInfo>,
@@ -67,11 +67,12 @@ impl Replay {
     pub(crate) fn new(log: &DurableState, initial: &Members) -> Self {
         let (base, hash, state) =
             log.snapshot.as_ref().map(|at| (at.slot, at.hash, at.state.clone())).unwrap_or_default();
+        let members = log.members_at(base).map_or(initial, |members| members.members());
         Self {
             base,
             bytes: state.snapshot().len(),
-            members: log.members_at(base).map_or(initial, |members| members.members()).clone(),
-            memberships: BTreeMap::new(),
+            members: members.clone(),
+            memberships: [(base, members.clone())].into(),
             requests: BTreeMap::new(),
             replies: BTreeMap::new(),
             grants: Grants::of(&state),
@@ -113,6 +114,14 @@ impl Replay {
 
     pub(crate) fn state_at(&self, slot: u64) -> Option<&Services> {
         self.slot(slot).map(|slot| &slot.state)
+    }
+
+    /// Whether a node is a member, and whether it is a learner, at each log index from `slot` on.
+    pub(crate) fn roles_from(&self, node: NodeId, slot: u64) -> impl Iterator<Item = (bool, bool)> {
+        (slot.max(self.base)..).zip(self.states_from(slot)).map(move |(slot, state)| {
+            let is_member = self.memberships.range(..=slot).next_back().is_some_and(|(_, it)| it.contains(node));
+            (is_member, state.learners().addresses().contains_key(&node))
+        })
     }
 
     /// The states from a log index on.

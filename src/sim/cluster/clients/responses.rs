@@ -3,8 +3,8 @@
 use serde_json::Value as Json;
 use synod_history::{Answer, Change, Event, Op, Post, Row};
 use synod_protocol::faults::{
-    COMPARE, DISK_FULL, EXISTS, FAULTS, FENCED, FORGOTTEN, KEY_TOO_LONG, NO_MEMBER, NO_SESSION, NOT_FOUND, NOT_HOLDER,
-    TOO_LARGE, UNAVAILABLE,
+    COMPARE, DISK_FULL, EXISTS, FAULTS, FENCED, FORGOTTEN, KEY_TOO_LONG, MEMBER, NO_MEMBER, NO_SESSION, NOT_FOUND,
+    NOT_HOLDER, TOO_LARGE, UNAVAILABLE,
 };
 use synod_xmlrpc::{Fault, Limits, from_response};
 
@@ -56,6 +56,9 @@ impl World {
         if let Some(response) = response.as_ref().filter(|it| it.as_ref().err().is_none_or(is_definite)) {
             self.on_unreplicated(&pending.request, pending.at, response.as_ref().ok())?;
         }
+        if let Some(Err(fault)) = &response {
+            self.check_membership_fault(&pending, fault)?;
+        }
         let outcome = match &response {
             Some(Ok(result)) => self.on_result(client, &pending, result)?,
             Some(Err(fault)) if is_definite(fault) && !is_unavailable(fault) => {
@@ -85,7 +88,7 @@ impl World {
         let has_succeeded = matches!(response, Some(Ok(_)));
         self.end_call(client, has_succeeded);
         match pending.task {
-            Task::Remove(at) if has_succeeded => self.decommission(at),
+            Task::Remove(at) if has_succeeded => self.decommission(at, pending.at),
             _ => Ok(()),
         }
     }
@@ -176,6 +179,24 @@ impl World {
         ensure(is_current, rule, || {
             format!("node {} returns {key} as written at {written:?}, after index {oldest}", node_id(pending.at))
         })
+    }
+
+    /// Checks a fault that states whether the node named in the call is a member. [`Self::on_refusal`] and the history
+    /// check the faults that rest on other state.
+    fn check_membership_fault(&self, pending: &Pending, fault: &Fault) -> Verdict {
+        let (Task::Add { at, .. } | Task::Remove(at) | Task::Transfer(at)) = pending.task else { return Ok(()) };
+        // With the same code, the node that was called may report that it has no leader because it is no member.
+        let denies = fault.code == NO_MEMBER.code && !fault.string.contains("so it has no leader");
+        let is_true_of = |(is_member, is_learner): (bool, bool)| match pending.task {
+            Task::Add { is_learner: learns, .. } => fault.code != MEMBER.code || is_member || learns && is_learner,
+            Task::Remove(_) => !denies || !is_member && !is_learner,
+            _ => !denies || !is_member,
+        };
+        let is_true = match &self.oracle.ledger {
+            Some(ledger) => ledger.roles_from(node_id(at), pending.committed).any(is_true_of),
+            None => is_true_of((self.oracle.initial.contains(node_id(at)), false)),
+        };
+        ensure(is_true, rule::TRUE_FAULT, || format!("after index {}: {fault}", pending.committed))
     }
 
     /// Handles a definite fault, which the node returned because of its state or the call's parameters.

@@ -25,3 +25,6 @@ pub(crate) const LAST_WRITER: &str = "the eventual board keeps an acknowledged w
 pub(crate) const ONE_PROCESS: &str = "a member is the process at its address";
 pub(crate) const FORCED: &str = "a forced recovery gives one working cluster with a new ID";
 pub(crate) const NO_FALSE_ALARM: &str = "nodes with one history report no divergence";
+pub(crate) const READY: &str = "a node that reports its state has the log, the instances and the registers";
+pub(crate) const JOINS: &str = "a node becomes a member only after it has had all state";
+pub(crate) const TRUE_FAULT: &str = "a definite fault is true of a state that was committed during the call";
