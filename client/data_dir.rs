@@ -12,6 +12,7 @@ use log::warn;
 use rustix::fs::{Access, Mode, access};
 use rustix::process::umask;
 use serde::Deserialize;
+use synod::store::journal;
 
 /// The default directory in a checkout. Early releases used it everywhere.
 const LOCAL_DATA: &str = "data";
@@ -122,17 +123,41 @@ pub(crate) fn make(dir: &Path, option: &str) -> Result<(), String> {
 }
 
 /// The name prefixes of a node's files. A user may keep other files in the same directory.
-const OWN_FILES: [&str; 8] = ["node.", "state-", "decided", "seal", "reserve", "lock", "founders", "cluster"];
+const OWN_FILES: [&str; 11] = [
+    "node.",
+    "state-",
+    DECIDED,
+    "seal",
+    "reserve",
+    "lock",
+    "founders",
+    "cluster",
+    "quarantine-",
+    "set-aside-",
+    "before-upgrade",
+];
+const DECIDED: &str = "decided";
 /// The sticky bit, which marks a shared directory such as `/tmp`. Its mode is never changed.
 const STICKY: u32 = 0o1000;
 const OTHERS: u32 = 0o077;
+const OTHERS_WRITE: u32 = 0o022;
+const WORLD: u32 = 0o007;
 
 /// Removes group and other permissions from a node's directory and files; earlier releases left these permissions set.
 /// Logs at most one line. The node runs even if some permissions cannot be changed.
+///
+/// Access that the operator has granted to the decided files stays, and so does the path to them.
 fn restrict_to_owner(dir: &Path) {
+    let decided = dir.join(DECIDED);
+    let allows = |path: &Path, bits: u32| fs::metadata(path).is_ok_and(|found| found.permissions().mode() & bits != 0);
+    // The releases that left everything readable had no journal.
+    let is_left_open = allows(&dir.join("node.db"), WORLD) && !decided.join(journal::MARKER).exists();
+    let is_granted = allows(&decided, OTHERS) && !is_left_open;
     let is_own = |path: &PathBuf| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        OWN_FILES.iter().any(|own| name.starts_with(own)) && !name.ends_with(".toml")
+        OWN_FILES.iter().any(|own| name.starts_with(own))
+            && !name.ends_with(".toml")
+            && !(is_granted && *path == decided)
     };
     let files = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path()).filter(is_own);
     let (mut is_changed, mut failures) = (false, Vec::new());
@@ -141,11 +166,12 @@ fn restrict_to_owner(dir: &Path) {
         // separately.
         let Ok(metadata) = fs::symlink_metadata(&path) else { continue };
         let mode = metadata.permissions().mode();
-        if !(metadata.is_dir() || metadata.is_file()) || mode & OTHERS == 0 {
+        let forbidden = if is_granted && path == dir { OTHERS_WRITE } else { OTHERS };
+        if !(metadata.is_dir() || metadata.is_file()) || mode & forbidden == 0 {
             continue;
         }
         let changed = match mode & STICKY {
-            0 => fs::set_permissions(&path, Permissions::from_mode(mode & !OTHERS)),
+            0 => fs::set_permissions(&path, Permissions::from_mode(mode & !forbidden)),
             _ => Err(io::Error::other("shared directory with the sticky bit")),
         };
         match changed {

@@ -1,5 +1,6 @@
 //! `synod backup` and `synod restore`: save the replicated state to a file, and create a new cluster from that file.
 
+use std::cell::Cell;
 use std::io::{self, IsTerminal, Write as _};
 use std::path::{Path, PathBuf};
 use std::thread;
@@ -8,19 +9,19 @@ use std::time::{Duration, Instant};
 use clap::Subcommand;
 use jiff::tz::TimeZone;
 use log::{error, warn};
-use synod::api::{BackupChunk, LeaderlessChunk};
+use synod::api::{BackupChunk, LeaderlessChunk, Problem, Status as NodeStatus};
 use synod::protocol::faults::{NOT_NOW, UNAVAILABLE};
 use synod::protocol::leaderless::Name;
 use synod::protocol::service::reply::Position;
-use synod::protocol::types::NodeId;
-use synod::rpc::client::{CallError, Client};
+use synod::protocol::types::{Instance, NodeId};
+use synod::rpc::client::{CallError, Calling, Client};
 use synod::store::backup::{self, BackupError, Contents, Head, RestoreOptions, Restored, Writer};
 use synod::xmlrpc::Bytes;
 
-use crate::cluster::ClusterError;
 use crate::cluster::diagnosis::why;
 use crate::cluster::failed::NO_METHOD;
 use crate::cluster::routes;
+use crate::cluster::{ClusterError, QUICK_TIMEOUT};
 use crate::connection::{ConnectArgs, Connection};
 use crate::data_dir;
 use crate::output::{self, quoted};
@@ -224,18 +225,79 @@ fn fetch(args: &BackupArgs, file: &Path) -> Result<Head, Failure> {
         CallError::Fault(fault) => format!("cannot fetch the state from {node}: {fault}"),
         error => why(node, error, &calling),
     };
-    let First { address, client, response: mut chunk, .. } =
-        routes::first::<BackupChunk>(addresses, |node| Client::calling(node, &calling), "cluster.backup", explain)?;
+    let is_refused = Cell::new(false);
+    let first = |addresses: &[String]| {
+        routes::first::<BackupChunk>(
+            addresses,
+            |node| Client::calling(node, &calling),
+            "cluster.backup",
+            |node, error| {
+                is_refused.set(
+                    is_refused.get() || matches!(error, CallError::Fault(fault) if fault.code == UNAVAILABLE.code),
+                );
+                explain(node, error)
+            },
+        )
+    };
+    let (mut method, mut collector) = ("cluster.backup", None);
+    let First { address, client, response: mut chunk, .. } = first(addresses).or_else(|error| {
+        let Some(rescue) = is_refused.get().then(|| Rescue::find(addresses, &calling)).flatten() else {
+            return Err(error);
+        };
+        first(&rescue.nodes).or_else(|_| {
+            writer.mark_possibly_stale();
+            method = "cluster.backup_stale";
+            collector = Some(Client::calling(&rescue.without_database, &calling));
+            rescue.newest_log(&calling).ok_or(error)
+        })
+    })?;
     let failed = |source| Failure::Call { node: address.clone(), source };
     writer.add(&chunk.rows.0)?;
     while let Some(next) = &chunk.next {
-        chunk = client.call("cluster.backup", &(next,)).map_err(failed)?;
+        chunk = client.call(method, &(next,)).map_err(failed)?;
         writer.add(&chunk.rows.0)?;
     }
     if !args.replicated_only {
-        fetch_leaderless(&client, &mut writer, failed)?;
+        fetch_leaderless(collector.as_ref().unwrap_or(&client), &mut writer, failed)?;
     }
     Ok(writer.finish(chunk.generation, Position { epoch: chunk.epoch, counter: chunk.counter })?)
+}
+
+/// A cluster in which a node's database is missing. Stopping that node for `--data` would destroy its copy, so the
+/// backup does without a majority if it must.
+struct Rescue {
+    without_database: String,
+    /// The addresses of all nodes that respond.
+    nodes: Vec<String>,
+}
+
+impl Rescue {
+    /// Examines the nodes at these addresses, and the members that they list.
+    fn find(given: &[String], calling: &Calling) -> Option<Self> {
+        let quick = Calling { timeout: QUICK_TIMEOUT, ..calling.clone() };
+        let examine = |address: &String| -> Option<(String, NodeStatus)> {
+            Some((address.clone(), Client::calling(address, &quick).call("status", &(Instance::default(),)).ok()?))
+        };
+        let mut found: Vec<_> = given.iter().filter_map(examine).collect();
+        let (_, first) = found.iter().find(|(_, status)| status.cluster_id.is_some())?;
+        let others = first.members.iter().map(|member| &member.address).filter(|address| !given.contains(address));
+        let (cluster, others): (_, Vec<_>) = (first.cluster_id.clone(), others.filter_map(examine).collect());
+        found.extend(others);
+        found.retain(|(_, status)| status.cluster_id == cluster);
+        let is_missing = |problem: &Problem| problem.name == Problem::DATABASE_MISSING;
+        let without_database = found.iter().find(|(_, status)| status.problems.iter().any(is_missing))?.0.clone();
+        Some(Self { without_database, nodes: found.into_iter().map(|(address, _)| address).collect() })
+    }
+
+    /// Starts a stale backup on the node whose last entry has the highest epoch, and then the highest index.
+    fn newest_log(&self, calling: &Calling) -> Option<First<BackupChunk>> {
+        let start = |address: &String| {
+            let (client, began) = (Client::calling(address, calling), Instant::now());
+            let response: BackupChunk = client.call("cluster.backup_stale", &()).ok()?;
+            Some(First { address: address.clone(), client, response, round_trip: began.elapsed() })
+        };
+        self.nodes.iter().filter_map(start).max_by_key(|first| (first.response.epoch, first.response.counter))
+    }
 }
 
 fn fetch_leaderless(
@@ -304,7 +366,7 @@ fn summary(file: &Path, head: &Head) -> String {
 
 fn caveats(head: &Head) -> &'static str {
     if head.may_be_stale {
-        "Possibly stale: this backup was read from one stopped node, and may lack acknowledged writes.\n"
+        "Possibly stale: this backup was read from one node, and may lack acknowledged writes.\n"
     } else if !head.has_leaderless {
         "This backup has no Paxos instances, quorum registers or eventual board.\n"
     } else {

@@ -5,6 +5,8 @@
 //! Repeating the `--nodes` of the last start does not undo `members add` and `members remove`. So the file
 //! `lab-PORT.size` keeps the size of the last resize. Safety does not depend on it.
 
+mod local_data;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -59,7 +61,8 @@ impl Cluster {
         let before = self.present.len();
         self.record_size(&dirs.data, None)?;
         for port in changes {
-            self.change_member(port, size > before).map_err(|why| {
+            let changed = if size > before { self.add_member(port) } else { self.remove_member(port, dirs) };
+            changed.and_then(|()| self.retry(Self::check_settled)).map_err(|why| {
                 let outcome = format!("its members are now {}, and all data is kept", listed(&self.ports()));
                 ClusterError::NotOurs(failure(why, &outcome))
             })?;
@@ -106,11 +109,23 @@ impl Cluster {
         candidates.take(missing).map(check).collect()
     }
 
-    /// Adds or removes one node, and waits for the handoff. Repeating a change with an unknown outcome is harmless.
+    fn add_member(&mut self, port: Port) -> Result<(), String> {
+        self.start_joining(port, &address_of(port)).map_err(|error| error.to_string())?;
+        self.change_member(port, true)
+    }
+
+    /// Removes a node, after moving the data that only it may hold to the others.
+    fn remove_member(&mut self, port: Port, dirs: &Directories) -> Result<(), String> {
+        let leaver = local_data::Leaver::new(self, port, dirs)?;
+        let moved =
+            self.retry(|_| leaver.hand_off().map_err(|why| format!("cannot move the data of node {port}: {why}")));
+        let removed = moved.and_then(|()| self.change_member(port, false));
+        leaver.rejoin_ring();
+        removed
+    }
+
+    /// Adds or removes one node. Repeating a change with an unknown outcome is harmless.
     fn change_member(&mut self, port: Port, adds: bool) -> Result<(), String> {
-        if adds {
-            self.start_joining(port, &address_of(port)).map_err(|error| error.to_string())?;
-        }
         self.retry(|cluster| {
             cluster.check_settled()?;
             if cluster.present.contains(&port) == adds {
@@ -124,8 +139,7 @@ impl Cluster {
             };
             cluster.expect(wrote.map_err(|error| error.to_string())?.counter);
             Ok(())
-        })?;
-        self.retry(Self::check_settled)
+        })
     }
 
     /// Succeeds if all members vote, know the committed membership, and have completed its handoff.

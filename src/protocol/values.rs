@@ -60,7 +60,7 @@ pub fn shown_value(value: &Value) -> String {
         Value::String(text) => text.clone(),
         value => {
             let mut out = String::new();
-            write_nested(value, &mut out);
+            write_nested(value, false, &mut out);
             out
         }
     }
@@ -79,6 +79,23 @@ pub fn unambiguous(value: &types::Value) -> String {
         Some(date @ Value::DateTime(_)) => format!("date({})", shown_value(date)),
         Some(value) => shown_value(value),
         None => shown(value),
+    }
+}
+
+/// Like [`shown`], but different values never have the same result; for programs. Unlike [`unambiguous`], it also marks
+/// nested values, and does not quote a string for its white space.
+#[doc(hidden)]
+#[must_use]
+pub fn exact(value: &types::Value) -> String {
+    match &from_fragment(value.as_str()) {
+        Ok(Value::String(text)) if !resembles_another_value(text) => text.clone(),
+        Ok(Value::String(text)) => format!("\"{text}\""),
+        Ok(value) => {
+            let mut out = String::new();
+            write_nested(value, true, &mut out);
+            out
+        }
+        Err(_) => value.as_str().to_owned(),
     }
 }
 
@@ -104,18 +121,20 @@ fn strip_type_tag(text: &str) -> Option<&str> {
 
 /// Whether a string, if shown without quotes, could be mistaken for a value of another type or for a different string.
 fn is_ambiguous(text: &str) -> bool {
+    resembles_another_value(text) || text.is_empty() || text.trim() != text || text.contains(char::is_control)
+}
+
+fn resembles_another_value(text: &str) -> bool {
     let is_enclosed = |(open, close)| text.starts_with(open) && text.ends_with(close);
-    matches!(text, "" | "true" | "false" | "nil")
+    matches!(text, "true" | "false" | "nil")
         || text.parse().is_ok_and(|int: i64| int.to_string() == text)
         || text.parse().is_ok_and(|double: f64| format!("{double:?}") == text)
         || [('"', '"'), ('[', ']'), ('{', '}')].into_iter().any(is_enclosed)
         || strip_type_tag(text).is_some()
-        || text.trim() != text
-        || text.contains(char::is_control)
 }
 
 /// Writes a value recursively. The recursion is bounded, because the codec limits the depth of values.
-fn write_nested(value: &Value, out: &mut String) {
+fn write_nested(value: &Value, is_exact: bool, out: &mut String) {
     // Writing to a String cannot fail.
     _ = match value {
         Value::Int(int) => write!(out, "{int}"),
@@ -124,6 +143,8 @@ fn write_nested(value: &Value, out: &mut String) {
         Value::String(text) => {
             write!(out, "\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
         }
+        Value::DateTime(time) if is_exact => write!(out, "date({time})"),
+        Value::Base64(bytes) if is_exact => write!(out, "base64({})", STANDARD.encode(bytes)),
         Value::DateTime(time) => write!(out, "{time}"),
         Value::Base64(bytes) => write!(out, "{}", STANDARD.encode(bytes)),
         Value::Nil => write!(out, "nil"),
@@ -131,7 +152,7 @@ fn write_nested(value: &Value, out: &mut String) {
             out.push('[');
             for (at, item) in items.iter().enumerate() {
                 out.push_str(if at > 0 { ", " } else { "" });
-                write_nested(item, out);
+                write_nested(item, is_exact, out);
             }
             write!(out, "]")
         }
@@ -139,9 +160,13 @@ fn write_nested(value: &Value, out: &mut String) {
             out.push('{');
             for (at, (name, item)) in members.iter().enumerate() {
                 out.push_str(if at > 0 { ", " } else { "" });
-                out.push_str(name);
+                if is_exact && name.contains([':', '"', '}']) {
+                    write_nested(&Value::String(name.to_string()), is_exact, out);
+                } else {
+                    out.push_str(name);
+                }
                 out.push_str(": ");
-                write_nested(item, out);
+                write_nested(item, is_exact, out);
             }
             write!(out, "}}")
         }

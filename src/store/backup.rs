@@ -78,7 +78,7 @@ pub struct Head {
     pub time: Timestamp,
     /// Whether it includes Paxos instances, quorum registers and the eventual board.
     pub has_leaderless: bool,
-    /// Whether it was read from one stopped node, which may have missed acknowledged writes.
+    /// Whether it was read from one node, which may have missed acknowledged writes.
     pub may_be_stale: bool,
     bytes: u64,
 }

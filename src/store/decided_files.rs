@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::fs::{self, File, ReadDir};
-use std::io;
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -19,6 +19,7 @@ use percent_encoding::percent_decode_str;
 use synod_protocol::paxos::archive::Source;
 use synod_protocol::types::Instance;
 
+use super::grant::Grant;
 use super::headroom::Headroom;
 
 /// The directory of a node's decided files.
@@ -136,7 +137,10 @@ impl DecidedFiles {
     fn write_as(&self, name: &str, line: &Line) -> io::Result<()> {
         Headroom::of(&self.dir)?.check(1, line.text.len())?;
         let temporary = self.dir.join(TEMPORARY);
-        fs::write(&temporary, format!("{}\n", line.text))
+        let grant = Grant::of(&fs::metadata(&self.dir)?);
+        File::create(&temporary)
+            .inspect(|file| grant.extend_to(file))
+            .and_then(|mut file| file.write_all(format!("{}\n", line.text).as_bytes()))
             .and_then(|()| fs::rename(&temporary, self.dir.join(name)))
             .inspect_err(|_| _ = fs::remove_file(&temporary))
     }

@@ -5,8 +5,8 @@
 
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::DirBuilderExt;
-use std::path::Path;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -36,6 +36,28 @@ pub(super) fn lock(dir: &Path, timeout: Duration) -> Result<File, StoreError> {
         }
     }
     Ok(lock)
+}
+
+/// The path, device and inode of a file that this process keeps open, so that no other file can get its inode.
+#[derive(Debug)]
+pub(super) struct FileId {
+    path: PathBuf,
+    inode: (u64, u64),
+}
+
+impl FileId {
+    pub(super) fn of(path: &Path) -> io::Result<Self> {
+        let found = fs::metadata(path)?;
+        Ok(Self { path: std::path::absolute(path)?, inode: (found.dev(), found.ino()) })
+    }
+
+    /// Whether the path leads to another file, or to none. Other errors prove nothing, and may be transient.
+    pub(super) fn is_missing(&self) -> bool {
+        match fs::metadata(&self.path) {
+            Ok(found) => (found.dev(), found.ino()) != self.inode,
+            Err(error) => matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory),
+        }
+    }
 }
 
 /// Syncs a directory, so that new and renamed files in it are durable.

@@ -1,21 +1,28 @@
 //! The journal: `decided/journal.log` has one line per learned value, with its time, instance and value between tabs.
 //!
-//! Like the decided files it is derived from the archive, and never synced. After a start it continues after the last
-//! line whose instance the archive has. A full file is renamed to `journal.log.1`, and so on.
+//! Like the decided files it is derived from the archive. A full file is renamed to `journal.log.1`, and so on.
+//!
+//! Other tools may move, truncate or delete these files, so the node keeps its position in [`MARKER`]. Neither is synced
+//! with each line, so after a crash either may be ahead. A start therefore continues after the last line of the current
+//! file, and uses the position if that file has none. A file's first lines are synced, so that a power failure cannot
+//! look like a rotation.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use synod_protocol::values::shown;
+use synod_protocol::paxos::archive::Source;
+use synod_protocol::values::exact;
 
 use super::decided_files::push_escaped;
+use super::grant::Grant;
 use super::headroom::Headroom;
 use super::{ArchiveReader, Decision};
 
 /// The name of the current file.
 const FILE: &str = "journal.log";
-/// An empty file that marks a directory as using the journal, even while `journal.log` is moved away.
+/// The file that marks a directory as using the journal, and holds the position. Earlier releases left it empty.
 pub const MARKER: &str = ".journal";
 /// A file is rotated once it has this size.
 const FILE_BYTES: u64 = if cfg!(test) { 40 } else { 16 << 20 };
@@ -25,15 +32,65 @@ const FILES: usize = 8;
 #[derive(Debug)]
 pub struct Journal {
     dir: PathBuf,
+    /// The archive row number of the last value that was written, if known.
+    position: Option<u64>,
+    /// The read access to the last file, which the next one inherits.
+    grant: Grant,
+    /// The last file. It stays open, because its mode may change just before it is moved away.
+    last: Option<File>,
 }
 
 impl Journal {
     /// Creates the current file, if the disk allows it.
     #[must_use]
     pub fn new(dir: &Path) -> Self {
-        let journal = Self { dir: dir.to_owned() };
-        _ = File::create(dir.join(MARKER)).and_then(|_| journal.open());
+        let mut journal = Self::load(dir);
+        _ = journal.save().and_then(|_| journal.open());
         journal
+    }
+
+    /// Moves a position beyond the archive's end back to it. Every start must call this before it archives a value,
+    /// because the numbers of the last rows are used again if those were retired or lost.
+    pub fn rewind(dir: &Path, archive: &ArchiveReader) -> io::Result<()> {
+        let mut journal = Self::load(dir);
+        if journal.position > Some(archive.last()) {
+            journal.position = Some(archive.last());
+            journal.save()?.sync_data()?;
+        }
+        Ok(())
+    }
+
+    fn load(dir: &Path) -> Self {
+        let text = fs::read_to_string(dir.join(MARKER)).unwrap_or_default();
+        let parse = || {
+            let mut words = text.split(' ');
+            let position = words.next()?.parse().ok()?;
+            let grant = Grant { mode: words.next()?.parse().ok()?, group: words.next()?.parse().ok()? };
+            text.starts_with(&marker_line(position, grant)).then_some((position, grant))
+        };
+        let (position, grant) = parse().unzip();
+        Self { dir: dir.to_owned(), position, grant: grant.unwrap_or_default(), last: None }
+    }
+
+    fn save(&mut self) -> io::Result<File> {
+        self.update_grant();
+        let marker = File::options().create(true).write(true).truncate(false).open(self.dir.join(MARKER))?;
+        if let Some(position) = self.position {
+            marker.write_all_at(marker_line(position, self.grant).as_bytes(), 0)?;
+        }
+        Ok(marker)
+    }
+
+    /// A position that cannot be saved is no error: the lines are written, and at worst a start repeats them.
+    fn advance(&mut self, position: u64) {
+        self.position = Some(position);
+        _ = self.save();
+    }
+
+    fn update_grant(&mut self) {
+        if let Some(Ok(last)) = self.last.as_ref().map(File::metadata) {
+            self.grant = Grant::of(&last);
+        }
     }
 
     fn path(&self, age: usize) -> PathBuf {
@@ -41,16 +98,24 @@ impl Journal {
     }
 
     /// Each append opens the file, so that an operator may move or delete it.
-    fn open(&self) -> io::Result<File> {
-        File::options().create(true).append(true).open(self.path(0))
+    fn open(&mut self) -> io::Result<&File> {
+        let file = match File::options().append(true).open(self.path(0)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                self.update_grant();
+                File::options().create(true).append(true).open(self.path(0)).inspect(|file| self.grant.extend_to(file))
+            }
+            opened => opened,
+        };
+        Ok(self.last.insert(file?))
     }
 
     /// Prepares the journal for appending after a start, and truncates lines torn by a power failure. Returns the
-    /// archive row number of the last value in the journal, or 0.
+    /// archive row number of the last value that was written, or 0.
     ///
     /// Lines whose row number is `end` or higher are ignored. The node learned those values after this start, so such a
     /// line was written before it lost its database.
-    pub fn resume(&self, archive: &ArchiveReader, end: u64) -> io::Result<u64> {
+    pub fn resume(&mut self, archive: &ArchiveReader, end: u64) -> io::Result<u64> {
+        let mut last = None;
         for age in 0..FILES {
             let text = unless_missing(fs::read(self.path(age)))?;
             let written = text.split(|byte| *byte == 0).next().unwrap_or_default();
@@ -61,33 +126,61 @@ impl Journal {
             let number_of = |line: &[u8]| {
                 archive.number_of(str::from_utf8(line).ok()?.split('\t').nth(1)?).filter(|number| *number < end)
             };
-            if let Some(number) = text[..length].rsplit(|byte| *byte == b'\n').find_map(number_of) {
-                return Ok(number);
+            last = text[..length].rsplit(|byte| *byte == b'\n').find_map(number_of).or(self.position);
+            if last.is_some() {
+                break;
             }
         }
-        Ok(0)
+        let last = last.unwrap_or(0).min(end.saturating_sub(1));
+        self.advance(last);
+        Ok(last)
     }
 
-    /// Appends the lines of all these values, or of none.
-    pub fn append<'a>(&self, decisions: impl IntoIterator<Item = &'a Decision>) -> io::Result<()> {
+    /// Appends the lines of all these values, or of none. They cover the archive up to the row number `through`.
+    pub fn append<'a>(&mut self, decisions: impl IntoIterator<Item = &'a Decision>, through: u64) -> io::Result<()> {
         // The journal has only a few files, so the inode reserve is not checked.
         let headroom = Headroom::of(&self.dir)?;
         headroom.check(0, 0)?;
         let mut text = String::new();
         for Decision { instance, value, at } in decisions {
             text.extend([at, "\t", instance.as_str(), "\t"]);
-            push_escaped(&mut text, &shown(value));
+            push_escaped(&mut text, &exact(value).replace('\\', "\\\\"));
             text.push('\n');
+        }
+        // A failed read of the archive yields no values, and must not move the position.
+        if text.is_empty() {
+            return Ok(());
         }
         headroom.check(0, text.len())?;
         let mut file = self.open()?;
         let mut length = file.metadata()?.len();
         if length >= FILE_BYTES {
+            file.sync_data()?;
             (1..FILES).rev().try_for_each(|age| unless_missing(fs::rename(self.path(age - 1), self.path(age))))?;
             (file, length) = (self.open()?, 0);
         }
-        file.write_all(text.as_bytes()).inspect_err(|_| _ = file.set_len(length))
+        file.write_all(text.as_bytes())
+            .and_then(|()| if length == 0 { file.sync_data() } else { Ok(()) })
+            .inspect_err(|_| _ = file.set_len(length))?;
+        self.advance(through);
+        Ok(())
     }
+}
+
+/// Saves the access that was granted since the last line.
+impl Drop for Journal {
+    fn drop(&mut self) {
+        // Another position means that the directory was replaced.
+        if self.last.is_some() && Self::load(&self.dir).position == self.position {
+            _ = self.save();
+        }
+    }
+}
+
+/// The content of [`MARKER`], with a checksum. Its length is constant, so that it can be overwritten in place.
+fn marker_line(position: u64, Grant { mode, group }: Grant) -> String {
+    let fields = format!("{position:020} {mode:010} {group:010}");
+    format!("{fields} {:010}\n", crc32fast::hash(fields.as_bytes()))
 }
 
 fn unless_missing<T: Default>(result: io::Result<T>) -> io::Result<T> {
@@ -114,10 +207,10 @@ mod tests {
     #[test]
     fn journal_rotates_and_resumes_after_the_last_archived_line() {
         let dir = tempfile::tempdir().unwrap();
-        let (mut store, journal) =
+        let (mut store, mut journal) =
             (Sqlite::open(dir.path(), NodeId::new(1).unwrap()).unwrap(), Journal::new(dir.path()));
         assert_eq!(journal.resume(&store.archive(), 20).unwrap(), 0);
-        (1..=21).for_each(|number| journal.append([&decision(number)]).unwrap());
+        (1..=21).for_each(|number| journal.append([&decision(number)], number).unwrap());
         for Decision { instance, value, at } in (1..=19).map(decision) {
             store.write(&[Record::Archive { instance, ballot: "1.1".parse().unwrap(), value }], &at, false).unwrap();
         }
@@ -125,5 +218,14 @@ mod tests {
         assert_eq!(journal.resume(&store.archive(), 20).unwrap(), 19);
         assert_eq!(fs::read_to_string(journal.path(0)).unwrap(), "at noon\tjob 21\ta\\tb\\nc\n");
         assert!(journal.path(FILES - 1).exists() && !journal.path(FILES).exists());
+
+        // Without a valid position, the rotated files show where to continue.
+        for marker in [String::new(), marker_line(7, Grant::default()).replacen('7', "8", 1)] {
+            fs::write(dir.path().join(MARKER), marker).unwrap();
+            assert_eq!(Journal::new(dir.path()).resume(&store.archive(), 20).unwrap(), 19);
+        }
+        // A power failure has kept the position, but not the last lines.
+        fs::write(journal.path(0), "at noon\tjob 17\tx\n").unwrap();
+        assert_eq!(Journal::new(dir.path()).resume(&store.archive(), 20).unwrap(), 17);
     }
 }

@@ -41,6 +41,7 @@ pub mod decided_files;
 mod digest;
 mod entry_salvage;
 mod files;
+mod grant;
 #[doc(hidden)]
 pub mod headroom;
 #[doc(hidden)]
@@ -51,6 +52,7 @@ mod log_tables;
 pub mod memory;
 mod migration;
 mod opening;
+mod overlay_keys;
 mod quarantine;
 pub mod recover;
 mod recovery_tables;
@@ -72,6 +74,8 @@ pub use archive::ArchiveReader;
 pub use files::create_directory;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
+#[doc(hidden)]
+pub use overlay_keys::overlay_keys;
 #[doc(hidden)]
 pub use reserve::BYTES as RESERVE_BYTES;
 #[doc(hidden)]
@@ -117,6 +121,12 @@ pub trait Store: Send {
     /// A read has failed, so its result may have been incomplete. The caller stops the node before it uses any result.
     fn check_reads(&self) -> Result<(), StoreError> {
         Ok(())
+    }
+
+    /// Whether the open database is no longer the file at its path, so that the next start would not find its records.
+    #[doc(hidden)]
+    fn is_missing(&self) -> bool {
+        false
     }
 
     /// How many batches were synced since this database was first created.

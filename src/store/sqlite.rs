@@ -46,7 +46,7 @@ use synod_protocol::types::{NodeId, Value};
 use super::archive::{self, ArchiveReader, Catalog, Changes, OwnedReader};
 use super::checkpointer::{self, Checkpointer};
 use super::digest::{Counts, Writer};
-use super::files::{io_error, lock};
+use super::files::{FileId, io_error, lock};
 use super::loading::{self, Finding, Inspection};
 use super::migration::{self, IfCorrupt};
 use super::opening::Opening;
@@ -81,6 +81,8 @@ pub struct Sqlite {
     archive: OwnedReader,
     connection: Connection,
     file: PathBuf,
+    /// The database and its write-ahead log, as they were opened.
+    opened: [FileId; 2],
     id: NodeId,
     /// Records in the write-ahead log since the last checkpoint was begun.
     since_checkpoint: usize,
@@ -167,12 +169,18 @@ impl Sqlite {
             }
             SealContent::Valid(_) | SealContent::Missing => {}
         }
+        let identify = |path: &Path| FileId::of(path).map_err(io_error(path));
+        // SQLite keeps the WAL beside the target of a symbolic link.
+        let mut wal = fs::canonicalize(&file).map_err(io_error(&file))?.into_os_string();
+        wal.push("-wal");
+        let opened = [identify(&file)?, identify(Path::new(&wal))?];
         let is_disk_low = !reserve.is_held();
         let mut store = Self {
             checkpointer,
             archive,
             connection,
             file,
+            opened,
             id,
             since_checkpoint: 0,
             backlog: None,
@@ -704,6 +712,10 @@ impl Store for Sqlite {
         let Some(why) = self.archive.failure() else { return Ok(()) };
         let why = format!("cannot read the archive: {why}; restart the node to repair it");
         Err(StoreError::Io { path: self.file.clone(), source: std::io::Error::other(why) })
+    }
+
+    fn is_missing(&self) -> bool {
+        self.opened.iter().any(FileId::is_missing)
     }
 
     fn progress(&self) -> u64 {

@@ -141,6 +141,7 @@ fn each_method_returns_the_same_over_json_and_xml() {
         "board.eventual.status.versions",
         "cluster.backup.rows",
         "cluster.backup_leaderless.rows",
+        "cluster.backup_stale.rows",
         "status.clock.vector",
         "status.counters",
         "status.formats",

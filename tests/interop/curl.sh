@@ -568,7 +568,7 @@ fault 125 '7 is not a learner' cluster.promote "$(i 7)"
 fault 125 '7 is not a member' cluster.transfer "$(i 7)"
 call lock.steal "$(s 'curl stolen')" "$(s eve)" "$(i 1)"
 has "$result" "<name>granted</name><value>$(b 1)</value>" lock.steal
-for part in cluster.backup cluster.backup_leaderless cluster.backup_local; do
+for part in cluster.backup cluster.backup_leaderless cluster.backup_local cluster.backup_stale; do
   call "$part"
   has "$result" '<name>rows</name><value><base64>' "$part"
 done

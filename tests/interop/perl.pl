@@ -564,6 +564,7 @@ sub members {
     die "an empty backup\n" unless length call('cluster.backup')->{rows}->value;
     die "an empty backup\n" unless length call('cluster.backup_leaderless')->{rows}->value;
     die "an empty backup\n" unless length call('cluster.backup_local')->{rows}->value;
+    die "an empty backup\n" unless length call('cluster.backup_stale')->{rows}->value;
     return 'members';
 }
 

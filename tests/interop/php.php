@@ -553,6 +553,7 @@ $parts[] = function () use ($ports): string {
     same(call('cluster.backup')['rows']->scalar !== '', true);
     same(call('cluster.backup_leaderless')['rows']->scalar !== '', true);
     same(call('cluster.backup_local')['rows']->scalar !== '', true);
+    same(call('cluster.backup_stale')['rows']->scalar !== '', true);
     return 'members';
 };
 

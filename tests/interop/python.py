@@ -806,6 +806,7 @@ def members():
     piece = call("cluster.backup")
     assert piece["counter"] > 0 and len(piece["rows"]) > 0, piece
     fault(117, "start the backup again", "cluster.backup", Binary(b"x" * 20))
+    assert call("cluster.backup_stale")["rows"]
     for method in ("cluster.backup_leaderless", "cluster.backup_local"):
         assert call(method)["rows"]
         fault(114, "invalid cursor", method, Binary(b"x"))

@@ -498,6 +498,7 @@ def members
   same(call("cluster.backup")["rows"].empty?, false)
   same(call("cluster.backup_leaderless")["rows"].empty?, false)
   same(call("cluster.backup_local")["rows"].empty?, false)
+  same(call("cluster.backup_stale")["rows"].empty?, false)
   "members"
 end
 

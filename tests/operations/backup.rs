@@ -1,5 +1,7 @@
 //! Backups of a running cluster, restores into a new cluster, and exports.
 
+mod missing_database;
+
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::path::Path;

@@ -258,3 +258,18 @@ fn values_of_every_type_survive_killing_all_nodes() {
         }
     }
 }
+
+#[test]
+fn a_guests_commit_returns_after_the_record_and_the_file() {
+    let nodes = Nodes::lab(1);
+    let flags = rusqlite::OpenFlags::SQLITE_OPEN_READ_ONLY;
+    let database = rusqlite::Connection::open_with_flags(nodes.data_of(0).join("node.db"), flags).unwrap();
+    for count in 1..=30_i64 {
+        let instance = format!("i{count}");
+        let _: Value = nodes.call(0, "prepare", &(1, &instance));
+        let _: Value = nodes.call(0, "accept", &(1, "red", &instance));
+        let _: Value = nodes.call(0, "commit", &(1, "red", &instance));
+        assert_eq!(decided_file(nodes.data(), nodes.ports.first(), &instance).as_deref(), Some("red"));
+        assert_eq!(database.query_row("SELECT count(DISTINCT instance) FROM decided", [], |row| row.get(0)), Ok(count));
+    }
+}

@@ -4,11 +4,13 @@ use std::fs;
 use std::net::TcpListener;
 
 use serde_json::{Value as Json, json};
+use synod::rpc::client::Client;
 use synod::xmlrpc::Value;
 use tempfile::TempDir;
 
-use crate::support::nodes::{Nodes, address_of};
+use crate::support::nodes::{Nodes, TIMEOUT, address_of};
 use crate::support::shell::{Sandbox, Shell};
+use crate::support::{until, wait_for};
 
 #[test]
 fn nothing_is_started_for_commands_that_need_no_nodes() {
@@ -89,6 +91,41 @@ fn resizing_a_lab_keeps_a_value_that_the_remaining_node_missed() {
     lab(&sandbox, 0, None).commands(["restart --all", "put k kept", &set]).success();
     assert_data_kept(&sandbox, None, 3);
     assert_data_kept(&sandbox, Some(4), 4);
+}
+
+#[test]
+fn shrinking_a_lab_keeps_the_data_that_only_the_removed_nodes_hold() {
+    let sandbox = Sandbox::new();
+    let call = |node: usize, method: &str, params: Json| -> Json {
+        until(method, || Client::new(&address_of(sandbox.port(node)), TIMEOUT).call(method, &params).ok())
+    };
+    let start = |size: usize| {
+        let mut session = lab(&sandbox, 0, Some(size)).session();
+        session.send("status", &format!("{size} of {size} nodes are up"));
+        session
+    };
+    let keys = || {
+        [("flood", 3..5), ("index", 3..5), ("dht", 0..20)]
+            .into_iter()
+            .flat_map(|(overlay, keys)| keys.map(move |key: usize| (overlay, key)))
+    };
+    let session = start(5);
+    keys().for_each(|(overlay, key)| _ = call(key % 5, &format!("{overlay}.set"), json!([key.to_string(), [key]])));
+    call(4, "board.eventual.post", json!(["spread"]));
+    (0..4).for_each(|node| _ = call(4, "lab.link.cut", json!([sandbox.port(node)])));
+    call(4, "board.eventual.post", json!(["isolated"]));
+    session.close();
+
+    let session = start(1);
+    for (overlay, key) in keys() {
+        assert_eq!(call(0, &format!("{overlay}.get"), json!([key.to_string()]))["value"], json!([key]), "{overlay}");
+    }
+    assert_eq!(call(0, "board.eventual.status", json!([]))["posts"], 2);
+    session.close();
+
+    let session = start(2);
+    wait_for("the node to be in the ring again", || call(1, "dht.ring", json!([]))["keys"] == 20);
+    session.close();
 }
 
 #[test]

@@ -3,12 +3,19 @@
 //! The state is a copy that shares structure with the current state, so it costs only as much as is written meanwhile.
 //! The node keeps one such copy until its last chunk is read, another backup starts, no chunk is requested for a
 //! minute, or an hour has passed.
+//!
+//! A *stale* backup is for a cluster that commits nothing any more. It reads the state at the end of one node's log. It
+//! keeps no copy, so a node that can change nothing still serves it, and it fails if that log changes.
 
 use serde::{Deserialize, Serialize};
 use synod_xmlrpc::{Bytes, any_u64};
 
+use super::Strong;
 pub use crate::compat::in_strong_backup::*;
-use crate::service::Services;
+use crate::log::entries::Command;
+use crate::log::state::DurableState;
+use crate::service::reply::Position;
+use crate::service::{Services, command};
 
 /// The target size of a backup chunk; the last row may go beyond it. Chunks are kept small, because the node serves no
 /// other call while it builds one.
@@ -74,11 +81,38 @@ impl BackupSource {
     }
 }
 
+/// The chunk of a stale backup at the cursor `from`; without a cursor, the first one.
+#[doc(hidden)]
+#[must_use]
+pub fn stale_chunk(strong: &Strong, from: Option<&[u8]>) -> Option<BackupChunk> {
+    let state = replay(strong.services().clone(), strong.log().durable())?;
+    let Position { epoch, counter } = state.applied();
+    let begin = [epoch.to_le_bytes(), counter.to_le_bytes()].concat();
+    let page = state.page(from.unwrap_or(&begin[..]).strip_prefix(&begin[..])?, CHUNK_BYTES)?;
+    let next = page.next.map(|next| Bytes([begin, next].concat()));
+    Some(BackupChunk { epoch, counter, generation: 0, rows: Bytes(page.rows), next })
+}
+
+/// Applies the rest of the log to `state`. This includes the entries beyond the commit index: that index lags, so they
+/// may have been acknowledged to clients. `None` if an entry is missing, or is of a later version.
+#[doc(hidden)]
+#[must_use]
+pub fn replay(mut state: Services, log: &DurableState) -> Option<Services> {
+    for counter in state.applied().counter + 1..=log.length() {
+        let entry = log.entries.get(counter)?;
+        let bytes: &[u8] = if let Command::Service(bytes) = &entry.command { bytes } else { &[] };
+        if command::version(bytes) > command::VERSION {
+            return None;
+        }
+        state.apply(Position { epoch: entry.epoch.round, counter }, bytes, &mut Vec::new());
+    }
+    Some(state)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::service::snapshot::Builder;
-    use crate::strong::Strong;
     use crate::strong::snapshots::tests::SingleNode;
 
     /// A node whose keys need more than two chunks.
@@ -123,6 +157,15 @@ mod tests {
         let again = first_chunk(&mut alone).next.unwrap();
         (0..=IDLE_TIMEOUT_TICKS).for_each(|_| alone.step(Strong::on_tick));
         assert!(alone.strong.chunk(Some(&again.0)).is_none(), "no call came for a minute");
+    }
+
+    #[test]
+    fn stale_backup_ends_when_the_log_changes() {
+        let mut alone = node_with_many_keys();
+        let next = stale_chunk(&alone.strong, None).unwrap().next.unwrap();
+        assert!(stale_chunk(&alone.strong, Some(&next.0)).is_some());
+        alone.put(1);
+        assert!(stale_chunk(&alone.strong, Some(&next.0)).is_none());
     }
 
     #[test]

@@ -237,7 +237,7 @@ impl WriterThread {
     /// Resumes the journal at startup: skips the values that it already contains, and repairs the file of the instance
     /// `default`.
     fn resume_journal(&mut self) {
-        let (Some(journal), Some(archive)) = (&self.journal, self.shared.archive.clone()) else { return };
+        let (Some(journal), Some(archive)) = (&mut self.journal, self.shared.archive.clone()) else { return };
         let end = self.shared.unchecked.lock().end;
         let last = journal.resume(&archive, end);
         self.shared.unchecked.lock().start = self.ok_or_warn(last).unwrap_or(0) + 1;
@@ -263,8 +263,8 @@ impl WriterThread {
             || job.tasks.iter().filter_map(|task| if let Task::Write(decision) = task { Some(decision) } else { None });
         let is_complete = decisions().count() as u64 == numbers.end.saturating_sub(numbers.start);
         let is_behind = !self.shared.unchecked.lock().is_empty();
-        let is_handled =
-            numbers.is_empty() || is_complete && (self.journal.is_none() || !is_behind && self.append(decisions()));
+        let is_handled = numbers.is_empty()
+            || is_complete && (self.journal.is_none() || !is_behind && self.append(decisions(), numbers.end - 1));
         if !is_handled {
             let mut unchecked = self.shared.unchecked.lock();
             *unchecked = if is_behind { unchecked.start..numbers.end } else { numbers };
@@ -295,8 +295,8 @@ impl WriterThread {
         _ = (0..REBUILD_STEPS).all(|_| self.step());
     }
 
-    fn append<'a>(&mut self, decisions: impl IntoIterator<Item = &'a Decision>) -> bool {
-        let appended = self.journal.as_ref().map_or(Ok(()), |journal| journal.append(decisions));
+    fn append<'a>(&mut self, decisions: impl IntoIterator<Item = &'a Decision>, through: u64) -> bool {
+        let appended = self.journal.as_mut().map_or(Ok(()), |journal| journal.append(decisions, through));
         self.ok_or_warn(appended).is_some()
     }
 
@@ -372,11 +372,11 @@ impl WriterThread {
         self.page.truncate(self.page.partition_point(|(number, _)| *number < unchecked.end));
         let count = if self.journal.is_some() { self.page.len() } else { self.page.len().min(1) };
         let next: VecDeque<(u64, Decision)> = self.page.drain(..count).collect();
-        if self.journal.is_some() && !self.append(next.iter().map(|(_, decision)| decision)) {
+        let checked = next.back().map_or(unchecked.end, |(number, _)| number + 1);
+        if self.journal.is_some() && !self.append(next.iter().map(|(_, decision)| decision), checked - 1) {
             self.page = next;
             return false;
         }
-        let checked = next.back().map_or(unchecked.end, |(number, _)| number + 1);
         for (_, decision) in next {
             if self.shared.has_file(&decision) && !self.files.has(&line(&decision)) {
                 self.write(decision);

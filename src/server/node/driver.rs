@@ -15,6 +15,12 @@
 //!
 //! In both cases the driver checks for free space once a second. [`FreeSpace`](super::FreeSpace) gives an earlier
 //! warning that the disk is nearly full.
+//!
+//! # A missing database
+//!
+//! Writes to a deleted file succeed, but the next start does not find them. So at each tick the driver checks that its
+//! database is still the file at its path. If not, the node ignores all messages as on a full disk, but permanently. It
+//! does not stop, because it may hold the last copy of the data, which a backup can still read.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound::{Included, Unbounded};
@@ -31,7 +37,7 @@ use synod_protocol::clock::{Clocks, Stamp};
 use synod_protocol::cluster::ClusterId;
 use synod_protocol::delivery::{Arrival, Outgoing};
 use synod_protocol::description::Description;
-use synod_protocol::host::{Host, Sender};
+use synod_protocol::host::{Host, Problem, Sender};
 use synod_protocol::log::Log;
 use synod_protocol::log::state::{Record as LogRecord, Snapshot};
 use synod_protocol::method::Topic;
@@ -69,6 +75,8 @@ const LOST_STATE_REFRESH_TICKS: u64 = 20;
 const DISK_RETRY: Duration = Duration::from_secs(1);
 /// The reason returned to senders while the disk is full.
 const IGNORED: &str = "this node's disk is full; it ignores all messages until space is freed";
+/// The reason returned to senders once the database is missing.
+const MISSING: &str = "this node's database was deleted, moved or replaced; it ignores all messages";
 
 /// The next step for the thread that ran a turn.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -129,16 +137,14 @@ enum DiskSpace {
     Reserve { next_try: Instant },
     /// A save has failed.
     Exhausted { next_try: Instant },
+    /// The database is no longer the file at its path.
+    Missing,
 }
 
 impl DiskSpace {
-    const fn is_exhausted(self) -> bool {
-        matches!(self, Self::Exhausted { .. })
-    }
-
     const fn label(self) -> Option<&'static str> {
         match self {
-            Self::Enough => None,
+            Self::Enough | Self::Missing => None,
             Self::Reserve { .. } => Some("reserve"),
             Self::Exhausted { .. } => Some("full"),
         }
@@ -224,9 +230,9 @@ impl Driver {
         &self.host
     }
 
-    /// Whether the disk is full, so that the node ignores all messages.
+    /// Whether nothing can be saved, so that the node ignores all messages.
     pub(crate) const fn ignores_messages(&self) -> bool {
-        self.disk_space.is_exhausted()
+        matches!(self.disk_space, DiskSpace::Exhausted { .. } | DiskSpace::Missing)
     }
 
     /// The time of the next tick, when the next turn must run at the latest.
@@ -235,14 +241,30 @@ impl Driver {
     }
 
     /// Steps the protocols with these inputs and with the calls in the batch queues, and carries out the effects.
-    pub(crate) fn turn(&mut self, mut batch: VecDeque<Input>) -> Result<TurnOutcome, StoreError> {
+    pub(crate) fn turn(&mut self, batch: VecDeque<Input>) -> Result<TurnOutcome, StoreError> {
+        let stopping = batch.iter().any(|input| matches!(input, Input::Stop));
+        if let Err(error) = self.run_batch(batch, stopping) {
+            if !self.has_just_lost_database() {
+                warn!("stopping after a storage failure: {error}");
+                return Err(error);
+            }
+            // The protocols may be ahead of the database, which the watches would expose.
+            self.watches = Watches::default();
+            self.enter_database_missing();
+        }
+        Ok(match stopping || self.host.rejected_by().is_some() {
+            true => TurnOutcome::Stop,
+            false if self.batch_queues.listen(self.queues_to_drain(false)) => TurnOutcome::Wait,
+            false => TurnOutcome::More,
+        })
+    }
+
+    fn run_batch(&mut self, mut batch: VecDeque<Input>, stopping: bool) -> Result<(), StoreError> {
         if !batch.is_empty() {
             self.idle_ticks = 0;
         }
         self.set_clock();
-        let mut stopping = false;
         while let Some(input) = batch.pop_front() {
-            stopping |= matches!(input, Input::Stop);
             self.step(input);
         }
         let due = self.ticks_due();
@@ -254,12 +276,19 @@ impl Driver {
         }
         let before = self.now_ticks;
         self.now_ticks += u64::from(due);
-        if !self.disk_space.is_exhausted() {
+        if !self.ignores_messages() {
             self.advance(due);
         }
         self.publish_cluster_id();
-        self.store.check_reads().inspect_err(|error| warn!("stopping after a storage failure: {error}"))?;
+        self.store.check_reads()?;
         self.perform(due > 0 || stopping)?;
+        if due > 0 && self.has_just_lost_database() {
+            self.enter_database_missing();
+        }
+        if self.disk_space == DiskSpace::Missing {
+            self.watches.poll(&mut self.host, self.now_ticks, due > 0);
+            return Ok(());
+        }
         self.check_disk_space()?;
         if let Some(due) = self.host.strong_mut().and_then(Strong::take_due) {
             self.snapshot_writer.write(due, self.store.state_writer());
@@ -272,9 +301,7 @@ impl Driver {
         }
         if due > 0 {
             self.reports.observe(&self.host);
-            let problems = self.host.problems();
-            let before = std::mem::replace(&mut *self.batch_queues.problems.lock(), problems.clone());
-            reports::log_problems(&before, &problems);
+            self.publish_problems(self.host.problems());
             self.commit_stall.observe(&self.host, due);
             self.peers.release_due();
             self.idle_ticks = self.idle_ticks.saturating_add(due);
@@ -283,11 +310,28 @@ impl Driver {
                 self.store.idle()?;
             }
         }
-        Ok(match stopping || self.host.rejected_by().is_some() {
-            true => TurnOutcome::Stop,
-            false if self.batch_queues.listen(self.queues_to_drain(false)) => TurnOutcome::Wait,
-            false => TurnOutcome::More,
-        })
+        Ok(())
+    }
+
+    fn publish_problems(&self, problems: Vec<Problem>) {
+        let before = std::mem::replace(&mut *self.batch_queues.problems.lock(), problems.clone());
+        reports::log_problems(&before, &problems);
+    }
+
+    fn has_just_lost_database(&self) -> bool {
+        self.disk_space != DiskSpace::Missing && self.store.is_missing()
+    }
+
+    /// Stops the protocols, and all writes to the directory, which may now be another node's.
+    fn enter_database_missing(&mut self) {
+        self.disk_space = DiskSpace::Missing;
+        self.publish_problems([vec![Problem::database_missing(self.host.id())], self.host.problems()].concat());
+        // Dropping their callbacks gives the calls in flight an indefinite fault.
+        self.waiting.clear();
+        self.actions.clear();
+        self.records.clear();
+        self.tasks.clear();
+        self.file_writer = FileWriter::default();
     }
 
     /// The result of a driver that has stopped.
@@ -346,8 +390,8 @@ impl Driver {
     }
 
     fn step(&mut self, input: Input) {
-        if self.disk_space.is_exhausted() {
-            return self.step_with_full_disk(input);
+        if self.ignores_messages() {
+            return self.step_without_saving(input);
         }
         match input {
             Input::Call { sender, message, clock, reply } => {
@@ -616,6 +660,10 @@ impl Driver {
                 // restart is saved.
                 end @ Action::End(_, Done::Chosen(Outcome::Undecided | Outcome::Restarted)) => after_save.push(end),
                 end @ Action::End(_, Done::Chosen(_)) if changes_file => after_files.push(end),
+                action if responds_to_guest(&action) => {
+                    must_write_notes = true;
+                    after_files.push(action);
+                }
                 action @ Action::Then(_) => after_files.push(action),
                 // Step 1: no save precedes this message in the batch, so the message can be sent before the write.
                 Action::Send(outgoing) if !has_save => self.send(outgoing),
@@ -662,15 +710,12 @@ impl Driver {
             }
             match self.store.write(&records, &at, has_save) {
                 Ok(()) => {}
-                Err(error @ StoreError::NoRoom { .. }) => {
+                Err(error @ StoreError::NoRoom { .. }) if !self.store.is_missing() => {
                     after_save.extend(after_files);
                     return self.reload_after_failed_save(after_save, &error);
                 }
-                Err(error) => {
-                    // Stop the node. The waiting clients get an error, so no unwritten record is ever acknowledged.
-                    warn!("stopping after a storage failure: {error}");
-                    return Err(error);
-                }
+                // The waiting clients get an error, so no unwritten record is ever acknowledged.
+                Err(error) => return Err(error),
             }
             if has_save {
                 self.host.set_progress(self.store.progress());
@@ -686,7 +731,8 @@ impl Driver {
         // Step 4: the decided files, and then the responses that wait for them.
         let submits_files = ticked || writes_now && changes_file || !after_files.is_empty();
         let tasks = if submits_files { std::mem::take(&mut self.tasks) } else { Vec::new() };
-        if tasks.is_empty() {
+        // A guest may commit a value that the node has just learned, and whose file is still queued.
+        if tasks.is_empty() && !after_files.iter().any(responds_to_guest) {
             after_files.into_iter().for_each(|action| self.execute(action));
         } else {
             let respond = move || after_files.into_iter().for_each(respond_without_host);
@@ -809,13 +855,23 @@ impl Driver {
             handoff: acceptors.previous.is_some()
                 || self.host.strong().is_some_and(|strong| *strong.log().members() != acceptors.members),
             members_without_contacts: self.host.members_without_contacts(),
-            strong: self.host.strong().map(StrongStatus::of),
+            strong: self.host.strong().map(|strong| self.log_status(strong)),
             register_quorum: self.host.protocol().map(Register::sizes).map(|sizes| sizes.read.max(sizes.write)),
-            memory: RecoveryStatus::of(&self.host),
+            memory: RecoveryStatus::of(&self.host).with_database(self.disk_space != DiskSpace::Missing),
             problems: self.batch_queues.problems.lock().clone(),
             clock: self.clocks.now().clone(),
             commit_stall: TICK * self.commit_stall.ticks,
         }
+    }
+
+    fn log_status(&self, strong: &Strong) -> StrongStatus {
+        let mut status = StrongStatus::of(strong);
+        if self.disk_space == DiskSpace::Missing {
+            // The stopped protocols still hold the result of their last election.
+            (status.leader, status.epoch, status.eligible) = (None, None, false);
+            (status.state, status.hears) = ("looking".to_owned(), Vec::new());
+        }
+        status
     }
 
     /// Reverts to the durable state after a failed save. Nothing of the batch was saved, so none of its `actions` may
@@ -848,7 +904,7 @@ impl Driver {
     /// Cancels an action that depended on the failed save, and reports the known outcome to its client.
     fn cancel_action(&self, action: Action, reached: u64) {
         match action {
-            Action::Respond(_, caller, _) => caller(self.disk_full_response()),
+            Action::Respond(_, caller, _) => caller(self.ignored_response()),
             Action::End(end, done) => end(Some(&self.host), done.withheld(&self.host, reached)),
             Action::Look(look) => look(&self.host),
             Action::Status { from, limit, reply } => self.send_status(from.as_ref(), limit, &reply),
@@ -864,15 +920,16 @@ impl Driver {
         PeerResponse { from, identity, generation, clock, message: None, ignored: None, link_fault }
     }
 
-    /// The response to a message that is ignored because the disk is full.
-    fn disk_full_response(&self) -> PeerResponse {
-        PeerResponse { ignored: Some(IGNORED), ..self.empty_response() }
+    /// The response to a message that is ignored because nothing can be saved.
+    fn ignored_response(&self) -> PeerResponse {
+        let reason = if self.disk_space == DiskSpace::Missing { MISSING } else { IGNORED };
+        PeerResponse { ignored: Some(reason), ..self.empty_response() }
     }
 
     /// Handles an input while nothing can be saved.
-    fn step_with_full_disk(&mut self, input: Input) {
+    fn step_without_saving(&mut self, input: Input) {
         match input {
-            Input::Call { reply, .. } => reply(self.disk_full_response()),
+            Input::Call { reply, .. } => reply(self.ignored_response()),
             Input::Ask { ask, end, .. } => end(Some(&self.host), ask.disk_full_result(self.host.id())),
             Input::Act(act) => act(None)(false),
             Input::Look(look) => look(&self.host),
@@ -914,11 +971,17 @@ const fn is_peer_progress(record: &Record) -> bool {
     matches!(record, Record::Recovery(RecoveryRecord::Hear { .. }))
 }
 
+/// Unlike a peer, a guest may look for the decided file as soon as it has the response to its Commit.
+const fn responds_to_guest(action: &Action) -> bool {
+    matches!(action, Action::Respond(NodeId::GUEST, ..))
+}
+
 /// Responds to a client that waited for the decided files. This runs on the file writer's thread, which has no access
 /// to the protocol state (`Host`).
 fn respond_without_host(action: Action) {
     match action {
         Action::End(end, done) => end(None, done),
+        Action::Respond(_, guest, response) => guest(response),
         Action::Then(then) => then(true),
         _ => {}
     }

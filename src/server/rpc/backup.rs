@@ -8,11 +8,12 @@ use std::time::{Duration, Instant};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use synod_protocol::faults::{BAD_OPTION, NOT_NOW, START_NODES, UNAVAILABLE};
+use synod_protocol::faults::{BAD_OPTION, NOT_FOUND, NOT_NOW, START_NODES, UNAVAILABLE};
 use synod_protocol::host::Host;
 use synod_protocol::leaderless::{Name, Page, Supplement};
 use synod_protocol::method::{Caller, Definition as _, Method, Plan, method, methods};
 use synod_protocol::quorum::Tally;
+use synod_protocol::strong::backup::{BackupChunk, stale_chunk};
 use synod_protocol::types::NodeId;
 use synod_xmlrpc::{Bytes, Fault};
 
@@ -26,8 +27,8 @@ const STRAGGLER_WAIT: Duration = Duration::from_millis(400);
 const NO_METHOD: i32 = -32601;
 
 methods! {
-    /// The methods that back up the state outside the log.
-    BackupMethods for Arc<Handle>: Collect, ReadLocal
+    /// The methods that back up the state outside the log, and the log without a majority.
+    BackupMethods for Arc<Handle>: Collect, ReadLocal, ReadStale
 }
 
 /// The result of `cluster.backup_leaderless`.
@@ -73,6 +74,7 @@ impl LocalPage {
 method! {
     /// Reads one chunk of the Paxos instances, quorum registers and eventual board for 'synod backup', from at least a
     /// majority of the nodes. Returns rows (base64) and next (base64, absent in the last chunk), to pass as from.
+    /// A node whose database is missing returns what it can reach, even without a majority.
     admin "cluster.backup_leaderless" as Collect(from: Option<Bytes>) -> LeaderlessChunk
 }
 
@@ -97,6 +99,25 @@ impl Method for ReadLocal {
         let cursor = decode_cursor(self.from)?;
         let read = move |host: &Host| Ok(LeaderlessChunk { rows: encode(&LocalPage::of(host, &cursor)), next: None });
         Ok(Plan::Look(Box::new(read)))
+    }
+}
+
+method! {
+    /// Like cluster.backup, but from this node's log alone. It needs no majority, so it may lack acknowledged writes and
+    /// include others. Returns rows, epoch, `counter`, generation and next; fails if the log changes between chunks.
+    admin "cluster.backup_stale" as ReadStale(from: Option<Bytes>) -> BackupChunk
+}
+
+impl Method for ReadStale {
+    type Node = Arc<Handle>;
+
+    fn start(self, _: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<BackupChunk>, Fault> {
+        Ok(Plan::Look(Box::new(move |host: &Host| {
+            let from = self.from.as_ref().map(|from| &from.0[..]);
+            let chunk = host.strong().and_then(|strong| stale_chunk(strong, from));
+            let chunk = chunk.map(|chunk| BackupChunk { generation: host.generation(), ..chunk });
+            chunk.ok_or_else(|| NOT_FOUND.fault("this node's log has changed or is incomplete; start the backup again"))
+        })))
     }
 }
 
@@ -130,7 +151,8 @@ fn collect(handle: &Handle, cursor: Cursor) -> Result<LeaderlessChunk, Fault> {
         }
     }
     let late: Vec<u32> = responded.missing(&nodes).iter().map(|node| node.number()).collect();
-    if !responded.is_quorum(&acceptors) {
+    let may_be_last_copy = handle.is_database_missing() && !pages.is_empty();
+    if !responded.is_quorum(&acceptors) && !may_be_last_copy {
         let mut upgraded = Tally::default();
         nodes.iter().filter(|node| !outdated.contains(node)).for_each(|node| upgraded.add(node));
         return Err(match outdated.first().filter(|_| !upgraded.is_quorum(&acceptors)) {

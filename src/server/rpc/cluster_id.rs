@@ -11,7 +11,8 @@
 //!
 //! Nodes of earlier releases ignore the header.
 //!
-//! A node also refuses calls on data about which it disagrees with its cluster, with or without the header.
+//! A node also refuses calls on data about which it disagrees with its cluster, with or without the header. If its
+//! database is missing, it serves only diagnostics and backups.
 
 use std::sync::Arc;
 use std::thread;
@@ -47,6 +48,9 @@ const LOG_METHODS: [&str; 11] = [
 ];
 /// The prefixes of the methods that use the acceptors.
 const ACCEPTOR_METHODS: [&str; 2] = ["propose", "register."];
+/// The prefixes of the methods that a node serves although its database is missing.
+const RESCUE_METHODS: [&str; 8] =
+    ["status", "cluster.backup", "synod.version", "synod.faults", "system.", "lab.node.", "lab.state", "lab.trace"];
 
 /// Refuses a call whose client expects another cluster than this node's.
 pub(super) fn check(handle: &Handle, method: &str, expected: Option<&str>) -> Result<(), Fault> {
@@ -74,16 +78,25 @@ pub(super) fn check_agreement(handle: &Handle, method: &str) -> Result<(), Fault
             && match &*problem.name {
                 Problem::LOG_DIVERGED => uses_log(),
                 Problem::INSTANCES_DIVERGED => uses_instances(),
+                Problem::DATABASE_MISSING => !is_in(&RESCUE_METHODS),
                 _ => uses_log() || uses_instances() || is_in(&ACCEPTOR_METHODS),
             }
     };
+    handle
+        .batch_queues
+        .problems
+        .lock()
+        .iter()
+        .find(affects)
+        .map_or(Ok(()), |problem| Err(refusal(handle, &problem.name)))
+}
+
+/// The fault for a call that the problem with this name prevents. It does not quote the problem's description, because
+/// that may name an instance that the caller must not see.
+pub(super) fn refusal(handle: &Handle, name: &str) -> Fault {
     let node = handle.node_info.id;
-    // Do not quote the problem's description, because it may name an instance that the caller must not see.
-    handle.batch_queues.problems.lock().iter().find(affects).map_or(Ok(()), |Problem { name, .. }| {
-        Err(UNAVAILABLE.fault(format!(
-            "unavailable: {node} disagrees with its peers ({name}); nothing was done; run 'synod doctor'"
-        )))
-    })
+    let what = if name == Problem::DATABASE_MISSING { "has lost its database" } else { "disagrees with its peers" };
+    UNAVAILABLE.fault(format!("unavailable: {node} {what} ({name}); nothing was done; run 'synod doctor'"))
 }
 
 /// Whether a node must refuse this method while it does not know its cluster's ID. Otherwise the node might execute the

@@ -11,7 +11,7 @@ use synod_lab::trace::ring::Ring;
 use synod_protocol::Out;
 use synod_protocol::ask::Ask;
 use synod_protocol::delivery::Arrival;
-use synod_protocol::host::Host;
+use synod_protocol::host::{Host, Problem};
 use synod_protocol::method::slots::Slots;
 use synod_protocol::method::{NodeInfo, Topic};
 use synod_protocol::types::Instance;
@@ -196,6 +196,10 @@ impl Handle {
     /// protocol.
     pub(crate) fn lost_state(&self) -> Option<Arc<str>> {
         self.batch_queues.lost_state.lock().clone()
+    }
+
+    pub(crate) fn is_database_missing(&self) -> bool {
+        self.batch_queues.problems.lock().iter().any(|problem| problem.name == Problem::DATABASE_MISSING)
     }
 
     /// Queues all inputs that `enqueue` sends, so that one turn of the driver handles them.

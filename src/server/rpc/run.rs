@@ -15,9 +15,9 @@ use serde::Serialize;
 use synod_base::{debug, error, info};
 use synod_protocol::ask::Ask;
 use synod_protocol::faults::{
-    HALF_WRITTEN, NOT_CONFIRMED, NOT_NOW, NOT_REACHED, START_NODES, STOPPED, UNAVAILABLE, UNKNOWN,
+    DISK_FULL, HALF_WRITTEN, NOT_CONFIRMED, NOT_NOW, NOT_REACHED, START_NODES, STOPPED, UNAVAILABLE, UNKNOWN,
 };
-use synod_protocol::host::Host;
+use synod_protocol::host::{Host, Problem};
 use synod_protocol::method::{Plan, Runner, Watcher};
 use synod_xmlrpc::{self as xmlrpc, ArrayResponse, EncodeError, Fault, I8, WithI8};
 
@@ -531,6 +531,10 @@ fn with_link_advice(handle: &Handle, fault: Fault) -> Fault {
 /// Adds a description of the lost state and its remedy to a fault, if this node is rejecting calls because it is still
 /// recovering.
 fn with_recovery_advice(handle: &Handle, fault: Fault) -> Fault {
+    // The protocols attribute every impossible save to a full disk.
+    if fault.code == DISK_FULL.code && handle.is_database_missing() {
+        return cluster_id::refusal(handle, Problem::DATABASE_MISSING);
+    }
     let may_be_related = [UNAVAILABLE, NOT_REACHED, NOT_NOW].iter().any(|kind| kind.code == fault.code);
     match handle.lost_state().filter(|_| may_be_related) {
         Some(missing) => Fault { string: format!("{}; {missing}", fault.string), ..fault },

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use parking_lot::Mutex;
-use synod_base::debug;
+use synod_base::{debug, warn};
 use synod_lab::trace::ring::Ring;
 use synod_protocol::durable::Durable;
 use synod_protocol::host::{self, Host};
@@ -56,6 +56,7 @@ pub(super) fn assemble(
     // A node that has state and is missing from its own member list is treated as joining, because it uses the list
     // only for addresses. An empty node must pass `--join` explicitly to skip the bootstrap.
     let join = join || !new && !members.contains_key(&id) && data.join("node.db").exists();
+    let listed_address = members.get(&id).cloned();
     let members: BTreeMap<NodeId, String> =
         members.into_iter().filter(|(member, _)| !(join && *member == id)).collect();
     let contacts = contacts(id, &members, join)?;
@@ -79,14 +80,18 @@ pub(super) fn assemble(
     let boot_records = durable.begin(context);
     boot_records.iter().for_each(|record| durable.apply(record));
     records.extend(boot_records);
-    let start = identity::Start { contacts: &contacts, joins: join, was_empty };
+    let (listed_address, listens_on) = (listed_address.as_deref(), address);
+    let start = identity::Start { contacts: &contacts, joins: join, id, listed_address, listens_on, was_empty };
     records.extend(identity::startup_record(&data, &durable, start)?.inspect(|record| durable.apply(record)));
     records.extend(durable.archiving().filter(|_| paxos.archive && !lab).inspect(|record| durable.apply(record)));
+    let dir = data.join("decided");
+    if let Err(error) = Journal::rewind(&dir, &store.archive()) {
+        warn!("cannot save the position of the journal in {}: {error}", dir.display());
+    }
     store.write(&records, "", true)?;
     let contacts = identity::without_self_if_joined(id, contacts, &durable);
     debug!("node {id}: generation {}, {} instances", durable.generation, durable.instances.len());
     let file_writer = if decided_files {
-        let dir = data.join("decided");
         let has_journal = match format {
             DecidedFormat::Files => {
                 _ = std::fs::remove_file(dir.join(journal::MARKER));

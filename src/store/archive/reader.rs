@@ -235,7 +235,10 @@ pub(crate) struct OwnedReader(Arc<ArchiveReader>);
 impl OwnedReader {
     pub(crate) fn open(file: &Path) -> rusqlite::Result<Self> {
         let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-        let connection = Mutex::new(Some(with_stable_plans(Connection::open_with_flags(file, flags)?)?));
+        let connection = with_stable_plans(Connection::open_with_flags(file, flags)?)?;
+        // The first read opens the WAL by its path. Read now, so that a backup works even after the directory is deleted.
+        connection.pragma_query_value(None, "schema_version", |_| Ok(()))?;
+        let connection = Mutex::new(Some(connection));
         Ok(Self(Arc::new(ArchiveReader { connection, catalog: Mutex::default(), failure: OnceLock::new() })))
     }
 

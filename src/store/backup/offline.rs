@@ -3,10 +3,9 @@
 use std::path::Path;
 
 use synod_protocol::leaderless::{self, Row, Supplement};
-use synod_protocol::log::entries::Command;
 use synod_protocol::log::state::DurableState;
-use synod_protocol::service::reply::Position;
-use synod_protocol::service::{Services, command};
+use synod_protocol::service::Services;
+use synod_protocol::strong::backup;
 
 use super::{BackupError, Head, Writer};
 use crate::Store;
@@ -41,7 +40,7 @@ pub fn from_directory(dir: &Path, seal_dir: Option<&Path>, path: &Path) -> Resul
     let state = replay(&durable.log).ok_or_else(|| corrupt("a log entry is missing, or is of a later version"))?;
 
     let mut writer = Writer::create(path)?;
-    writer.may_be_stale = true;
+    writer.mark_possibly_stale();
     let mut next = Some(Vec::new());
     while let Some(page) = next.and_then(|from| state.page(&from, CHUNK_BYTES)) {
         writer.add(&page.rows)?;
@@ -59,17 +58,7 @@ pub fn from_directory(dir: &Path, seal_dir: Option<&Path>, path: &Path) -> Resul
     }
 }
 
-/// Rebuilds the state machine by applying the whole log. This includes the entries beyond the stored commit index: that
-/// index lags, so they may have been acknowledged to clients.
+/// Rebuilds the state machine by applying the whole log, including the entries beyond the stored commit index.
 pub(crate) fn replay(log: &DurableState) -> Option<Services> {
-    let mut state = log.snapshot.as_ref().map(|snapshot| snapshot.state.clone()).unwrap_or_default();
-    for counter in state.applied().counter + 1..=log.length() {
-        let entry = log.entries.get(counter)?;
-        let bytes: &[u8] = if let Command::Service(bytes) = &entry.command { bytes } else { &[] };
-        if command::version(bytes) > command::VERSION {
-            return None;
-        }
-        state.apply(Position { epoch: entry.epoch.round, counter }, bytes, &mut Vec::new());
-    }
-    Some(state)
+    backup::replay(log.snapshot.as_ref().map(|snapshot| snapshot.state.clone()).unwrap_or_default(), log)
 }

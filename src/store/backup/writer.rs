@@ -27,7 +27,7 @@ pub struct Writer {
     time: Timestamp,
     end: FilePosition,
     has_leaderless: bool,
-    pub(super) may_be_stale: bool,
+    may_be_stale: bool,
 }
 
 impl Writer {
@@ -45,6 +45,12 @@ impl Writer {
         let time = Timestamp::from_second(now.as_second()).unwrap_or(now);
         let (path, end) = (path.to_owned(), FilePosition::default());
         Ok(Self { path, file, gzip, rename, time, end, has_leaderless: false, may_be_stale: false })
+    }
+
+    /// Records that no majority has confirmed the state.
+    #[doc(hidden)]
+    pub const fn mark_possibly_stale(&mut self) {
+        self.may_be_stale = true;
     }
 
     /// Adds the next rows of the state machine.
