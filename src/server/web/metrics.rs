@@ -164,7 +164,7 @@ fn recovery(out: &mut Exposition, snapshot: &Snapshot) {
         out.metric(&format!("synod_memory_{name}"), kind, help, &[], value);
     }
     let is_diverged = snapshot.problems.iter().any(|problem| problem.refuses);
-    let help = "Whether the node refuses calls because it disagrees with its peers.";
+    let help = "Whether the node refuses calls because it disagrees with its peers or has lost its database.";
     out.gauge("synod_diverged", help, u8::from(is_diverged));
     out.gauge("synod_problems", "Problems in the node's status that an operator must solve.", snapshot.problems.len());
 }
