@@ -30,6 +30,8 @@ pub(crate) struct Cluster {
     dir: TempDir,
     /// Contact addresses that override the nodes' own, such as those of proxies.
     pub(crate) proxies: BTreeMap<u32, String>,
+    /// The binary that each node runs from its next start.
+    pub(crate) program: PathBuf,
     /// The command that runs each node from its next start, such as `strace`.
     pub(crate) wrapper: Vec<String>,
     /// The host that each node listens on from its next start.
@@ -47,6 +49,7 @@ impl Cluster {
             ports,
             dir,
             proxies: BTreeMap::new(),
+            program: SYNOD.into(),
             wrapper: Vec::new(),
             host: "127.0.0.1",
             ids: BTreeMap::new(),
@@ -73,7 +76,8 @@ impl Cluster {
     pub(crate) fn spawn(&mut self, node: u32, contacts: &[u32], flags: &[&str]) {
         let address = |contact| self.proxies.get(&contact).cloned().unwrap_or_else(|| self.address(contact));
         let contacts = contacts.iter().map(|&contact| (self.id_of(contact), address(contact)));
-        let mut command = wrapped(&self.wrapper, serve_command(SYNOD, self.id_of(node), &self.data(node), contacts));
+        let serve = serve_command(&self.program, self.id_of(node), &self.data(node), contacts);
+        let mut command = wrapped(&self.wrapper, serve);
         command.args(flags).args(["--listen", &format!("{}:{}", self.host, self.port(node))]).current_dir(self.root());
         let process = spawn_node(&mut command, &self.log_file(node));
         assert!(self.processes.insert(node, process).is_none(), "{node} is running");
@@ -151,7 +155,7 @@ impl Cluster {
         self.database(node).query_row(query, [slot.cast_signed()], |row| Ok((row.get(0)?, row.get(1)?))).unwrap()
     }
 
-    fn database(&self, node: u32) -> Connection {
+    pub(crate) fn database(&self, node: u32) -> Connection {
         Connection::open(self.data(node).join("node.db")).unwrap()
     }
 
@@ -245,6 +249,16 @@ impl Cluster {
     }
 
     #[track_caller]
+    pub(crate) fn add_as_learner(&self, at: u32, node: u32) {
+        self.change(
+            at,
+            "cluster.add",
+            &json!([self.id_of(node), self.address(node), { "learner": true }]),
+            MEMBER.code,
+        );
+    }
+
+    #[track_caller]
     pub(crate) fn remove(&self, at: u32, node: u32) {
         self.change(at, "cluster.remove", &(node,), NO_MEMBER.code);
     }
@@ -289,6 +303,15 @@ impl Cluster {
         let first = id(nodes[0]);
         nodes.iter().for_each(|&node| assert_eq!(id(node), first, "node {node}"));
         first
+    }
+
+    /// Waits until `/readyz` returns 200 on each of these nodes.
+    #[track_caller]
+    pub(crate) fn wait_until_ready(&self, nodes: &[u32]) {
+        for &node in nodes {
+            let client = self.client(node);
+            wait_for(&format!("node {node} to be ready"), || client.get("/readyz").is_ok());
+        }
     }
 
     /// Waits until these nodes vote in every protocol.
