@@ -2,6 +2,7 @@
 //! each round can only use what the running nodes report.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use serde::Serialize;
 use synod::api::{Problem, Status};
@@ -82,11 +83,15 @@ pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
         now.push(update.unwrap_or_else(|| Step::service("restart", Some(id), &node.address)));
         otherwise.extend(shell(format!("members remove {id}")));
     }
-    if let Some(Process { status, .. }) = leader {
-        let moved =
-            status.members.iter().filter(|it| peers_of(status, &[Problem::STALE_ADDRESS]).contains(&it.node.number()));
-        now.extend(moved.filter_map(|member| shell(format!("members update {} {}", member.node, member.address))));
+    // The leader comes last, so that its address for a member counts.
+    let mut moved = BTreeMap::new();
+    for Process { status, .. } in members.iter().chain(leader) {
+        let stale = peers_of(status, &[Problem::STALE_ADDRESS]);
+        moved.extend(
+            status.members.iter().filter(|it| stale.contains(&it.node.number())).map(|it| (it.node, &it.address)),
+        );
     }
+    now.extend(moved.iter().filter_map(|(node, address)| shell(format!("members update {node} {address}"))));
     if now.is_empty() {
         for Process { address, status } in observation.non_members() {
             let add = shell(format!("members add {} {address}", status.node));

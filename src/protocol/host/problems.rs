@@ -88,8 +88,10 @@ impl Host {
             )
         });
         // Only the leader reports a stale address. One report is enough, and the start options of different nodes may
-        // contradict each other.
-        let moved = self.contacts.moved().filter(|_| strong.log().leads().is_some()).map(|(node, address)| {
+        // contradict each other. Followers report the leader's, because a node that has joined is not its own contact.
+        let reports =
+            |node| strong.log().leads().is_some() || strong.leader().is_some_and(|(leader, _)| leader == node);
+        let moved = self.contacts.moved().filter(|(node, _)| reports(*node)).map(|(node, address)| {
             Problem::if_any(Problem::STALE_ADDRESS, vec![node], false, |node| {
                 format!("node {id} lists member {node} at {address}, but the replicated log has another address")
             })

@@ -55,7 +55,7 @@ impl World {
     }
 
     /// Shuts down a node after the node `called` has acknowledged its removal, if the nodes' statuses allow that as the
-    /// manual says. Sometimes leaves it running instead, as a careless operator might.
+    /// manual describes. Sometimes leaves it running instead, as a careless operator might.
     pub(super) fn decommission(&mut self, at: usize, called: usize) -> Step {
         let Some(host) = self.machines[called].host() else { return Ok(()) };
         let is_ready =

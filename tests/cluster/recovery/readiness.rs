@@ -108,22 +108,20 @@ fn a_cluster_that_commits_but_cannot_decide_is_not_healthy() {
 
 #[test]
 fn doctor_reports_a_recovering_node_and_advises_no_forced_recovery() {
-    let mut cluster = with_decisions(DECISIONS);
-    let mut has_overlapped = false;
-    wait_for("a diagnosis that ends before the recovery", || {
-        let follower = cluster.leader(1) % 3 + 1;
-        cluster.wipe(&[follower]);
-        cluster.start(&[follower], &THREE, &[JOURNAL]);
-        wait_for("the recovery", || {
-            let report = diagnose(&cluster);
-            assert_eq!(report["last_resort"], json!([]), "{report}");
-            let has_recovered = has_state(&cluster, follower);
-            assert!(has_recovered || report["status"] != "healthy", "{report}");
-            has_overlapped |= !has_recovered;
-            has_recovered
-        });
-        has_overlapped
-    });
+    let mut cluster = Cluster::with_data(3, &["--lab"]);
+    let wiped = cluster.leader(1) % 3 + 1;
+    let other = wiped % 3 + 1;
+    cluster.wipe(&[wiped]);
+    // The recovery needs both peers, so it lasts until the link is healed.
+    cluster.retry::<Json>(other, "lab.link.cut", &(wiped,));
+    cluster.start(&[wiped], &THREE, &["--lab"]);
+    let report = diagnose(&cluster);
+    assert_eq!(
+        [&report["status"], &report["repair"], &report["last_resort"]],
+        [&json!("errors"), &json!([]), &json!([])]
+    );
+    cluster.retry::<Json>(other, "lab.link.heal", &());
+    cluster.wait_until_ready(&[wiped]);
 }
 
 #[test]
