@@ -183,8 +183,11 @@ fn forced_recovery_migrates_a_corrupt_directory_and_keeps_the_original() {
     Connection::open(data.join("node.db")).unwrap().execute_batch(corrupt).unwrap();
     let original = Contents::read(&data);
     Ran::run(Command::new(SYNOD).arg("recover").arg(&data).arg("--yes"), "").assert_exit(0);
-    let _cluster = fixture.start_all();
+    let _cluster: Vec<_> = fixture.recorded.nodes.iter().map(|node| fixture.start(node)).collect();
+    let is_ready = |node| fixture.client(node).get("/readyz").is_ok();
+    crate::support::wait_for("the other nodes to be ready", || fixture.recorded.nodes[1..].iter().all(is_ready));
     fixture.recorded.replay(&fixture.client(node), |method| method.starts_with("kv.") || method.starts_with("files."));
+    assert!(!is_ready(node), "the recovery of its instances needs node 3, which that release has removed");
     assert!(Contents::read(&data.join("before-upgrade")) == original);
 }
 
