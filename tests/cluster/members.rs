@@ -146,7 +146,8 @@ fn a_cluster_grows_and_removes_its_initial_members_under_load() {
     let mut cluster = bootstrap(5, &THREE, &[]);
     let load = Load::start(&cluster, 3);
     cluster.start(&[4], &THREE, &["--join"]);
-    // The node has not been added yet, so it refuses writes.
+    // Once it has the log, the node knows that it has not been added yet.
+    wait_for("the joiner to receive the log", || cluster.log_status_once(4).votes);
     let answer =
         cluster.call::<Wrote>(4, "kv.put", &("x", 1, WriteOptions { deadline_ms: Some(50), ..Default::default() }));
     assert_eq!(fault(answer).code, NO_MEMBER.code);

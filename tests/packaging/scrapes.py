@@ -101,7 +101,7 @@ with ExitStack() as stack:
     cases.append(case(at_one_place([1, 2]), ["SynodNodeNotHeard"]))
     nodes[2].kill()
     alone = scrape(addresses[1], "synod_server_has_leader 0", peer(2, False))
-    cases.append(case([alone], ["SynodNoLeader", "SynodNodeNotHeard"]))
+    cases.append(case([alone], ["SynodNoLeader", "SynodCannotDecide", "SynodNodeNotHeard"]))
     # JSON is YAML, too.
     (work / "tests.yml").write_text(json.dumps({"rule_files": [str(packaging / "alerts.yml")], "tests": cases}))
     subprocess.run([promtool, "test", "rules", work / "tests.yml"], check=True)
