@@ -97,7 +97,7 @@ pub struct RecoveryStatus {
     #[serde(default)]
     pub fetching: bool,
     /// During a handoff, the acceptors whose state is being copied.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default)]
     pub previous_acceptors: Vec<NodeId>,
     /// The parts of its state that the node may have lost. Each row lists the members that have not responded yet, and
     /// how many responses the node needs to recover that part.
