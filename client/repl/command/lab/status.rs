@@ -252,7 +252,9 @@ fn show_logs(console: &mut Console, statuses: &[Answer], is_requested: bool) {
     for alarm in fullest.into_iter().flat_map(|status| status.instance_alarms()) {
         console.say_bad(format!("Nearly full: {alarm}."));
     }
-    for port in lacking {
+    // A problem such as a missing database has its own advice.
+    let recovers = |status: &NodeStatus| !status.has_state() && status.problems.iter().all(|problem| !problem.refuses);
+    for (port, _) in statuses.iter().filter(|(_, status)| status.as_ref().is_ok_and(recovers)) {
         console.say_bad(format!(
             "Node {port} does not vote: its persistent state is wiped, corrupt or not yet verified. Its peers \
              will repair it; 'memory' in its status lists the ones it is waiting for. If they have lost state too, see \
