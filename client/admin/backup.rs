@@ -9,19 +9,20 @@ use std::time::{Duration, Instant};
 use clap::Subcommand;
 use jiff::tz::TimeZone;
 use log::{error, warn};
-use synod::api::{BackupChunk, LeaderlessChunk, Problem, Status as NodeStatus};
+use synod::api::{BackupChunk, LeaderlessChunk};
 use synod::protocol::faults::{NOT_NOW, UNAVAILABLE};
 use synod::protocol::leaderless::Name;
 use synod::protocol::service::reply::Position;
-use synod::protocol::types::{Instance, NodeId};
+use synod::protocol::types::NodeId;
 use synod::rpc::client::{CallError, Calling, Client};
 use synod::store::backup::{self, BackupError, Contents, Head, RestoreOptions, Restored, Writer};
 use synod::xmlrpc::Bytes;
 
+use super::doctor::{probe::query_all, rules::lacks_database};
+use crate::cluster::ClusterError;
 use crate::cluster::diagnosis::why;
 use crate::cluster::failed::NO_METHOD;
 use crate::cluster::routes;
-use crate::cluster::{ClusterError, QUICK_TIMEOUT};
 use crate::connection::{ConnectArgs, Connection};
 use crate::data_dir;
 use crate::output::{self, quoted};
@@ -274,19 +275,14 @@ struct Rescue {
 impl Rescue {
     /// Examines the nodes at these addresses, and the members that they list.
     fn find(given: &[String], calling: &Calling) -> Option<Self> {
-        let quick = Calling { timeout: QUICK_TIMEOUT, ..calling.clone() };
-        let examine = |address: &String| -> Option<(String, NodeStatus)> {
-            Some((address.clone(), Client::calling(address, &quick).call("status", &(Instance::default(),)).ok()?))
-        };
-        let mut found: Vec<_> = given.iter().filter_map(examine).collect();
-        let (_, first) = found.iter().find(|(_, status)| status.cluster_id.is_some())?;
-        let others = first.members.iter().map(|member| &member.address).filter(|address| !given.contains(address));
-        let (cluster, others): (_, Vec<_>) = (first.cluster_id.clone(), others.filter_map(examine).collect());
-        found.extend(others);
-        found.retain(|(_, status)| status.cluster_id == cluster);
-        let is_missing = |problem: &Problem| problem.name == Problem::DATABASE_MISSING;
-        let without_database = found.iter().find(|(_, status)| status.problems.iter().any(is_missing))?.0.clone();
-        Some(Self { without_database, nodes: found.into_iter().map(|(address, _)| address).collect() })
+        let mut found = query_all(given, calling);
+        let first = &found.iter().find(|process| process.status.cluster_id.is_some())?.status;
+        let others = first.members.iter().map(|member| member.address.clone()).filter(|it| !given.contains(it));
+        let (cluster, others): (_, Vec<_>) = (first.cluster_id.clone(), others.collect());
+        found.extend(query_all(&others, calling));
+        found.retain(|process| process.status.cluster_id == cluster);
+        let without_database = found.iter().find(|process| lacks_database(&process.status))?.address.clone();
+        Some(Self { without_database, nodes: found.into_iter().map(|process| process.address).collect() })
     }
 
     /// Starts a stale backup on the node whose last entry has the highest epoch, and then the highest index.

@@ -93,7 +93,7 @@ impl Observation {
 }
 
 /// Queries these addresses concurrently, whichever cluster they belong to.
-pub(super) fn query_all(addresses: &[String], calling: &Calling) -> Vec<Process> {
+pub(crate) fn query_all(addresses: &[String], calling: &Calling) -> Vec<Process> {
     let calling = Calling { timeout: QUICK_TIMEOUT, ..calling.clone() };
     let query = |address: &String| {
         let status = Client::calling(address, &calling).call("status", &(Instance::default(),)).ok()?;

@@ -424,7 +424,7 @@ fn problems(observation: &Observation, names: &[&str]) -> Vec<String> {
     all.filter(|problem| names.contains(&&*problem.name)).map(|problem| problem.what.clone()).collect()
 }
 
-pub(super) fn lacks_database(status: &Status) -> bool {
+pub(crate) fn lacks_database(status: &Status) -> bool {
     status.problems.iter().any(|problem| problem.name == Problem::DATABASE_MISSING)
 }
 

@@ -12,6 +12,7 @@ use synod::rpc::client::Client;
 use crate::cluster::recovery::writes::Kind;
 use crate::support::wait_for_count;
 
+/// Limits the rate of writes, and of calls to stopped machines. No check depends on it.
 const PACE: Duration = Duration::from_millis(20);
 
 /// Writes until it is dropped.
