@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use serde_json::{Value as Json, json};
-use synod::protocol::faults::{CHANGING, MEMBER, NEWCOMER_SILENT, NO_MEMBER, UNAVAILABLE, UNKNOWN};
+use synod::protocol::faults::{CHANGING, MEMBER, NO_MEMBER, UNAVAILABLE, UNKNOWN};
 use synod::rpc::client::CallError;
 use synod_testkit::sample_or_full;
 
@@ -143,7 +143,7 @@ impl Deployment {
     /// Changes the membership. Repeats the call only after a timeout, or a fault that advises a retry.
     pub(super) fn change(&self, method: &str, params: &Json) {
         let done = if method == "cluster.remove" { NO_MEMBER.code } else { MEMBER.code };
-        let transient = [UNAVAILABLE.code, UNKNOWN.code, CHANGING.code, NEWCOMER_SILENT.code];
+        let transient = [UNAVAILABLE.code, UNKNOWN.code, CHANGING.code];
         let mut faults = Vec::new();
         wait_for(&format!("{method}{params}"), || match self.cluster.call::<Json>(self.members[0], method, params) {
             Ok(_) => true,
