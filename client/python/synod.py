@@ -14,8 +14,10 @@ It needs Python 3.9 or newer and nothing else, and is this one file, which may b
 **Errors** say by their class whether a call had an effect. After a `DefiniteError` it certainly had none: you may make
 it again. After an `IndefiniteError` it may have had one: `Cluster.outcome` tells. `code` is the fault's number.
 
-**Timeouts** are in seconds, and each is for the whole call, however many nodes are asked. Only the look-up of a host's
-name is not bounded by them.
+**Timeouts** are in seconds, and each is for the whole call, however many nodes are asked.
+
+**Waits** for a lock, an item or an event last through outages, once any node has responded to this `Cluster`. They end
+at their own deadline (`wait`, `idle`), plus at most three seconds to confirm the result, or when they are cancelled.
 
 **Another cluster** at the same addresses, such as one restored from a backup, is reported with `OtherCluster`, and ends
 all locks, sessions and watches.
@@ -40,9 +42,14 @@ import uuid
 from base64 import b64encode
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from datetime import datetime, timedelta, timezone
+from enum import Enum
+from functools import partial
 from http.client import BadStatusLine, HTTPException, HTTPResponse
-from typing import TYPE_CHECKING, Any, NamedTuple, TypedDict
+from numbers import Number
+from types import FunctionType, MethodType
+from typing import TYPE_CHECKING, Any, NamedTuple, TypedDict, TypeVar
 from urllib.parse import unquote, urlsplit
 from xml.parsers.expat import ExpatError
 from xmlrpc.client import Error as XmlRpcError
@@ -56,7 +63,9 @@ __all__ = ["Cluster", "Lock", "Session", "Watch", "Election", "Entry", "Event", 
 __all__ += ["Barrier", "Queue", "Item", "Service", "Level"]
 __all__ += ["SynodError", "DefiniteError", "IndefiniteError", "Unavailable", "Forbidden", "Conflict", "NotFound"]
 __all__ += ["Exists", "HistoryLost", "LockBusy", "LockLost", "Fenced", "SessionLost", "ResultEvicted", "OtherCluster"]
-__all__ += ["Retired"]
+__all__ += ["Retired", "Cancelled"]
+
+_T = TypeVar("_T")
 
 # How long one node is given: a few times what an election takes. Then another one is asked.
 _ATTEMPT = 3.0
@@ -78,6 +87,12 @@ _PROBE_TICK = 0.02
 _SILENT, _RESPONSIVE, _CURRENT = range(3)
 # The longest that a renewal thread sleeps without checking the lease clock: sleeping does not count a suspension.
 _LEASE_TICK = 0.5
+# How long a wait may take beyond its deadline or cancellation, to confirm its result or leave the queue.
+_GRACE = 3.0
+# The age at which the member list is read again.
+_REFRESH = 1.0
+# Nodes refuse a larger request without reading it.
+_MAX_REQUEST_BYTES = 4 << 20
 
 
 class SynodError(Exception):
@@ -151,6 +166,10 @@ class OtherCluster(DefiniteError):
     """Only nodes of another cluster answer. If it has replaced the former one, later calls use the new cluster."""
 
 
+class Cancelled(SynodError):
+    """Another thread cancelled the wait. The caller holds no grant, and a watch has skipped no event."""
+
+
 _CLASSES = {
     **{100: Unavailable, 101: Unavailable, 115: Forbidden, 116: Conflict, 117: NotFound, 118: Exists},
     **{119: Fenced, 120: Fenced, 123: HistoryLost, 132: HistoryLost, 133: SessionLost, 135: Retired},
@@ -199,6 +218,7 @@ _NOT_IN_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]"
 
 
 def _escape(text: str) -> str:
+    text = str.__str__(text)  # A subclass may override `replace` or its own formatting.
     if _NOT_IN_XML.search(text):
         raise ValueError(f"cannot send a string with control characters; encode it and send the bytes: {text[:80]!r}")
     # A parser reads a bare carriage return as a line feed.
@@ -259,9 +279,12 @@ class _Unmarshaller(Unmarshaller):
 def _decode(answer: bytes) -> Any:
     unmarshaller = _Unmarshaller(use_builtin_types=True)
     parser = ExpatParser(unmarshaller)
-    parser.feed(answer)
-    parser.close()
-    return _with_ints(unmarshaller.close()[0])
+    try:
+        parser.feed(answer)
+        parser.close()
+        return _with_ints(unmarshaller.close()[0])
+    except (ValueError, TypeError, LookupError) as error:
+        raise ExpatError(f"invalid response: {error}") from error
 
 
 def _with_ints(item: Any, name: str = "") -> Any:
@@ -279,16 +302,42 @@ def _with_ints(item: Any, name: str = "") -> Any:
     return item
 
 
+def _cursor(cursor: Any) -> Any:
+    """A revision or an ID as a string of digits, also if it was received or printed as a double."""
+    if isinstance(cursor, str) and re.fullmatch(r"[0-9]+(\.0|(\.[0-9]+)?[eE]\+?[0-9]{1,2})", cursor):
+        cursor = float(cursor)
+    return str(int(cursor)) if isinstance(cursor, (int, float)) and not isinstance(cursor, bool) else cursor
+
+
+class _Encoders(dict[Any, Any]):
+    """Encoders by type. A subclass is encoded as its base."""
+
+    def __missing__(self, kind: type) -> Any:
+        return self[next(base for base in kind.__mro__ if base in self)]
+
+
+# The attributes of these objects are not their contents.
+_OPAQUE = (set, frozenset, deque, Enum, Number, BaseException, io.IOBase, type, FunctionType, MethodType)
+
+
 class _Marshaller(Marshaller):
     """The module's own refuses more than 32 bits, and loses carriage returns, zones and microseconds."""
 
-    dispatch = dict(Marshaller.dispatch)
+    dispatch = _Encoders(Marshaller.dispatch)
 
     def _int(self, value: int, write: Any) -> None:
         if not -(2**63) <= value < 2**63:
             raise OverflowError(f"{value} does not fit in 64 bits; send it as a string")
         kind = "int" if -(2**31) <= value < 2**31 else "i8"
-        write(f"<value><{kind}>{value}</{kind}></value>\n")
+        write(f"<value><{kind}>{int.__repr__(value)}</{kind}></value>\n")
+
+    def _float(self, value: float, write: Any) -> None:
+        write(f"<value><double>{float.__repr__(value)}</double></value>\n")
+
+    def _object(self, value: object, write: Any) -> None:
+        if isinstance(value, _OPAQUE) or not hasattr(value, "__dict__"):
+            raise TypeError(f"cannot marshal {type(value)} objects: convert the value to a dict, list, string or number")
+        self._struct(vars(value), write)
 
     def _text(self, value: str, write: Any) -> None:
         write(f"<value><string>{_escape(value)}</string></value>\n")
@@ -302,8 +351,8 @@ class _Marshaller(Marshaller):
     def _date(self, value: datetime, write: Any) -> None:
         write(f"<value><dateTime.iso8601>{_format_date(value)}</dateTime.iso8601></value>\n")
 
-    dispatch.update({int: _int, str: _text, dict: _struct, type(None): _none})  # type: ignore[dict-item]
-    dispatch.update({datetime: _date, _TruncatedDate: _date})  # type: ignore[dict-item]
+    dispatch.update({int: _int, str: _text, dict: _struct, type(None): _none})
+    dispatch.update({datetime: _date, float: _float, object: _object})
 
 
 def _encode(method: str, args: Sequence[Any]) -> bytes:
@@ -329,11 +378,15 @@ class _Address(NamedTuple):
 
 
 class _Unreached(Exception):
-    """There is no connection, so nothing was sent."""
+    """The request was not sent, or not completely, so no node can execute it."""
 
     def __init__(self, why: str, advice: str = "check the addresses, or start the nodes") -> None:
         super().__init__(why)
         self.advice = advice
+
+
+class _TlsMismatch(_Unreached):
+    """The TLS settings of the client and the node do not match, so waiting will not help."""
 
 
 class _Status(Exception):
@@ -341,6 +394,8 @@ class _Status(Exception):
 
 
 _EXCHANGE_ERRORS = (_Unreached, _Status, OSError, HTTPException, ExpatError, XmlRpcError)
+# How an address refuses a connection, or accepts and drops it.
+_DROPPED = (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError, ssl.SSLSyscallError)
 
 
 class _Probe:
@@ -366,13 +421,16 @@ class _Probe:
             members = read(read="local")["members"]
             self.health = _RESPONSIVE
             # The only known node may be partitioned, so that no call succeeds and discovers the others.
-            if not cluster._members and identity is cluster._identity:
-                cluster._members = [_Address.of(member["address"], address.tls) for member in members]
-            read(deadline_ms=_ms(_ATTEMPT - _MARGIN))
+            cluster._learn(address, identity, members, is_current=False)
+            members = read(deadline_ms=_ms(_ATTEMPT - _MARGIN))["members"]
             self.health = _CURRENT
+            cluster._failed_at.pop(address, None)
+            cluster._learn(address, identity, members, is_current=True)
         except (*_EXCHANGE_ERRORS, ValueError) as error:
             if _is_rejection(error):
                 self.health = _RESPONSIVE
+            else:
+                cluster._failed_at[address] = time.monotonic()
         finally:
             self.is_done = True
 
@@ -385,7 +443,10 @@ class _Hedge:
     the writes of an overloaded cluster. It runs on the caller's thread, so a prompt response costs no thread.
     """
 
-    def __init__(self, cluster: Cluster, address: _Address, identity: _Identity, delay: float) -> None:
+    def __init__(
+        self, cluster: Cluster, address: _Address, identity: _Identity, delay: float, wait: _Wait | None = None
+    ) -> None:
+        self._wait = wait
         self._cluster, self._address, self._identity, self._delay = cluster, address, identity, delay
         self._due = time.monotonic() + delay
         self._own: _Probe | None = None
@@ -395,9 +456,11 @@ class _Hedge:
 
     def check(self) -> float:
         """Returns the seconds until the next check, or raises `socket.timeout` after setting `winner`."""
+        if self._wait:
+            self._wait.check()
         now = time.monotonic()
         if now < self._due:
-            return self._due - now
+            return min(self._due - now, _PROBE_INTERVAL)
         own = self._own = self._own or self._cluster._probe(self._address, self._identity)
         if own.health == _CURRENT:
             return self._restart(own.started + _PROBE_INTERVAL)
@@ -411,7 +474,7 @@ class _Hedge:
         better = [address for address, probe in self._others.items() if probe.health > own.health]
         if not better:
             self._behind_since = None
-            if own.is_done or now >= self._due + _PROBE_INTERVAL:
+            if all(probe.is_done for probe in (own, *self._others.values())) or now >= self._due + _PROBE_INTERVAL:
                 return self._restart(now + self._delay)
         elif self._behind_since is None:
             # After an election all probes return at about the same time, which is no reason to move.
@@ -425,6 +488,41 @@ class _Hedge:
         self._due = max(due, time.monotonic())
         self._own, self._others, self._behind_since = None, {}, None
         return _PROBE_TICK
+
+
+class _Wait:
+    """Repeats calls through outages, for `seconds` or forever, until `cancel` is set."""
+
+    def __init__(self, cluster: Cluster, seconds: float | None, cancel: threading.Event | None = None) -> None:
+        self._cluster, self._cancel = cluster, cancel or threading.Event()
+        self._ends = time.monotonic() + (float("inf") if seconds is None else max(0.0, seconds))
+        # No call lasts beyond this time. A wait of zero is an ordinary call.
+        self.limit = self._ends + (_GRACE if seconds is None or seconds > 0 else cluster.timeout)
+
+    def left(self) -> float:
+        return max(0.0, self._ends - time.monotonic())
+
+    def check(self) -> None:
+        if self._cancel.is_set():
+            raise Cancelled("the wait was cancelled")
+
+    def retry(self, step: Callable[..., _T], *args: Any, **options: Any) -> _T:
+        """Returns the first result of `step`, or raises its last error."""
+        while True:
+            self.check()
+            try:
+                return step(*args, **options)
+            except SynodError as error:
+                # If no node has ever responded, the addresses are more likely wrong than the cluster is down.
+                is_misconfigured = not self._cluster._has_responded or isinstance(error.__cause__, _TlsMismatch)
+                if is_misconfigured or not _is_outage(error) or not self.left():
+                    raise
+            self._cancel.wait(min(4 * _PAUSE, self.left()))
+
+
+def _is_outage(error: SynodError) -> bool:
+    """True if the same call may succeed later. The faults are `no member` and `disk full`."""
+    return isinstance(error, (Unavailable, IndefiniteError)) or error.code in (125, 129)
 
 
 def _is_rejection(error: Exception) -> bool:
@@ -448,7 +546,7 @@ class _Connection:
         # The cluster ID in the last response.
         self.cluster_id: str | None = None
         try:
-            found = socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM)
+            found = self._resolve(address)
             refusal: OSError | None = None
             for at, (family, kind, protocol, _, place) in enumerate(found):
                 self.sock = socket.socket(family, kind, protocol)
@@ -461,7 +559,9 @@ class _Connection:
                     refusal = error if isinstance(error, ConnectionRefusedError) else refusal
                     if at + 1 == len(found):
                         raise refusal or error from None
-            self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                except BaseException:
+                    self.sock.close()
+                    raise
             if tls:
                 self.sock = tls.wrap_socket(self.sock, server_hostname=address.host, do_handshake_on_connect=False)
                 try:
@@ -472,7 +572,7 @@ class _Connection:
         except ssl.SSLCertVerificationError as error:
             why = f"certificate verify failed: {error.verify_message}"
             advice = "check ca= (it must contain the certificate's CA) and the address (the certificate must list it)"
-            raise _Unreached(why, advice) from error
+            raise _TlsMismatch(why, advice) from error
         except OSError as error:
             raise _Unreached(f"{error.strerror or error}") from error
 
@@ -482,7 +582,32 @@ class _Connection:
             raise socket.timeout("timed out")
         return min(left, self._hedge.check()) if self._hedge else left
 
+    def _resolve(self, address: _Address) -> Any:
+        """Looks up a host name in a thread, because the resolver has no timeout."""
+        with suppress(socket.gaierror):
+            return socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
+        results: list[Any] = []
+
+        def look_up() -> None:
+            try:
+                results.append(socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM))
+            except OSError as error:
+                results.append(error)
+
+        thread = threading.Thread(target=look_up, daemon=True)
+        try:
+            thread.start()
+        except RuntimeError:
+            look_up()  # No thread can start at interpreter shutdown.
+        while not results:
+            thread.join(self.left())
+        if isinstance(results[0], OSError):
+            raise results[0]
+        return results[0]
+
     def _connect(self, target: Any) -> None:
+        # On macOS this fails once the peer has reset the connection.
+        self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.sock.setblocking(False)
         try:
             self.sock.connect(target)
@@ -512,23 +637,39 @@ class _Connection:
             unsent = memoryview(message)
             while unsent:
                 unsent = unsent[self.wait_for(self.sock.send, unsent) :]
-        except (BrokenPipeError, ConnectionResetError):
-            pass  # It may have said why, below.
+        except OSError as error:
+            # The node may have responded with its reason before it closed the connection.
+            try:
+                if isinstance(error, _DROPPED):
+                    self._response()
+            except _Status as status:
+                if status.args[0] < 500 or status.args[0] == 503:
+                    raise
+            except (OSError, HTTPException):
+                pass
+            raise _Unreached(f"{error.strerror or error} while sending") from error
+        return self._response()
+
+    def _response(self) -> bytes:
         response = HTTPResponse(self, method="POST")  # type: ignore[arg-type]
         try:
             response.begin()
         except BadStatusLine as error:
             if str(error).startswith("\x15\x03"):
-                raise _Unreached("it requires TLS", "pass ca=, or use an https:// address") from error
+                raise _TlsMismatch("it requires TLS", "pass ca=, or use an https:// address") from error
             raise
-        answer = response.read()
+        except ssl.SSLError as error:
+            # In TLS 1.3, a client learns only now that the server has refused its handshake.
+            if re.search("ALERT_.*(CERTIFICATE|UNKNOWN_CA)", str(error)):
+                raise _TlsMismatch(str(error), "check the client certificate of the context in ca=") from error
+            raise
         self.kept = not response.will_close
         self.cluster_id = response.getheader("Synod-Cluster")
         if response.status == 503 and response.getheader("Retry-After") is None:
             raise _Status(502, "a proxy's 503, after it may have forwarded the call")
         if response.status != 200:
             raise _Status(response.status, response.reason)
-        return answer
+        return response.read()
 
     def makefile(self, _: str) -> io.BufferedReader:
         """What `HTTPResponse` reads from."""
@@ -564,10 +705,10 @@ class _Call:
             self.args.append(_LAST_DEFAULT[method])
         if before is not None and len(self.args) == before + 1 and isinstance(self.args[-1], dict):
             self.options = {**options, **self.args.pop()}
-        if method in _PAGED_BY_ID and type(self.options.get("after")) in (int, float):
-            self.options = {**self.options, "after": str(int(self.options["after"]))}
-        if method == "kv.watch" and len(self.args) > 1 and type(self.args[1]) in (int, float):
-            self.args[1] = str(int(self.args[1]))
+        if method in _PAGED_BY_ID and "after" in self.options:
+            self.options = {**self.options, "after": _cursor(self.options["after"])}
+        if method == "kv.watch" and len(self.args) > 1:
+            self.args[1] = _cursor(self.args[1])
         self.has_options = len(self.args) == before
         self.request: str | None = self.options.get("request") if self.has_options else None
         self.is_read = method in _READS or method.rpartition(".")[2] in _ASKING
@@ -582,11 +723,16 @@ class _Call:
 
     def message(self, span: float) -> bytes:
         """For a node that has so many seconds."""
-        if not self.has_options:
-            return _encode(self.method, self.args)
-        deadline = max(1, int(1000 * (span - min(_MARGIN, span / 2))))
-        deadline = min(deadline, self.options.get("deadline_ms", deadline))
-        return _encode(self.method, [*self.args, {**self.options, "deadline_ms": deadline}])
+        args = self.args
+        if self.has_options:
+            deadline = max(1, int(1000 * (span - min(_MARGIN, span / 2))))
+            deadline = min(deadline, self.options.get("deadline_ms", deadline))
+            args = [*args, {**self.options, "deadline_ms": deadline}]
+        message = _encode(self.method, args)
+        if len(message) > _MAX_REQUEST_BYTES:
+            text = f"the request is too large: {len(message)} bytes, and the limit is {_MAX_REQUEST_BYTES}"
+            raise self.doubt or DefiniteError(f"{text}; nothing was done; store a reference to a large value", 413)
+        return message
 
     def failed(self, node: _Address, error: Exception) -> None:
         """Returns if another node may do better."""
@@ -612,7 +758,8 @@ class _Call:
             self._doubted(None, f"no response from {node}: {str(error) or type(error).__name__}")
 
     def _refused(self, code: int, text: str) -> None:
-        if code in _ELSEWHERE and (code != 125 or self.may_repeat):
+        # In membership changes, fault 125 is about the node in the arguments.
+        if code in _ELSEWHERE and (code != 125 or self.may_repeat or self.method.startswith(("board.", "register."))):
             self.nothing = _CLASSES.get(code, DefiniteError)(text, code)
         elif code == _RESULT_EVICTED:
             raise ResultEvicted(text, code, self.request)
@@ -626,7 +773,7 @@ class _Call:
 
     def _not_served(self, node: _Address, status: int, reason: str) -> None:
         text = f"{node} returned HTTP status {status} ({reason}); nothing was done"
-        if status in (408, 503):
+        if status in (408, 429, 503):
             self.nothing = Unavailable(f"{text}; retry", status)
         elif not 400 <= status < 500:
             self._doubted(status, f"{node} returned HTTP status {status} ({reason})")
@@ -728,6 +875,10 @@ class Cluster:
         self._members: list[_Address] = []
         # The addresses that have answered a call. A member's may be internal, and lead nowhere or elsewhere from here.
         self._reached: set[_Address] = set()
+        # When each address last failed to serve, unless it has served since.
+        self._failed_at: dict[_Address, float] = {}
+        self._has_responded = False
+        self._fork_guards: dict[int, threading.Lock] = {}
         self._begin()
         #: Keys and their values.
         self.kv = Keys(self)
@@ -746,7 +897,7 @@ class Cluster:
         # Probes have their own connections, so that they never cost a call a handshake.
         self._idle_probes: dict[_Address, list[_Connection]] = {}
         self._probes: dict[tuple[_Address, str | None], _Probe] = {}
-        self._is_known = False
+        self._refresh_at = 0.0
         self._good = self._given[0]
         self._process = os.getpid()
 
@@ -761,6 +912,10 @@ class Cluster:
 
     def close(self) -> None:
         """Closes the connections. A later call opens new ones."""
+        self._mind_fork()
+        self._close_idle()
+
+    def _close_idle(self) -> None:
         with self._guard:
             idle, self._idle = self._idle, {}
             probes, self._idle_probes = self._idle_probes, {}
@@ -807,7 +962,9 @@ class Cluster:
         if not linearizable and not wait:
             return self.call("decided", instance).get("value")
         options = {"read": "linearizable", "deadline_ms": _ms(_ATTEMPT / 2)}
-        return self._ask("decided", [instance, options], timeout=self.timeout + wait, poll=wait).answer.get("value")
+        waiting = _Wait(self, wait)
+        call = waiting.retry(lambda: self._ask("decided", [instance, dict(options)], poll=waiting.left(), wait=waiting))
+        return call.answer.get("value")
 
     def retire(self, prefix: str) -> None:
         """Permanently deletes the instances with this prefix. Later calls for such names raise `Retired`."""
@@ -889,9 +1046,7 @@ class Cluster:
         options: dict[str, Any] = {"also": builtins.list(also)} if also else {}
         if previous:
             options["prev"] = True
-        if isinstance(since, float):
-            since = int(since)  # A counter beyond 32 bits, as `xmlrpc.client` returns it.
-        return Watch(self, prefix, options, None if since is None else str(since), existing, idle)
+        return Watch(self, prefix, options, None if since is None else str(_cursor(since)), existing, idle)
 
     # How a call finds its node.
 
@@ -907,25 +1062,23 @@ class Cluster:
         request: str | None = None,
         timeout: float | None = None,
         node: _Address | None = None,
-        client: _Client | None = None,
-        options: dict[str, Any] | None = None,
         identity: _Identity | None = None,
     ) -> dict[str, Any]:
-        options = dict(options or {})
+        options: dict[str, Any] = {}
         # Tokens and session IDs mean something else in another cluster.
         if isinstance(session, Session):
-            identity = session._identity
+            identity = session._lease.identity
         if isinstance(fence, Lock):
-            identity = fence._identity
+            identity = fence._lease.identity
             if identity.replaced:
                 raise Fenced(f"lock {fence.name!r} is lost: {identity.replaced}; nothing was done", _OTHER_CLUSTER)
             options.update(token=fence.token, lock=fence.name)
         elif fence is not None:
             options.update(token=fence)
         options.update(_with_life(session=session, ttl=ttl, keep_ttl=keep_ttl))
-        own = client or self._client()
+        own = self._client()
         options["request"] = request or own.next()
-        is_free = client is None and method not in _TAKING
+        is_free = method not in _TAKING
         try:
             answer: dict[str, Any] = self._ask(method, args, options, timeout=timeout, node=node, identity=identity).answer
         except DefiniteError:
@@ -950,11 +1103,14 @@ class Cluster:
             self._clients.append(client)
 
     def _mind_fork(self) -> None:
-        if self._process != os.getpid():
-            # A thread of the parent may have held the old one.
-            self._guard = threading.Lock()
-            self.close()
-            self._begin()
+        if self._process == os.getpid():
+            return
+        with self._fork_guards.setdefault(os.getpid(), threading.Lock()):
+            if self._process != os.getpid():
+                # A thread of the parent may have held the old one.
+                self._guard = threading.Lock()
+                self._close_idle()
+                self._begin()
 
     def _ask(
         self,
@@ -968,19 +1124,22 @@ class Cluster:
         first: _Address | None = None,
         lease: float = float("inf"),
         identity: _Identity | None = None,
+        wait: _Wait | None = None,
     ) -> _Call:
         """Asks one node after the other, starting with `first`. It may take `poll` seconds to answer.
 
         Only nodes of the cluster `identity` execute the call; by default that is the present one. A renewal passes the
-        remaining TTL as `lease`, and no single node may use it up.
+        remaining TTL as `lease`, and no single node may use it up. A call that is part of a `wait` ends with it.
         """
         self._mind_fork()
         identity = identity or self._identity
         call = _Call(method, args, options or {})
-        until = time.monotonic() + (self.timeout if timeout is None else timeout)
+        timeout = self.timeout + poll if timeout is None else timeout
+        until = min(time.monotonic() + timeout, wait.limit if wait else float("inf"))
         poll_until = time.monotonic() + poll
-        delay = min(_HEDGE, lease / 8)
-        if not call.may_repeat and not node and len(self._order(None)) > 1:
+        delay = min(_HEDGE, lease / 8, timeout / 4)
+        if not call.may_repeat and not node:
+            call.message(_ATTEMPT)  # What cannot be sent fails before any node is contacted.
             first = self._responsive_node(method, until, identity)
         while True:
             # In this round: the refusals of nodes of other clusters, and whether a node of this one may be up. Also
@@ -988,6 +1147,7 @@ class Cluster:
             foreign: dict[_Address, str] = {}
             is_up = is_taken = may_return = False
             rejection: Exception | None = None
+            errors: list[Exception] = []
             pending = [node] if node else self._order(first)
             while pending:
                 address = pending.pop(0)
@@ -1003,11 +1163,15 @@ class Cluster:
                     # The next node waits only for the rest of the long poll's timeout_ms.
                     call.args[2] = _ms(poll_until - now)
                 ends = now + (min(span, lease / 2) if pending else span)
-                hedge = _Hedge(self, address, identity, delay) if call.may_repeat and not node else None
+                hedge = _Hedge(self, address, identity, delay, wait) if call.may_repeat and not node else None
                 try:
                     call.answer = self._exchange(address, call.message(span), ends, not call.may_repeat, identity, hedge)
                 except _EXCHANGE_ERRORS as error:
-                    self._is_known = False
+                    errors.append(error)
+                    if not isinstance(error, Fault) or error.faultCode not in _DEFINITE - _ELSEWHERE - {_OTHER_CLUSTER}:
+                        self._failed_at[address], self._refresh_at = time.monotonic(), 0.0
+                    elif not node:
+                        self._answered(address, until, bool(poll), identity)
                     if hedge and hedge.winner:
                         first = self._good = hedge.winner
                         pending = [first, *(other for other in pending if other != first)]
@@ -1019,8 +1183,9 @@ class Cluster:
                     if not node and self._may_be_internal(address) and (is_foreign or _is_other_service(error)):
                         call.failed(address, _Unreached("another service or cluster responds there"))
                         continue
-                    # A load balancer refuses connections while it has no ready node, or restarts.
-                    if not node and self._given == [address] and isinstance(error.__cause__, ConnectionRefusedError):
+                    # A load balancer refuses connections while it has no ready node, or restarts. A published port
+                    # accepts and resets them.
+                    if not node and self._given == [address] and isinstance(error.__cause__, _DROPPED):
                         may_return = True
                     if _is_rejection(error):
                         rejection = error
@@ -1037,11 +1202,14 @@ class Cluster:
             if is_taken and not is_up:
                 raise self._other_cluster(call, identity, self._judge(identity, foreign))
             if not call.was_heard and not may_return:
-                raise call.ended()
+                raise call.ended() from (errors[0] if all(isinstance(each, _TlsMismatch) for each in errors) else None)
             if rejection and call.doubt:
                 why = rejection.faultString if isinstance(rejection, Fault) else f"HTTP status {rejection.args[0]}"
                 text = f"{call.doubt}; a retry was rejected: {why.partition('; ')[0]}"
                 raise IndefiniteError(text, call.doubt.code, call.request)
+            # An attempt without time for its response would turn a definite failure into an unknown outcome.
+            if call.was_heard and not (call.is_read or call.doubt) and until - time.monotonic() < min(_MARGIN, timeout / 4):
+                raise call.ended()
             time.sleep(max(0.0, min(_PAUSE, until - time.monotonic())))
 
     def _probe(self, address: _Address, identity: _Identity) -> _Probe:
@@ -1054,6 +1222,15 @@ class Cluster:
 
     def _responsive_node(self, method: str, until: float, identity: _Identity) -> _Address | None:
         """A node that has just responded, for a call that can be sent only once."""
+        if not self._has_responded:
+            # A port may accept and reset connections while its node starts, which would leave the call in doubt.
+            try:
+                self._ask("system.getCapabilities", (), timeout=until - time.monotonic(), identity=identity)
+            except DefiniteError:
+                if not self._has_responded:
+                    raise
+        if len(self._order(None)) == 1:
+            return None
         reads: list[tuple[dict[str, Any], float]] = [({"read": "local"}, _ATTEMPT)]
         # The other methods are meant to work in a minority partition too.
         if method.startswith(("cluster.", "register.", "tpc.", "system.multicall")) or method in _WRITES:
@@ -1085,38 +1262,59 @@ class Cluster:
             return IndefiniteError(text, call.doubt.code, call.request)
         if not identity.replaced:
             return OtherCluster(f"{why}; nothing was done; start the members, or create a new Cluster", _OTHER_CLUSTER)
-        # The errors of renewals do not reach the program.
-        if call.method not in ("lock.renew", "session.renew"):
+        if not isinstance(threading.current_thread(), _Background):
             with self._guard:
                 if self._identity is identity:
-                    self._identity, self._is_known = _Identity(), False
+                    self._identity, self._refresh_at = _Identity(), 0.0
         ended = "the locks, sessions and watches of the former cluster have ended"
         return OtherCluster(f"{why}; nothing was done; {ended}", _OTHER_CLUSTER)
 
     def _order(self, first: _Address | None) -> list[_Address]:
-        """All known nodes, starting with `first` and the one that responded last. Members that never answered come last."""
+        """All known nodes, starting with `first` and the one that responded last. Members that never answered follow.
+
+        Nodes that have failed come last, the latest failure at the end.
+        """
         reached = [member for member in self._members if member in self._reached]
-        return list(dict.fromkeys([first or self._good, self._good, *reached, *self._given, *self._members]))
+        known = dict.fromkeys([first or self._good, self._good, *reached, *self._given, *self._members])
+        return sorted(known, key=lambda address: 0.0 if address == first else self._failed_at.get(address, 0.0))
 
     def _may_be_internal(self, address: _Address) -> bool:
         """True for a member that never answered, if the cluster is reached by other addresses, as through a tunnel."""
         return address not in self._given and address not in self._reached and set(self._given).isdisjoint(self._members)
 
     def _answered(self, address: _Address, until: float, is_poll: bool, identity: _Identity) -> None:
-        """Asks it who the members are, if that is not known."""
+        """Asks it who the members are, if that is not known or may have changed."""
         # A node that is cut off still answers a watch.
-        self._good = self._good if is_poll else address
+        if not is_poll:
+            self._good = address
+            self._failed_at.pop(address, None)
         self._reached.add(address)
-        if self._is_known:
+        if not self._claim_refresh():
             return
-        self._is_known = True
         try:
             message = _encode("cluster.members", [{"read": "local"}])
             hedge = _Hedge(self, address, identity, _HEDGE)
             answer = self._exchange(address, message, min(until, time.monotonic() + _MARGIN), False, identity, hedge)
-            self._members = [_Address.of(member["address"], address.tls) for member in answer["members"]]
+            self._learn(address, identity, answer["members"], is_current=False)
+            if len(self._members) > len(answer["members"]):
+                self._probe(address, identity)  # Only a linearizable read shows that a member is gone.
         except (_Unreached, _Status, OSError, HTTPException, ExpatError, XmlRpcError, ValueError):
             pass  # The call has its answer. Those that are known will do.
+
+    def _claim_refresh(self) -> bool:
+        """Whether the caller should read the member list now."""
+        now = time.monotonic()
+        if now < self._refresh_at:
+            return False
+        self._refresh_at = now + _REFRESH
+        return True
+
+    def _learn(self, source: _Address, identity: _Identity, rows: list[dict[str, Any]], is_current: bool) -> None:
+        """Records a member list. One that may be stale, such as that of a removed or joining node, only adds members."""
+        members = [_Address.of(row["address"], source.tls) for row in rows]
+        with self._guard:
+            if identity is self._identity:
+                self._members = members if is_current else list(dict.fromkeys([*self._members, *members]))
 
     def _exchange(
         self,
@@ -1147,6 +1345,7 @@ class Cluster:
         except BaseException:
             connection.sock.close()
             raise
+        self._has_responded = True
         identity.observe(address, connection.cluster_id)
         with self._guard:
             # A probe may outlast `close`. Calls that never take a connection from the pool must not grow it.
@@ -1477,64 +1676,123 @@ class Decision(NamedTuple):
     ballot: str
 
 
+class _Background(threading.Thread):
+    """A thread whose errors do not reach the program."""
+
+
+class _Lease:
+    """One grant of a lock, or one opening of a session, in one process. It is renewed in the background."""
+
+    def __init__(self, cluster: Cluster, ttl: float, session: _Lease | None = None) -> None:
+        self.ttl, self._cluster, self.session = ttl, cluster, session
+        self.identity: _Identity = session.identity if session else cluster._identity
+        self._process = os.getpid()
+        # The token or the session ID, until it is released.
+        self.number: int | None = None
+        # The method that renews it, and its arguments.
+        self.renewal: tuple[Any, ...] = ()
+        self.until = 0.0
+        self.why: str | None = None
+        self.over = threading.Event()
+
+    @property
+    def is_inherited(self) -> bool:
+        return self._process != os.getpid()
+
+    def loss(self) -> str | None:
+        """Why it may have ended; None while it certainly lasts. A lost lease stays lost."""
+        if self.is_inherited:
+            return f"it belongs to process {self._process}, from which this one was forked"
+        if not self.until:
+            return "it has not begun"
+        if not self.why and self.session and self.session.loss():
+            self.why = "its session has ended"
+        if not self.why and _lease_time() >= self.until:
+            self.why = f"it could not be renewed within {self.ttl} s"
+        return self.identity.replaced or self.why
+
+    def remaining(self) -> float:
+        return max(0.0, self.until - _lease_time())
+
+    def renew(self, wait: _Wait | None = None) -> None:
+        """Sends a renewal, within the remaining TTL. A new grant has no known expiry, and gets a whole TTL."""
+        begun, lease = _lease_time(), self.remaining() or self.ttl
+        timeout = min(self._cluster.timeout, lease)
+        self._cluster._ask(self.renewal[0], self.renewal[1:], timeout=timeout, lease=lease, identity=self.identity, wait=wait)
+        self.until = begun + self.ttl
+
+    def begin(self) -> None:
+        _Background(target=self._keep, daemon=True).start()
+
+    def end(self, why: str) -> str | None:
+        """Stops the renewals. Returns why it was lost before, if it was."""
+        loss = self.loss()
+        self.why = loss or why
+        # A thread of the parent may have held the event's mutex.
+        if not self.is_inherited:
+            self.over.set()
+        return loss
+
+    def _renewal_time(self) -> float:
+        """When a third of the TTL has passed since the last renewal began."""
+        return self.until - 2 * self.ttl / 3
+
+    def _keep(self) -> None:
+        cluster, due = self._cluster, self._renewal_time()
+        while not self.over.wait(max(0.0, min(_LEASE_TICK, due - _lease_time()))) and not self.loss():
+            if _lease_time() < due:
+                # All members may be replaced between two renewals.
+                if cluster._claim_refresh():
+                    cluster._probe(cluster._order(None)[0], self.identity)
+                continue
+            try:
+                self.renew()
+                due = self._renewal_time()
+            except SynodError as error:
+                if not _is_outage(error):
+                    self.end(str(error))
+                due = _lease_time() + min(0.2, self.ttl / 10)
+
+
+class _Grant(_Lease):
+    """One acquisition of a lock, from its first request."""
+
+    def __init__(self, cluster: Cluster, ttl: float, session: _Lease | None = None) -> None:
+        super().__init__(cluster, ttl, session)
+        self.thread = threading.current_thread()
+        # The queue knows a client by the name of its requests.
+        self.client = _Client("")
+        # Whether the cluster may have a queue position or a grant for that name.
+        self.may_exist = False
+        self.item: dict[str, Any] = {"value": None, "id": 0, "deliveries": 0}
+
+
 class _Renewed:
     """What lasts for a time to live, and is renewed in the background."""
 
     def __init__(self, cluster: Cluster, ttl: float) -> None:
         self.ttl, self._cluster = ttl, cluster
-        self._identity = cluster._identity
-        self._until = 0.0
-        self._why: str | None = None
-        self._over = threading.Event()
+        self._process = os.getpid()
+
+    def _is_parents_block(self, lease: _Lease) -> bool:
+        """Whether a `with` block began before a fork. The child may have had a lease of its own since."""
+        return lease.is_inherited or (lease.number is None and self._process != os.getpid())
+
+    @property
+    def _lease(self) -> _Lease:
+        raise NotImplementedError
 
     @property
     def is_lost(self) -> bool:
         """Whether it is no longer certain that it lasts."""
-        return self._why is not None or self._identity.replaced is not None or _lease_time() >= self._until
+        return self._lease.loss() is not None
 
-    def _lost(self) -> str:
-        return self._why or self._identity.replaced or f"it could not be renewed within {self.ttl} s"
-
-    def _renew(self, number: int) -> None:
-        raise NotImplementedError
-
-    def _remaining(self) -> float:
-        return max(0.0, self._until - _lease_time())
-
-    def _extend(self, method: str, *args: Any) -> None:
-        """Sends a renewal, within the remaining TTL. A new grant has no known expiry, and gets a whole TTL."""
-        begun, lease = _lease_time(), self._remaining() or self.ttl
-        self._cluster._ask(method, args, timeout=min(self._cluster.timeout, lease), lease=lease, identity=self._identity)
-        self._until = begun + self.ttl
-
-    def _begin(self, number: int) -> None:
-        self._over = threading.Event()
-        threading.Thread(target=self._keep, args=(number, self._over), daemon=True).start()
-
-    def _renewal_time(self) -> float:
-        """When a third of the TTL has passed since the last renewal began."""
-        return self._until - 2 * self.ttl / 3
-
-    @staticmethod
-    def _sleep_until(due: float, over: threading.Event) -> bool:
-        """Waits for a time on the lease clock. Returns False as soon as `over` is set."""
-        while not over.wait(max(0.0, min(_LEASE_TICK, due - _lease_time()))):
-            if _lease_time() >= due:
-                return True
-        return False
-
-    def _keep(self, number: int, over: threading.Event) -> None:
-        due = self._renewal_time()
-        while self._sleep_until(due, over) and not self.is_lost:
-            try:
-                self._renew(number)
-                due = self._renewal_time()
-            except (Unavailable, IndefiniteError):
-                due = _lease_time() + min(0.2, self.ttl / 10)
-            except SynodError as error:
-                if not over.is_set():
-                    self._why = str(error)
-                return
+    def wait_until_lost(self, timeout: float | None = None) -> bool:
+        """Returns True once it is lost, released or closed, or False after `timeout` seconds."""
+        lease, wait = self._lease, _Wait(self._cluster, timeout)
+        while not lease.loss() and wait.left():
+            lease.over.wait(min(_LEASE_TICK, wait.left(), lease.remaining(), (lease.session or lease).remaining()))
+        return lease.loss() is not None
 
 
 class Session(_Renewed):
@@ -1544,38 +1802,52 @@ class Session(_Renewed):
             cluster.kv.put("workers/7", "here", session=session)
 
     What is bound to it ends with the block. If the program dies, or cannot reach the cluster for `ttl` seconds, it ends
-    by itself. In a long block, call `session.check()` now and then.
+    by itself. In a long block, call `session.check()` now and then. A forked child neither renews nor closes it.
     """
 
     def __init__(self, cluster: Cluster, ttl: float, name: str) -> None:
         super().__init__(cluster, ttl)
         self.name = name
-        self._id: int | None = None
+        self._last = _Lease(cluster, ttl)
+        # By process ID, from the start of `open`, so that only one thread opens it.
+        self._opened: dict[int, _Lease] = {}
+
+    @property
+    def _lease(self) -> _Lease:
+        return self._last
 
     def __repr__(self) -> str:
-        return f"Session({self.name!r}, id={self._id})"
+        return f"Session({self.name!r}, id={self._lease.number})"
 
     @property
     def id(self) -> int:
         """The number of this session, for other programs and other methods."""
-        if self._id is None:
+        id = self._lease.number
+        if id is None:
             raise ValueError(f"session {self.name!r} is not open: use 'with', or open()")
-        return self._id
+        return id
 
     def check(self) -> None:
         """Raises `SessionLost` if the session may have ended."""
-        if self.is_lost:
-            raise SessionLost(f"session {self.name!r} is lost: {self._lost()}; open a new one and recreate its state")
+        self._raise_if(self._lease.loss())
+
+    def _raise_if(self, loss: str | None) -> None:
+        if loss:
+            raise SessionLost(f"session {self.name!r} is lost: {loss}; open a new one and recreate its state")
 
     def open(self) -> Session:
         """Opens the session, and keeps it until `close`."""
-        if self._id is not None:
+        lease, begun = _Lease(self._cluster, self.ttl), _lease_time()
+        if self._opened.setdefault(os.getpid(), lease) is not lease:
             raise ValueError(f"session {self.name!r} is already open; create another Session")
-        begun, self._why = _lease_time(), None
-        self._identity = self._cluster._identity
-        self._id = int(self._cluster._write("session.open", (_ms(self.ttl), self.name), identity=self._identity)["id"])
-        self._until = begun + self.ttl
-        self._begin(self._id)
+        try:
+            lease.number = int(self._cluster._write("session.open", (_ms(self.ttl), self.name), identity=lease.identity)["id"])
+        except BaseException:
+            del self._opened[os.getpid()]
+            raise
+        lease.renewal, lease.until = ("session.renew", lease.number), begun + self.ttl
+        self._last = lease
+        lease.begin()
         return self
 
     def close(self) -> None:
@@ -1583,12 +1855,12 @@ class Session(_Renewed):
 
         Raises `Unavailable` or `IndefiniteError` if the cluster does not confirm the call.
         """
-        id, self._id = self.id, None
-        self._over.set()
-        self.check()
-        self._why = "it was closed"
+        lease, id = self._lease, self.id
+        lease.number = None
+        self._opened.pop(os.getpid(), None)
+        self._raise_if(lease.end("it was closed"))
         try:
-            self._cluster._write("session.close", (id,), identity=self._identity)
+            self._cluster._write("session.close", (id,), identity=lease.identity)
         except OtherCluster as error:
             raise SessionLost(f"session {self.name!r} was lost: {error}", error.code) from error
         except (Unavailable, IndefiniteError) as error:
@@ -1600,14 +1872,12 @@ class Session(_Renewed):
 
     def __exit__(self, kind: Any, *_: Any) -> None:
         try:
-            self.close()
+            if not self._is_parents_block(self._lease):
+                self.close()
         except SynodError:
             # The error of the block says more.
             if kind is None:
                 raise
-
-    def _renew(self, number: int) -> None:
-        self._extend("session.renew", number)
 
 
 class Lock(_Renewed):
@@ -1619,6 +1889,10 @@ class Lock(_Renewed):
     A program that was stopped for too long loses its lock without noticing. So give `fence=lock` to all writes that
     must not happen then: they are refused, with `Fenced`. Other programs can be given `lock.token`. In a long block,
     call `lock.check()` now and then. If the lock was not held to the end, the block ends with `LockLost`.
+
+    Threads may share the object: each `acquire` waits for a grant of its own, and `token`, `check` and `release` refer
+    to the calling thread's. A thread without one may use or release the grant of another. The lock is not reentrant.
+    A forked child may pass its parent's token as a fence, but does not hold, renew or release that grant.
     """
 
     _method = "lock.acquire"
@@ -1637,69 +1911,162 @@ class Lock(_Renewed):
         super().__init__(cluster, ttl)
         self.name, self.owner, self.wait = name, owner, wait
         self._share, self._session = share or {}, session
-        self._token: int | None = None
+        self._default_owner = _own_name()
+        self._cancel = threading.Event()
+        # The unreleased grants. There is no mutex, which a fork could copy while it is held: each change is atomic.
+        self._grants: dict[threading.Thread, _Grant] = {}
+        self._last = _Grant(cluster, ttl)
+        # The calling thread's latest grant, released or not.
+        self._local = threading.local()
+        # The threads in a `with` block. They never use another's grant, even after their own was released.
+        self._blocks: set[threading.Thread] = set()
 
     def __repr__(self) -> str:
-        return f"Lock({self.name!r}, token={self._token})"
+        return f"Lock({self.name!r}, token={self._lease.number})"
+
+    def _candidates(self) -> list[_Grant]:
+        """The grants that the calling thread may mean: its own, or else the unreleased ones, or else the latest."""
+        thread, grants = threading.current_thread(), self._grants.copy()
+        if thread in grants or thread in self._blocks:
+            return [self._local.grant]
+        return list(grants.values()) or [self._last]
+
+    @property
+    def _lease(self) -> _Grant:
+        # If a helper thread may be working for a holder that has lost its grant, its writes must be fenced.
+        return min(self._candidates(), key=lambda grant: grant.loss() is None)
+
+    def _only_grant(self) -> _Grant:
+        grant, *others = self._candidates()
+        if others:
+            raise ValueError(f"several other threads hold {self.name!r} through this object; create one for each holder")
+        return grant
+
+    def _not_acquired(self) -> ValueError:
+        return ValueError(f"lock {self.name!r} is not acquired: use 'with', or acquire()")
 
     @property
     def token(self) -> int:
         """The number of this grant. It only grows from one holder to the next."""
-        if self._token is None:
-            raise ValueError(f"lock {self.name!r} is not acquired: use 'with', or acquire()")
-        return self._token
+        token = self._lease.number
+        if token is None:
+            raise self._not_acquired()
+        return token
 
     @property
     def is_lost(self) -> bool:
         """Whether it is no longer certain that it lasts."""
-        if self._token is not None and self._session is not None and self._session.is_lost:
-            self._why = self._why or "its session has ended"
         return super().is_lost
 
     def check(self) -> None:
         """Raises `LockLost` if the lock is lost."""
-        if self.is_lost:
-            raise LockLost(f"lock {self.name!r} is lost: {self._lost()}; another client may hold it; acquire it again")
+        self._raise_if(self._lease.loss())
+
+    def _raise_if(self, loss: str | None) -> None:
+        if loss:
+            raise LockLost(f"lock {self.name!r} is lost: {loss}; another client may hold it; acquire it again")
+
+    def cancel(self) -> None:
+        """Makes all present and future waits of this object leave the queue and raise `Cancelled`. Held grants stay."""
+        self._cancel.set()
 
     def acquire(self) -> Self:
-        """Takes the lock, and keeps it until `release`. Raises `LockBusy` when the time to wait is over."""
-        if self._token is not None:
-            raise ValueError(f"lock {self.name!r} is already acquired; create another Lock for another holder")
-        self._why, self._until = None, 0.0
-        self._identity = self._cluster._identity
-        # The queue knows a client by the name of its requests.
-        client = self._client = self._cluster._client()
-        ends = None if self.wait is None else time.monotonic() + self.wait
+        """Takes the lock, and keeps it until `release`. Raises `LockBusy` when the time to wait is over.
+
+        If that time ends during an outage, it raises `Unavailable` or `IndefiniteError`.
+        """
+        for thread, grant in self._grants.copy().items():
+            if grant.is_inherited:
+                self._grants.pop(thread, None)
+            elif thread is threading.current_thread():
+                raise ValueError(f"lock {self.name!r} is already acquired; create another Lock for another holder")
+        if self.owner == self._default_owner:
+            self.owner = self._default_owner = _own_name()  # It changes with a fork.
+        grant = _Grant(self._cluster, self.ttl, self._session._lease if self._session else None)
+        grant.client = self._cluster._client()
+        wait = _Wait(self._cluster, self.wait, self._cancel)
+        try:
+            wait.retry(self._request, grant, self._session.id if self._session else None, wait)
+            grant.begin()
+        except BaseException as error:
+            if grant.may_exist:
+                self._withdraw(grant, min(_GRACE, wait.limit - time.monotonic()))
+            if grant.may_exist and isinstance(error, SynodError) and _is_outage(error):
+                text = f"the wait for {self.name!r} ended in an outage; if it was granted, that grant is released or expires"
+                raise IndefiniteError(f"{text}: {error.message.partition('; ')[0]}", error.code, error.request) from error
+            raise
+        self._local.grant = self._last = self._grants[grant.thread] = grant
+        return self
+
+    def _request(self, grant: _Grant, session: int | None, wait: _Wait) -> None:
+        """Polls until the lock is granted and renewed. Each request of a client continues its earlier ones."""
         holder = "another client"
-        while self._token is None:
-            left = 1.0 if ends is None else min(1.0, ends - time.monotonic())
+        while True:
+            wait.check()
+            if self._session and grant.session:
+                self._session._raise_if(grant.session.loss())
+            left = wait.left()
             # The last one waits no longer than it may.
-            place = _PLACE if left == 1.0 else max(0.0, left)
-            args = (self.name, self.owner, _ms(min(self.ttl, _PLACE)), _ms(place))
-            options = {**self._share, "deadline_ms": _ms(left)} if left > 0 else self._share
-            answer = self._cluster._write(
-                self._method, args, session=self._session, client=client, options=options, identity=self._identity
-            )
+            args = (self.name, self.owner, _ms(min(self.ttl, _PLACE)), _ms(_PLACE if left >= 1 else left))
+            options = _with_life(session=session, **self._share)
+            if left:
+                options["deadline_ms"] = 1000
+            existed, grant.may_exist = grant.may_exist, True
+            try:
+                answer = self._send(grant, self._method, args, options, wait)
+            except (DefiniteError, TypeError, ValueError, OverflowError):
+                grant.may_exist = existed
+                raise
             # An answer without a holder is from a moment when there was none, or none was known.
             holder = repr(answer["holder"]) if "holder" in answer else holder
             if answer["granted"]:
-                try:
-                    # That grant was short, and is of an unknown age.
-                    self._renew(int(answer["token"]))
-                    self._token = int(answer["token"])
-                    self._granted(answer)
-                except Fenced:
-                    pass  # It was over before its answer came.
-                except Unavailable as error:
-                    text = f"{self.name!r} was granted but not renewed; the grant lasts until its TTL or session ends"
-                    raise IndefiniteError(text, error.code) from error
-            elif left <= 0:
+                grant.renewal = ("lock.renew", self.name, self.owner, int(answer["token"]), _ms(self.ttl))
+                # That grant was short, and is of an unknown age. It may have ended before its answer came.
+                with suppress(Fenced):
+                    grant.renew(wait)
+                    if grant.remaining():
+                        grant.number, grant.item = int(answer["token"]), answer.get("item", grant.item)
+                        return
+            elif not left:
+                grant.may_exist = False
                 raise LockBusy(self._in_vain.format(name=self.name, holder=holder, wait=self.wait))
-        self._begin(self._token)
-        return self
 
-    def _granted(self, answer: dict[str, Any]) -> None:
-        """Looks at what came with the grant."""
+    def _send(
+        self, grant: _Grant, method: str, args: Sequence[Any], options: dict[str, Any], wait: _Wait | None = None
+    ) -> dict[str, Any]:
+        # In a wait, a healthy node takes up to 1.5 s to respond.
+        timeout = self._cluster.timeout + (1.5 if wait else 0.0)
+        options = {"request": options.get("request") or grant.client.next(), **options}
+        answer: dict[str, Any] = self._cluster._ask(
+            method, args, options, timeout=timeout, identity=grant.identity, wait=wait
+        ).answer
+        return answer
+
+    def _withdraw(self, grant: _Grant, timeout: float, token: int | None = None) -> None:
+        """Leaves the queue, and releases what was granted. After `timeout` it continues in the background.
+
+        What is bound to a session never expires by itself, so it is retried for as long as the session lasts.
+        """
+
+        def run(token: int | None) -> None:
+            while True:
+                try:
+                    # A release without a token could end the grant of another client with the same owner name.
+                    if token is None:
+                        token = self._send(grant, self._method, (self.name, self.owner, 1000, 0), self._share).get("token")
+                    if token is not None:
+                        self._send(grant, "lock.release", (self.name, self.owner, token), {})
+                    return
+                except SynodError as error:
+                    if not _is_outage(error) or not grant.session or grant.session.loss():
+                        return
+                time.sleep(4 * _PAUSE)
+
+        thread = _Background(target=run, args=(token,), daemon=True)
+        # No thread can start at interpreter shutdown, when all leases are about to expire anyway.
+        with suppress(RuntimeError):
+            thread.start()
+            thread.join(timeout)
 
     def release(self) -> None:
         """Lets go of the lock. Raises `LockLost` if it was lost before.
@@ -1709,46 +2076,54 @@ class Lock(_Renewed):
         self._end("lock.release", self.name, self.owner)
 
     def _end(self, method: str, *args: str, **options: Any) -> None:
-        """Ends the grant by this method, whose last argument is the token."""
-        token = self.token
-        self._over.set()
-        try:
-            self.check()
-        finally:
-            self._token = None
-        request = self._client.next()
+        """Ends the grant by this method, whose last argument is the token. With options, it then waits for the others."""
+        grant = self._only_grant()
+        token = grant.number
+        if token is None or self._grants.pop(grant.thread, None) is None:
+            raise self._not_acquired()
+        grant.number = None
+        loss = grant.end("it was released")
+        if loss and grant.session and not grant.session.loss():
+            self._withdraw(grant, 0.0, token)
+        self._raise_if(loss)
+        request = {"request": grant.client.next()}
         answer: dict[str, Any] | None = None
         try:
+            answer = self._send(grant, method, (*args, token), request)
             # It is not released as long as others hold the lock for whom it shall wait.
-            released = False
+            released = not options
             while not released:
-                answer = self._cluster._write(
-                    method, (*args, token), request=request, client=self._client, options=options, identity=self._identity
-                )
-                released = answer["released"]
-            self._cluster._give_back(self._client)
+                wait = _Wait(self._cluster, self.wait, self._cancel)
+                released = wait.retry(self._send, grant, method, (*args, token), {**request, **options}, wait)["released"]
+            self._cluster._give_back(grant.client)
         except (Fenced, OtherCluster) as error:
             raise LockLost(f"lock {self.name!r} was lost: {error}", error.code) from error
         except (Unavailable, IndefiniteError) as error:
             if answer is not None:
                 text = f"left barrier {self.name!r}, but cannot confirm that the other parties have"
-                raise IndefiniteError(text, error.code, request) from error
+                raise IndefiniteError(text, error.code, request["request"]) from error
             text = f"{method} of {self.name!r} is unconfirmed, so the grant may last until its TTL or session ends"
             raise type(error)(f"{text}: {error}", error.code, error.request) from error
 
     def __enter__(self) -> Self:
-        return self.acquire()
+        self.acquire()
+        self._blocks.add(threading.current_thread())
+        return self
 
     def __exit__(self, kind: Any, *_: Any) -> None:
+        self._leave_block(kind, self.release)
+
+    def _leave_block(self, kind: Any, end: Callable[[], None]) -> None:
+        grant = self._only_grant()
         try:
-            self.release()
+            if not self._is_parents_block(grant):
+                end()
         except SynodError:
             # The error of the block says more.
             if kind is None:
                 raise
-
-    def _renew(self, number: int) -> None:
-        self._extend("lock.renew", self.name, self.owner, number, _ms(self.ttl))
+        finally:
+            self._blocks.discard(grant.thread)
 
 
 class Barrier(Lock):
@@ -1798,6 +2173,19 @@ class Queue:
             after = {"after": str(int(page["entries"][-1]["id"]))}
 
 
+class _ItemField:
+    """An attribute of the item that the calling thread has taken."""
+
+    def __set_name__(self, _: type, name: str) -> None:
+        self._name = name
+
+    def __get__(self, item: Item | None, _: type) -> Any:
+        return self if item is None else item._fields()[self._name]
+
+    def __set__(self, item: Item, value: Any) -> None:
+        item._fields()[self._name] = value
+
+
 class Item(Lock):
     """An item of a queue, which is this client's during a `with` block.
 
@@ -1808,13 +2196,14 @@ class Item(Lock):
     _method = "queue.take"
     _in_vain = "queue {name!r} had no item available within {wait} s; retry"
     #: The value, the id, and how often the item was delivered.
-    value: Any = None
-    id = 0
-    deliveries = 0
+    value: Any = _ItemField()
+    id = _ItemField()
+    deliveries = _ItemField()
 
-    def _granted(self, answer: dict[str, Any]) -> None:
-        item = answer["item"]
-        self.value, self.id, self.deliveries = item["value"], int(item["id"]), int(item["deliveries"])
+    def _fields(self) -> dict[str, Any]:
+        """A thread keeps its own item after its block, whatever the other threads have taken since."""
+        grant: _Grant = getattr(self._local, "grant", None) or self._only_grant()
+        return grant.item
 
     def ack(self) -> None:
         """Removes the item: the work is done. Raises `LockLost` if it went to another client before.
@@ -1824,10 +2213,7 @@ class Item(Lock):
         self._end("queue.ack", self.name)
 
     def __exit__(self, kind: Any, *_: Any) -> None:
-        if kind is None:
-            self.ack()
-        else:
-            super().__exit__(kind)
+        self._leave_block(kind, self.ack if kind is None else self.release)
 
 
 class Election:
@@ -1849,20 +2235,22 @@ class Election:
         answer: dict[str, Any] = self._cluster.call("election.leader", self.name)
         return answer.get("leader")
 
-    def observe(self) -> Iterator[str | None]:
-        """The candidate that leads now, and each that leads later; None as long as none does."""
-        identity = self._cluster._identity
-        answer: dict[str, Any] = self._cluster.call("election.leader", self.name)
+    def observe(self, *, cancel: threading.Event | None = None) -> Iterator[str | None]:
+        """The candidate that leads now, and each that leads later; None as long as none does.
+
+        Once `cancel` is set, it raises `Cancelled`.
+        """
+        wait = _Wait(self._cluster, None, cancel)
+        ask = partial(self._cluster._ask, identity=self._cluster._identity, wait=wait)
+        answer: dict[str, Any] = wait.retry(ask, "election.leader", (self.name,)).answer
         while True:
             yield answer.get("leader")
             token = answer.get("token", 0)
             while answer.get("token", 0) == token:
-                timeout = self._cluster.timeout + _POLL
-                args = (self.name, int(token), _ms(_POLL))
-                answer = self._cluster._ask("election.observe", args, timeout=timeout, poll=_POLL, identity=identity).answer
+                answer = wait.retry(ask, "election.observe", (self.name, int(token), _ms(_POLL)), poll=_POLL).answer
                 if answer.get("token", 0) == token:
                     # A partitioned node also reports no change.
-                    answer = self._cluster._ask("election.leader", (self.name,), identity=identity).answer
+                    answer = wait.retry(ask, "election.leader", (self.name,)).answer
 
 
 class Service:
@@ -1873,7 +2261,7 @@ class Service:
     """
 
     def __init__(self, cluster: Cluster, name: str) -> None:
-        self.name, self._cluster, self._prefix = name, cluster, f"service/{name}/"
+        self.name, self._cluster, self._prefix = name, cluster, "/".join(("service", name, ""))
 
     def register(self, id: str, address: Any, **options: Unpack[KeyOptions]) -> None:
         """Lists an instance as long as `session` lives, or for `ttl` seconds. One of the two must be given."""
@@ -1883,9 +2271,13 @@ class Service:
         """The addresses of the instances that are there now, by their ids."""
         return {entry.key[len(self._prefix) :]: entry.value for entry in self._cluster.kv.list(self._prefix)}
 
-    def watch(self, *, idle: float | None = None) -> Iterator[dict[str, Any]]:
-        """What `list` returns, now and after each change. `idle` is as for `Cluster.watch`."""
+    def watch(self, *, idle: float | None = None, cancel: threading.Event | None = None) -> Iterator[dict[str, Any]]:
+        """What `list` returns, now and after each change. `idle` is as for `Cluster.watch`.
+
+        Once `cancel` is set, it raises `Cancelled`.
+        """
         watch = self._cluster.watch(self._prefix, existing=True, idle=idle)
+        watch._cancel = cancel or watch._cancel
         instances: dict[str, Any] = {}
         # All that were there come as one answer.
         for event in [next(watch) for _ in watch._listed]:
@@ -1924,8 +2316,9 @@ class Watch:
     """The changes of keys, one after the other: see `Cluster.watch`.
 
     The cluster keeps changes for a while, so neither the death of a node nor a pause of the reader loses one. If the
-    reader was away for too long, the loop ends with `HistoryLost`. Without a majority, it ends with `Unavailable`, and
-    a new loop over the same watch goes on from there. If only another cluster answers, it ends with `OtherCluster`.
+    reader was away for too long, the loop ends with `HistoryLost`. If `idle` passes during an outage, it ends with
+    `Unavailable`, and a new loop over the same watch goes on from there. If only another cluster answers, it ends with
+    `OtherCluster`. If threads share a watch, each event goes to one of them.
     """
 
     def __init__(
@@ -1939,6 +2332,7 @@ class Watch:
     ) -> None:
         self._cluster, self._prefix, self._options, self._idle = cluster, prefix, options, idle
         self._identity = cluster._identity
+        self._cancel = threading.Event()
         self._events: deque[tuple[int, Event]] = deque()
         self._listed: dict[str, int] = {}
         # What the next events follow, what those that are here follow, and the last one that was taken: its counter, and its
@@ -1964,18 +2358,23 @@ class Watch:
         """
         return "{}@{}.{}".format(self._before, *self._seen) if self._events else self._since
 
+    def cancel(self) -> None:
+        """Makes the present and every future `next` raise `Cancelled`. `position` stays valid."""
+        self._cancel.set()
+
     def _now(self) -> str:
         """The counter of a node that knows of all that was answered before."""
         return str(int(self._read_current("bully.status", ())["applied"]))
 
-    def _read_current(self, method: str, args: Sequence[Any]) -> Any:
+    def _read_current(self, method: str, args: Sequence[Any], wait: _Wait | None = None) -> Any:
         """A local read at a node that has just served a linearizable one, and so has every acknowledged write."""
-        ask, until = self._cluster._ask, time.monotonic() + self._cluster.timeout
+        ask = partial(self._cluster._ask, identity=self._identity, wait=wait)
+        until = time.monotonic() + self._cluster.timeout
         options = {"limit": 1, "keys": True}
         while True:
             # What is watched may be all that this caller may read.
-            node = ask("kv.list", (self._prefix,), options, timeout=until - time.monotonic(), identity=self._identity).node
-            call = ask(method, args, first=node, timeout=until - time.monotonic(), identity=self._identity)
+            node = ask("kv.list", (self._prefix,), options, timeout=until - time.monotonic()).node
+            call = ask(method, args, first=node, timeout=until - time.monotonic())
             if call.node == node:
                 return call.answer
 
@@ -1983,28 +2382,44 @@ class Watch:
         return self
 
     def __next__(self) -> Event:
-        ends = None if self._idle is None else time.monotonic() + self._idle
-        while not self._events:
-            left = _POLL if ends is None else min(_POLL, ends - time.monotonic())
-            if left > 0 and self._fetch(left):
-                continue
-            # A partitioned node also reports no changes.
-            if not self._fetch(0.0, is_linearizable=True) and ends is not None and time.monotonic() >= ends:
-                raise StopIteration
-        place, event = self._events.popleft()
-        self._seen = max(self._seen, (event.counter, place))
-        return event
+        self._cluster._mind_fork()
+        wait, is_idle = _Wait(self._cluster, self._idle, self._cancel), False
+        while not is_idle:
+            wait.check()
+            with self._cluster._guard:
+                if self._events:
+                    place, event = self._events.popleft()
+                    self._seen = max(self._seen, (event.counter, place))
+                    return event
+            is_idle = not wait.retry(self._poll, wait) and not wait.left()
+        raise StopIteration
 
-    def _fetch(self, wait: float, is_linearizable: bool = False) -> bool:
+    def _poll(self, wait: _Wait) -> bool:
+        """Waits for events. Returns False if there certainly were none."""
+        left = min(_POLL, wait.left())
+        # A partitioned node also reports no changes.
+        return (left > 0 and self._fetch(left, wait)) or self._fetch(0.0, wait, is_linearizable=True)
+
+    def _fetch(self, poll: float, wait: _Wait | None = None, is_linearizable: bool = False) -> bool:
         """Queues the new events. Returns False if the node reported none."""
-        args: tuple[Any, ...] = (self._prefix, self._since, _ms(wait))
+        with self._cluster._guard:
+            if self._events:
+                return True
+            since = self._since
+        args: tuple[Any, ...] = (self._prefix, since, _ms(poll))
         if self._options:
             args = (*args, self._options)
-        timeout = self._cluster.timeout + wait
         if is_linearizable:
-            answer = self._read_current("kv.watch", args)
+            answer = self._read_current("kv.watch", args, wait)
         else:
-            answer = self._cluster._ask("kv.watch", args, timeout=timeout, poll=wait, identity=self._identity).answer
+            answer = self._cluster._ask("kv.watch", args, poll=poll, identity=self._identity, wait=wait).answer
+        with self._cluster._guard:
+            # Otherwise another thread has been faster.
+            if self._since == since:
+                self._enqueue(answer)
+        return bool(answer["events"])
+
+    def _enqueue(self, answer: dict[str, Any]) -> None:
         last = place = 0
         for row in answer["events"]:
             event = _event(row)
@@ -2016,7 +2431,6 @@ class Watch:
                 self._listed.pop(event.key, None)
                 self._events.append((place, event))
         self._before, self._since = self._since, answer["position"]
-        return bool(answer["events"])
 
 
 def _own_name() -> str:
@@ -2027,7 +2441,7 @@ def _with_life(
     *, session: Session | int | None = None, ttl: float | None = None, keep_ttl: bool = False, **members: Any
 ) -> dict[str, Any]:
     """The members of a struct, with those that say how long a key lives."""
-    if isinstance(session, Session) and session._identity.replaced:
+    if isinstance(session, Session) and session._lease.identity.replaced:
         session.check()
     if session is not None:
         members.update(session=session.id if isinstance(session, Session) else session)

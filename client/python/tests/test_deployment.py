@@ -213,9 +213,9 @@ class Suspension(unittest.TestCase):
 
     def test_a_shorter_suspension_is_followed_by_a_renewal(self) -> None:
         with self.cluster.lock("job", 600) as lock:
-            expiry = lock._until
+            expiry = lock._lease.until
             self.suspended += 500
-            until("a renewal", lambda: lock._until > expiry + 400)
+            until("a renewal", lambda: lock._lease.until > expiry + 400)
 
 
 if __name__ == "__main__":

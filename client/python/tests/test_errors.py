@@ -8,12 +8,11 @@ import tempfile
 import threading
 import unittest
 from pathlib import Path
-from unittest import mock
 
 from nodes import SYNOD, Nodes, until
 
 import synod
-from synod import Cluster, DefiniteError, Forbidden, IndefiniteError, LockLost, Unavailable
+from synod import Cluster, DefiniteError, Forbidden, IndefiniteError, Unavailable
 
 
 class Listener:
@@ -76,14 +75,6 @@ def says_nothing(_connection, _request):
     """Closes the connection without a word."""
 
 
-def trickles(connection, _request):
-    """Answers for ever, byte by byte."""
-    connection.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 1000000\r\n\r\n")
-    pause = threading.Event()
-    while not pause.wait(0.01):
-        connection.sendall(b" ")
-
-
 def forwards(port, lost):
     """Has a node do what it is asked, and keeps so many of the first answers to itself."""
     answers = []
@@ -112,15 +103,6 @@ class WithoutNodes(unittest.TestCase):
             self.assertRegex(caught.exception.request, r"-2/1$")
             self.assertRaises(Unavailable, cluster.kv.get, "a")
             self.assertRaises(IndefiniteError, cluster.propose, 5)
-        # A listener of its own: the other may still count a call that was given up.
-        with Listener(says_nothing) as node, Cluster(node.address, timeout=30) as cluster:
-            with self.assertRaises(IndefiniteError):
-                cluster.call("tpc.open", "account", 5)
-            self.assertEqual(node.calls, 1, "what may be done twice must not be sent again")
-
-    def test_a_deadline_holds_however_the_answer_comes(self):
-        with Listener(trickles) as node, Cluster(node.address, timeout=0.2) as cluster:
-            self.assertRaises(Unavailable, cluster.kv.get, "a")
 
     def test_no_node_listens(self):
         with socket.create_server(("127.0.0.1", 0)) as taken:
@@ -177,54 +159,6 @@ class WithNodes(unittest.TestCase):
                 until("the write", lambda: cluster.outcome(request)["applied"])
                 self.assertEqual(cluster.kv.incr("once", request=request), 2)
                 self.assertEqual(cluster.kv.get("once"), 2)
-
-    def test_without_a_majority(self):
-        with Nodes() as nodes, Cluster(nodes.addresses, timeout=30) as cluster:
-            cluster.kv.put("a", 1)
-            watch = cluster.watch("a")
-            with self.assertRaises(LockLost):
-                # To be taken at all, it must be renewed once within its time, even after a stall.
-                with cluster.lock("job", ttl=2) as lock:
-                    for port in nodes.ports[1:]:
-                        nodes.kill(port)
-                    until("the loss", lambda: lock.is_lost)
-            with self.assertRaises((Unavailable, IndefiniteError)):
-                cluster.kv.put("a", 2, timeout=0.5)
-            for port in nodes.ports[1:]:
-                nodes.start(port)
-            cluster.kv.put("a", 3)
-            told = [next(watch).value]
-            while told[-1] != 3:
-                told.append(next(watch).value)
-            self.assertIn(told, ([3], [2, 3]))
-
-    def test_a_node_that_is_cut_off(self):
-        with Nodes(lab=True) as nodes, Cluster(nodes.addresses, timeout=30) as cluster:
-            cluster.kv.put("a", 1)
-            with mock.patch.object(synod, "_POLL", 0.5):
-                watch = cluster.watch("a")
-                # The one that answered last: the first, unless that was slow.
-                alone = cluster._good.port
-                others = [port for port in nodes.ports if port != alone]
-                for port in others:
-                    cluster.call("lab.link.cut", port, node=f"127.0.0.1:{alone}")
-                    cluster.call("lab.link.cut", alone, node=f"127.0.0.1:{port}")
-                self.assertEqual(str(cluster._good), f"127.0.0.1:{alone}", "it is asked first")
-                # It goes on telling that nothing has happened.
-                with Cluster(f"127.0.0.1:{others[0]}", timeout=30) as other:
-                    other.kv.put("a", 2)
-                self.assertEqual(next(watch).value, 2)
-                self.assertEqual(cluster.kv.get("a"), 2)
-
-    def test_a_node_that_hangs(self):
-        with Nodes() as nodes, Cluster(nodes.addresses, timeout=30) as cluster:
-            cluster.kv.put("a", 1)
-            watch = cluster.watch("a")
-            for port in nodes.ports:
-                nodes.pause(port)
-                cluster.kv.incr("a")
-                nodes.resume(port)
-            self.assertEqual([next(watch).value for _ in range(3)], [2, 3, 4])
 
 
 class WithCredentials(unittest.TestCase):

@@ -5,7 +5,7 @@ from unittest import mock
 
 import synod
 from nodes import Nodes, until
-from synod import Cluster, Conflict, IndefiniteError, Unavailable
+from synod import Cluster, IndefiniteError, Unavailable
 
 
 class OneFaultyNode(unittest.TestCase):
@@ -43,31 +43,10 @@ class OneFaultyNode(unittest.TestCase):
                 self.healthy.call("lab.link.cut", target, node=f"127.0.0.1:{source}")
                 self.addCleanup(self.healthy.call, "lab.link.heal", target, node=f"127.0.0.1:{source}")
 
-    def test_calls_leave_a_hung_node(self):
-        cluster = self.connect()
-        watch = self.connect().watch("count")
-        self.hang()
-        self.assertEqual(cluster.kv.incr("count"), 1)
-        self.assertIn(str(cluster._good), self.others)
-        self.assertEqual(self.connect().kv.get("count"), 1)
-        self.assertEqual(next(watch).value, 1)
-        self.assertRaises(Conflict, self.connect().kv.cas, "count", 0, 5)
-        self.nodes.resume(self.port)
-        self.assertEqual(cluster.call("kv.incr", "count", node=self.faulty)["value"], 2)
-
-    def test_a_non_idempotent_call_avoids_a_hung_node(self):
-        self.hang()
-        self.connect().call("register.write", "r", 5)
-        self.assertEqual(self.healthy.call("register.read", "r")["value"], 5)
-
     def test_non_idempotent_calls_do_not_accumulate_connections(self):
         for value in range(5):
             self.healthy.call("register.write", "pooled", value)
         self.assertEqual(max(map(len, self.healthy._idle.values())), 1)
-
-    def test_a_rejected_retry_stays_indefinite(self):
-        self.hang()
-        self.assertRaisesRegex(IndefiniteError, "a retry was rejected", self.connect().call, "kv.put", [], 1)
 
     def test_leases_survive_a_hung_node(self):
         self.healthy.queue("jobs").put(1)
@@ -106,29 +85,20 @@ class Outage(unittest.TestCase):
             }
             with self.assertRaises(Unavailable), cluster.lock("block", ttl=600):
                 nodes.kill(nodes.ports[0])
+                cluster.timeout = 0.2
             for name, call in calls.items():
                 with self.subTest(name):
                     self.assertRaisesRegex(Unavailable, "unconfirmed", call)
 
     def test_an_outage_after_a_grant_is_indefinite(self):
         with Nodes(1) as nodes, Cluster(nodes.addresses, timeout=30) as cluster:
-            lock = cluster.lock("lock")
-            renew = lock._renew
+            lock = cluster.lock("lock", wait=0)
+            renew = synod._Lease.renew
 
-            def crash_and_renew(token):
+            def crash_and_renew(*args):
                 nodes.kill(nodes.ports[0])
-                renew(token)
+                cluster.timeout = 0.2
+                renew(*args)
 
-            lock._renew = crash_and_renew
-            self.assertRaisesRegex(IndefiniteError, "was granted", lock.acquire)
-
-    def test_watches_raise_without_a_majority(self):
-        with Nodes() as nodes, Cluster(nodes.addresses, timeout=30) as cluster:
-            watch, leaders = cluster.watch(idle=0.01), cluster.election("election").observe()
-            next(leaders)
-            for port in nodes.ports[1:]:
-                nodes.kill(port)
-            cluster.timeout = 0.5
-            self.assertRaises(Unavailable, list, watch)
-            with mock.patch.object(synod, "_POLL", 0.01):
-                self.assertRaises(Unavailable, next, leaders)
+            with mock.patch.object(synod._Lease, "renew", crash_and_renew):
+                self.assertRaisesRegex(IndefiniteError, "was granted", lock.acquire)

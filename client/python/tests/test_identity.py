@@ -2,6 +2,7 @@
 
 import unittest
 
+import synod
 from nodes import Nodes, until
 from synod import (
     Cluster,
@@ -46,10 +47,10 @@ class Identity(unittest.TestCase):
             watch, leaders = cluster.watch(), cluster.election("job").observe()
             self.assertEqual(next(leaders), lock.owner)
             former = cluster_id(nodes.addresses[0])
-            replace(nodes, nodes.ports)
 
-            with self.assertLogs("synod"), self.assertRaisesRegex(OtherCluster, former):
-                cluster.kv.put("k", 1)
+            with self.assertLogs("synod"):
+                replace(nodes, nodes.ports)
+                self.assertRaisesRegex(OtherCluster, former, cluster.kv.put, "k", 1)
             self.assertIsNone(cluster.kv.get("k"))
             self.assertRaises(Fenced, cluster.kv.put, "k", 1, fence=lock)
             self.assertRaises(SessionLost, cluster.kv.put, "k", 1, session=session)
@@ -64,9 +65,11 @@ class Identity(unittest.TestCase):
     def test_a_change_that_a_renewal_finds_is_raised_by_the_next_call(self):
         with Nodes(1) as nodes, Cluster(nodes.addresses, timeout=30) as cluster:
             lock = cluster.lock("job", ttl=600).acquire()
-            replace(nodes, nodes.ports)
             with self.assertLogs("synod"):
-                self.assertRaises(OtherCluster, lock._renew, lock.token)
+                replace(nodes, nodes.ports)
+                renewal = synod._Background(target=self.assertRaises, args=(OtherCluster, lock._lease.renew))
+                renewal.start()
+                renewal.join()
             self.assertRaises(LockLost, lock.release)
             self.assertRaises(OtherCluster, cluster.kv.put, "k", 1)
             self.assertEqual(cluster.kv.put("k", 1), 1)

@@ -288,8 +288,8 @@ class Services(unittest.TestCase):
 
     def test_a_lock_is_renewed(self):
         with self.cluster.lock("short", ttl=TTL) as lock:
-            first = lock._until
-            until("three renewals", lambda: lock._until > first + TTL)
+            first = lock._lease.until
+            until("three renewals", lambda: lock._lease.until > first + TTL)
             lock.check()
             self.assertFalse(self.cluster.call("lock.acquire", "short", "other", 1000)["granted"])
 
@@ -319,8 +319,8 @@ class Services(unittest.TestCase):
         with self.cluster.session(ttl=TTL, name="me") as session:
             kv.put("alive", 1, session=session)
             self.assertEqual(kv.cas("alive", kv.entry("alive").version, 2, session=session.id), kv.entry("alive").version)
-            first = session._until
-            until("three renewals", lambda: session._until > first + TTL)
+            first = session._lease.until
+            until("three renewals", lambda: session._lease.until > first + TTL)
             session.check()
             self.assertEqual(kv.get("alive"), 2)
             (row,) = [row for row in self.cluster.call("session.list")["entries"] if row["id"] == session.id]

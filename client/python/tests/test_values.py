@@ -2,16 +2,22 @@
 
 import copy
 import json
+import random
 import shutil
+import struct
 import subprocess
 import unittest
 import xmlrpc.client
+from collections import Counter, OrderedDict, defaultdict, namedtuple
 from datetime import datetime, timedelta, timezone
+from decimal import Decimal
+from enum import Enum, IntEnum
 from http.client import HTTPConnection
 from pathlib import Path
+from types import SimpleNamespace
 
 from nodes import SYNOD, Nodes, until
-from synod import Cluster, Conflict, IndefiniteError, ResultEvicted
+from synod import Cluster, Conflict, DefiniteError, IndefiniteError, ResultEvicted
 from test_errors import Listener
 
 UTC = timezone(timedelta())
@@ -48,6 +54,43 @@ AWKWARD = [
 ]
 
 
+Color = Enum("Color", {"RED": "red"}, type=str)
+UNSTORABLE = [None, 2**63, float("nan"), float("inf"), "\0", "\udc80", {1: 2}, {"\uffff": 1}, {1}, 1j, Decimal(1), object()]
+UNSTORABLE += [type("Tags", (set,), {})("ab"), Enum("Plain", "A").A, KeyError("a"), nested, nested(66, 1)]
+
+
+def disguise(rng, value):
+    """The value, or an equal one of a subclass that prints differently."""
+    if isinstance(value, bool) or rng.random() < 0.5:
+        return value
+    kind = type("Subclass", (type(value),), dict.fromkeys(("__str__", "__repr__", "__format__"), lambda *_: "?"))
+    return kind.fromisoformat(value.isoformat()) if isinstance(value, datetime) else kind(value)
+
+
+def random_text(rng):
+    return "".join(rng.choices(" \t\r\n<&]>'a0é\x85\u2028😀", k=rng.randrange(6)))
+
+
+def random_value(rng, depth):
+    """A value to store, and what must be read back: None if it must be refused."""
+    if rng.random() < 0.05:
+        return rng.choice(UNSTORABLE), None
+    if depth and rng.random() < 0.6:
+        names = sorted({rng.choice([random_text(rng), "token", "faultCode"]) for _ in range(rng.randrange(4))})
+        pairs = [random_value(rng, depth - 1) for _ in names]
+        sent, read = [pair[0] for pair in pairs], [pair[1] for pair in pairs]
+        is_refused = None in read
+        if rng.random() < 0.5:
+            sent, read = {disguise(rng, name): each for name, each in zip(names, sent)}, dict(zip(names, read))
+        return disguise(rng, sent), None if is_refused else read
+    finite = struct.unpack("d", struct.pack("Q", rng.randrange(0x7FF << 52)))[0]
+    whole = rng.randrange(-(2**63), 2**63) >> rng.randrange(64)
+    zone = rng.choice([None, timezone(timedelta(minutes=rng.randrange(-720, 720)))])
+    moment = datetime(1, 1, 2, tzinfo=zone) + timedelta(microseconds=rng.randrange(2**58))
+    value = rng.choice([finite, -finite, whole, float(whole), str(whole), whole > 0, moment, random_text(rng), rng.randbytes(70)])
+    return disguise(rng, value), value
+
+
 class Values(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
@@ -80,6 +123,27 @@ class Values(unittest.TestCase):
             for read in [*reads, copy.deepcopy(reads[0])]:
                 kv.txn([], [{"put": "copy", "value": read}])
                 self.assert_stored("copy", value)
+
+    def test_a_value_round_trips_or_is_refused(self):
+        cases = [(f"seed {seed}", *random_value(random.Random(seed), 3)) for seed in range(300)]
+        for key, sent, read in cases + [(f"unstorable {at}", value, None) for at, value in enumerate(UNSTORABLE)]:
+            with self.subTest(key):
+                if read is None:
+                    self.assertRaises((TypeError, ValueError, OverflowError, DefiniteError), self.cluster.kv.put, key, sent)
+                else:
+                    self.cluster.kv.put(key, sent)
+                self.assertEqual(repr(self.cluster.kv.get(key)), repr(read))
+
+    def test_common_types_are_read_as_plain_ones(self):
+        for sent, read in [
+            ([OrderedDict(a=1), defaultdict(int, a=1), Counter("a")], [{"a": 1}] * 3),
+            ({Color.RED: Color.RED}, {"red": "red"}),
+            (namedtuple("Pair", "a b")(IntEnum("Level", "LOW").LOW, (2,)), [1, [2]]),
+            ([bytearray(b"a"), xmlrpc.client.Binary(b"a")], [b"a"] * 2),
+            (SimpleNamespace(**{"\r": 1}), {"\r": 1}),
+        ]:
+            self.cluster.kv.put(Color.RED, sent)
+            self.assertEqual(repr(self.cluster.kv.get("red")), repr(read))
 
     def test_dates_keep_zone_and_fraction(self):
         for text, expected in {**DATES, **TRUNCATED_DATES}.items():
@@ -130,7 +194,7 @@ class RestoredCluster(unittest.TestCase):
             result = kv.txn([{"key": "key", "version": version}], [{"get": "key"}]).results[0]
             first = next(watch)
             self.assert_large(version, kv.entry("key").version, result["version"], result["counter"], first.counter)
-            for since in (watch.position, first.counter, float(first.counter)):
+            for since in (watch.position, first.counter, float(first.counter), f"{first.counter}.0", f"{first.counter:.15e}"):
                 self.assertEqual(next(cluster.watch("key", since=since)).version, version)
             self.assertEqual(kv.get("key", at=first.counter), 1)
             self.assertEqual([event.value for event in kv.history("key")], [2, 1])

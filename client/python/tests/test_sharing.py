@@ -1,0 +1,222 @@
+"""Threads and forked processes that share a lock, an item, a session or a watch, and the waits of Python's recipes."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import threading
+import traceback
+import unittest
+import warnings
+from collections.abc import Callable
+from concurrent.futures import Future, ThreadPoolExecutor
+from typing import Any
+from unittest import mock
+
+import synod
+from nodes import Nodes, until
+from synod import Cancelled, Cluster, Fenced, LockBusy, LockLost, SessionLost
+
+
+def spawn(work: Callable[..., Any], *args: Any) -> Future[Any]:
+    """Runs in a daemon thread, so that an endless wait fails its test without blocking the exit."""
+    future: Future[Any] = Future()
+
+    def run() -> None:
+        try:
+            future.set_result(work(*args))
+        except (synod.SynodError, ValueError, AssertionError) as error:
+            future.set_exception(error)
+
+    threading.Thread(target=run, daemon=True).start()
+    return future
+
+
+class OneNode(unittest.TestCase):
+    def setUp(self) -> None:
+        self.nodes = Nodes(1)
+        self.addCleanup(self.nodes.__exit__)
+        self.cluster = Cluster(self.nodes.addresses, timeout=30)
+        self.addCleanup(self.cluster.close)
+        self.cluster.kv.put("ready", True)
+
+    def await_waiters(self, count: int) -> None:
+        until(f"{count} waiters", lambda: sum(len(row["queue"]) for row in self.cluster.call("lock.list")) == count)
+
+
+class Threads(OneNode):
+    def test_each_waiter_gets_its_own_grant(self) -> None:
+        def work(lock: synod.Lock, together: threading.Barrier) -> int:
+            with lock:
+                together.wait(60)
+                self.assertLessEqual(len(self.cluster.call("lock.list")), together.parties)
+                self.cluster.kv.put("fenced", 1, fence=lock)
+                return lock.token
+
+        for lock, holders in [
+            (self.cluster.lock("job", 600, owner="me"), 1),
+            (self.cluster.election("job", 600).campaign("me"), 1),
+            (self.cluster.lock("job", 600, holders=2), 2),
+            (self.cluster.barrier("job", 2, 600), 2),
+            (self.cluster.lock("job", 600, shared=True), 4),
+        ]:
+            together = threading.Barrier(holders)
+            with self.cluster.lock("job", 600, owner="me"):
+                workers = [spawn(work, lock, together) for _ in range(4)]
+                self.await_waiters(4)
+            self.assertEqual(len({worker.result(60) for worker in workers}), 4)
+            self.assertEqual(self.cluster.call("lock.list"), [])
+
+    def test_each_thread_has_its_own_item(self) -> None:
+        queue = self.cluster.queue("jobs")
+        item, ids = queue.take(600), [queue.put(value) for value in "ab"]
+        with ThreadPoolExecutor(1) as other:
+            with item:
+                other.submit(item.acquire).result()
+                self.assertRaisesRegex(ValueError, "several other threads", spawn(item.ack).result, 60)
+            self.assertEqual((item.value, other.submit(lambda: item.value).result()), ("a", "b"))
+            self.assertEqual([row["id"] for row in queue.list()], ids[1:])
+            other.submit(item.ack).result()
+
+    def test_another_thread_may_use_and_release_the_grant(self) -> None:
+        lock = self.cluster.lock("job", 600)
+        self.assertIs(lock.acquire(), lock)
+        self.assertRaisesRegex(ValueError, "already acquired", lock.acquire)
+        spawn(lambda: self.cluster.kv.put("key", 1, fence=lock)).result(60)
+        self.assertFalse(lock.wait_until_lost(0.01))
+        lost = spawn(lock.wait_until_lost)
+        spawn(lock.release).result(60)
+        self.assertTrue(lost.result(60))
+        self.assertRaisesRegex(ValueError, "not acquired", lock.release)
+        spawn(lock.__enter__).result(60)
+        lock.__exit__(None)
+        self.assertEqual(self.cluster.call("lock.list"), [])
+
+    def test_a_former_holder_never_uses_the_next_grant(self) -> None:
+        lock = self.cluster.lock("job", 600)
+        with self.assertRaises(LockLost), lock:
+            self.cluster.call("lock.release", "job", lock.owner, lock.token)
+            spawn(lock.acquire).result(60)
+            self.assertRaises(Fenced, self.cluster.kv.put, "key", 1, fence=lock)
+        lock.release()
+        with self.assertRaisesRegex(ValueError, "not acquired"), lock:
+            lock.release()
+            spawn(lock.acquire).result(60)
+        lock.release()
+
+    def test_one_thread_opens_a_session(self) -> None:
+        session = self.cluster.session(600)
+        self.nodes.pause(self.nodes.ports[0])
+        openers = [spawn(session.open) for _ in range(2)]
+        until("a refusal", lambda: any(opener.done() for opener in openers))
+        self.nodes.resume(self.nodes.ports[0])
+        self.assertEqual({type(opener.exception(60)) for opener in openers}, {type(None), ValueError})
+        session.close()
+
+    def test_each_event_goes_to_one_thread(self) -> None:
+        watch = self.cluster.watch("count")
+        readers = [spawn(lambda: [next(watch).value for _ in range(2)]) for _ in range(3)]
+        self.cluster.kv.txn([], [{"put": f"count/{value}", "value": value} for value in range(6)])
+        self.assertEqual(sorted(value for reader in readers for value in reader.result(60)), list(range(6)))
+        self.cluster.kv.put("count", "last")
+        self.assertEqual(next(watch).value, "last")
+
+    def test_a_forked_child_leaves_the_parents_leases_alone(self) -> None:
+        self.cluster.queue("jobs").put(1)
+        leases = [self.cluster.lock("job", 600, wait=0), self.cluster.lock("read", 600, shared=True)]
+        leases += [self.cluster.queue("jobs").take(600), self.cluster.session(600)]
+        # Each of the parent's blocks would raise at its end if the child had ended that lease.
+        with contextlib.ExitStack() as blocks, warnings.catch_warnings():
+            lock, reader, item, session = map(blocks.enter_context, leases)
+            warnings.simplefilter("ignore", DeprecationWarning)  # Forking with threads.
+            child = os.fork()
+            if child == 0:
+                try:
+                    self.assertTrue(all(lease.is_lost for lease in leases))
+                    self.cluster.kv.put("key", 1, fence=lock, session=session)
+                    self.assertRaises(LockBusy, lock.acquire)
+                    self.assertRaisesRegex(LockLost, "forked", item.ack)
+                    with reader:
+                        reader.check()
+                    blocks.close()
+                    os._exit(0)
+                finally:
+                    traceback.print_exc()
+                    os._exit(1)
+            self.assertEqual(os.waitpid(child, 0)[1], 0)
+
+
+class Waits(OneNode):
+    def test_every_recipe_waits_through_an_outage(self) -> None:
+        port, admin = self.nodes.ports[0], self.cluster
+        with Cluster(self.nodes.addresses, timeout=30) as cluster:
+            leaders, instances = cluster.election("chief").observe(), cluster.service("web").watch()
+            self.assertEqual((next(leaders), next(instances)), (None, {}))
+            leaving, item = spawn(cluster.barrier("phase", 2, 600).acquire), cluster.queue("jobs").take(600)
+            staying = admin.barrier("phase", 2, 600).acquire()
+            leaving.result(60)
+            failed, is_outage, brief = set(), synod._is_outage, cluster.watch("none", idle=0.1)
+
+            def record(error: synod.SynodError) -> bool:
+                failed.add(threading.current_thread())
+                return is_outage(error)
+
+            # The barrier is left before the outage, and creates its wait once that is confirmed.
+            cluster.timeout = 5
+            with mock.patch.object(synod, "_Wait", wraps=synod._Wait) as wait:
+                waits = [spawn(leaving.result().release)]
+                until("the barrier's wait", lambda: wait.called)
+            with mock.patch.object(synod, "_is_outage", record), mock.patch.object(synod, "_POLL", 0.1):
+                self.nodes.kill(port)
+                waits += [spawn(next, leaders), spawn(next, instances), spawn(lambda: item.acquire().value)]
+                self.assertRaises(synod.Unavailable, next, brief)
+                until("a failed call of each wait", lambda: len(failed) > len(waits))
+            cluster.timeout = 30
+            self.nodes.start(port)
+            staying.release()
+            admin.service("web").register("1", "here", ttl=600)
+            admin.queue("jobs").put(5)
+            with admin.election("chief", 600).campaign("ann"):
+                self.assertEqual([wait.result(60) for wait in waits], [None, "ann", {"1": "here"}, 5])
+            item.ack()
+
+    def test_every_recipe_can_be_cancelled(self) -> None:
+        cluster, cancel = self.cluster, threading.Event()
+        with cluster.session(600) as session, cluster.lock("job", 600), mock.patch.object(synod, "_PLACE", 600):
+            locks = [cluster.lock("job", session=session), cluster.barrier("phase", 2), cluster.queue("jobs").take()]
+            streams = [cluster.election("job").observe(cancel=cancel), cluster.service("web").watch(cancel=cancel)]
+            watch = cluster.watch("none")
+            waits = [spawn(lock.acquire) for lock in locks] + [spawn(list, stream) for stream in (*streams, watch)]
+            self.await_waiters(3)
+            cancel.set()
+            for each in (*locks, watch):
+                each.cancel()
+            for wait in waits:
+                self.assertRaises(Cancelled, wait.result, 60)
+            self.await_waiters(0)
+            self.assertRaises(Cancelled, locks[0].acquire)
+
+    def test_a_session_keeps_nothing_that_was_abandoned(self) -> None:
+        with self.cluster.session(600) as session:
+            lock = self.cluster.lock("job", 600, session=session)
+            with mock.patch.object(synod._Lease, "renew", side_effect=KeyboardInterrupt):
+                self.assertRaises(KeyboardInterrupt, lock.acquire)
+            until("the release after an interrupt", lambda: not self.cluster.call("lock.list"))
+            with self.assertRaises(LockLost), lock:
+                lock._lease.until = synod._lease_time()
+            until("the release of a lost lock", lambda: not self.cluster.call("lock.list"))
+            with self.cluster.lock("job", 600):
+                wait = spawn(lock.acquire)
+                self.await_waiters(1)
+                self.nodes.kill(self.nodes.ports[0])
+                lock.cancel()
+                self.assertRaises(Cancelled, wait.result, 60)
+                self.nodes.start(self.nodes.ports[0])
+                self.await_waiters(0)
+
+    def test_a_wait_ends_with_its_session(self) -> None:
+        with self.cluster.lock("job", 600):
+            with self.cluster.session(600) as session:
+                wait = spawn(self.cluster.lock("job", session=session).acquire)
+                self.await_waiters(1)
+            self.assertRaises(SessionLost, wait.result, 60)
