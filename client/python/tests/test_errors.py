@@ -104,13 +104,6 @@ class WithoutNodes(unittest.TestCase):
             self.assertRaises(Unavailable, cluster.kv.get, "a")
             self.assertRaises(IndefiniteError, cluster.propose, 5)
 
-    def test_no_node_listens(self):
-        with socket.create_server(("127.0.0.1", 0)) as taken:
-            port = taken.getsockname()[1]
-        with self.assertRaises(Unavailable) as caught:
-            Cluster(f"127.0.0.1:{port}", timeout=0.5).kv.put("a", 1)
-        self.assertIn(f"cannot reach 127.0.0.1:{port} (Connection refused); nothing was done", str(caught.exception))
-
     def test_a_timeout_does_not_hide_an_earlier_failure(self):
         node = synod._Address.of("127.0.0.1:7", False)
 

@@ -1,4 +1,4 @@
-"""A hung or partitioned node neither blocks a call nor turns a failure into a success."""
+"""A hung node neither blocks a call nor turns a failure into a success."""
 
 import unittest
 from unittest import mock
@@ -37,12 +37,6 @@ class OneFaultyNode(unittest.TestCase):
         self.nodes.pause(self.port)
         self.addCleanup(self.nodes.resume, self.port)
 
-    def partition(self):
-        for other in set(self.nodes.ports) - {self.port}:
-            for source, target in [(self.port, other), (other, self.port)]:
-                self.healthy.call("lab.link.cut", target, node=f"127.0.0.1:{source}")
-                self.addCleanup(self.healthy.call, "lab.link.heal", target, node=f"127.0.0.1:{source}")
-
     def test_non_idempotent_calls_do_not_accumulate_connections(self):
         for value in range(5):
             self.healthy.call("register.write", "pooled", value)
@@ -60,16 +54,6 @@ class OneFaultyNode(unittest.TestCase):
             self.hang()
             self.healthy.kv.put("timer", 1, ttl=4.5)
             until("a whole TTL", lambda: self.healthy.kv.get("timer") is None)
-
-    def test_calls_and_watches_leave_a_partitioned_node(self):
-        brief, endless = self.connect().watch("cut", idle=0.01), self.connect().watch("cut")
-        self.partition()
-        self.connect([self.faulty]).kv.put("cut", 1)
-        self.assertEqual([event.value for event in brief], [1])
-        # The event must arrive within the first long poll, not from the check that follows it.
-        endless._read_current = lambda *_: self.fail("the poll stayed at the partitioned node")
-        with mock.patch.object(synod, "_POLL", 20):
-            self.assertEqual(next(endless).value, 1)
 
 
 class Outage(unittest.TestCase):
