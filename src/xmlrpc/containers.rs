@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::collections::{HashSet, btree_map};
 use std::slice;
+use std::str::FromStr;
 
 use serde::de::value::StrDeserializer;
 use serde::de::{Deserialize, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
@@ -11,6 +12,7 @@ use serde::forward_to_deserialize_any;
 use super::de::Opened;
 use super::error::DecodeError;
 use super::pull::{Pull, Tag, Type};
+use super::scalar::quote_prefix;
 use super::value::Value;
 
 /// The elements of an array.
@@ -135,6 +137,14 @@ impl<'a, 'de> Members<'a, 'de> {
         error.within(format_args!("member {}", name.unwrap_or_default()))
     }
 
+    /// Consumes the end tags after the member that holds an enum's variant. No member may be left.
+    pub(super) fn end_variant(&mut self) -> Result<(), DecodeError> {
+        if self.next_name()?.is_some() {
+            return Err(DecodeError::params("expected a struct with one member, which names the variant"));
+        }
+        self.end()
+    }
+
     /// Skips the members that are left, and consumes the end tags.
     pub(super) fn end(&mut self) -> Result<(), DecodeError> {
         while self.next_name()?.is_some() {
@@ -253,6 +263,21 @@ impl Key<'_, '_> {
             Key::Borrowed(name) | Key::Copied(name) => name,
         }
     }
+
+    /// Accepts only the canonical digits, so that two names never become one key.
+    fn integer<T: FromStr + ToString>(self) -> Result<T, DecodeError> {
+        let number = self.text().parse().ok().filter(|number: &T| number.to_string() == self.text());
+        number.ok_or_else(|| DecodeError::mismatch("an integer as a member's name", quote_prefix(self.text())))
+    }
+}
+
+/// Generates the `Deserializer` methods that read a name as an integer.
+macro_rules! integers {
+    ($($visit:ident: $($method:ident)+;)+) => {
+        $($(fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
+            visitor.$visit(self.integer()?)
+        })+)+
+    };
 }
 
 impl<'de> Deserializer<'de> for Key<'_, 'de> {
@@ -287,8 +312,14 @@ impl<'de> Deserializer<'de> for Key<'_, 'de> {
         visitor.visit_enum(StrDeserializer::new(self.text()))
     }
 
+    integers! {
+        visit_i64: deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64;
+        visit_u64: deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64;
+        visit_i128: deserialize_i128;
+        visit_u128: deserialize_u128;
+    }
+
     forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf option unit unit_struct
-        seq tuple tuple_struct map struct ignored_any
+        bool f32 f64 char str string bytes byte_buf option unit unit_struct seq tuple tuple_struct map struct ignored_any
     }
 }

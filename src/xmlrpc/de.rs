@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::mem;
 
-use serde::de::value::CowStrDeserializer;
+use serde::de::value::{CowStrDeserializer, MapAccessDeserializer};
 use serde::de::{Deserializer, IntoDeserializer, Visitor};
 
 use super::containers::{Elements, Members};
@@ -16,7 +16,7 @@ use super::escape::is_whitespace;
 use super::pull::{Pull, TYPES, Tag, Type};
 use super::scalar::{parse_base64, parse_boolean, parse_double, parse_int};
 use super::value::Value;
-use super::wide::exact_i64;
+use super::wide::{exact_i64, without_point};
 
 /// A value whose type is known. Every method that deserializes it consumes it, including its end tag.
 pub(super) enum Opened<'a, 'de> {
@@ -77,7 +77,7 @@ impl<'a, 'de> Opened<'a, 'de> {
     /// way to send numbers beyond 32 bits. Responses also use these forms.
     fn long(self) -> Result<i64, DecodeError> {
         match self.kind() {
-            Type::String => parse_int(&self.string()?),
+            Type::String => parse_int(without_point(&self.string()?)),
             Type::Double => exact_i64(self.double()?),
             _ => self.int(),
         }
@@ -235,7 +235,13 @@ impl<'de> Deserializer<'de> for Opened<'_, 'de> {
         _variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, DecodeError> {
-        visitor.visit_enum(CowStrDeserializer::new(self.string()?))
+        if self.kind() != Type::Struct {
+            return visitor.visit_enum(CowStrDeserializer::new(self.string()?));
+        }
+        let mut members = Members::of(self)?;
+        let value = visitor.visit_enum(MapAccessDeserializer::new(&mut members))?;
+        members.end_variant()?;
+        Ok(value)
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {

@@ -6,7 +6,7 @@ use super::Limits;
 use super::decode::value_from_fragment;
 use super::error::{EncodeError, Fault};
 use super::escape::{push_int, push_text};
-use super::ser::{CallParams, Encoder, Inner};
+use super::ser::{CallParams, Encoder, Inner, Nil};
 use super::text::is_method_name;
 use super::value::Value;
 
@@ -21,7 +21,7 @@ pub fn to_call<P: Serialize + ?Sized>(method: &str, params: &P, out: &mut Vec<u8
     if !is_method_name(method) {
         return Err(EncodeError::Method(method.to_owned()));
     }
-    write_or_roll_back(out, false, |encoder| {
+    write_or_roll_back(out, Nil::OnlyMembers, |encoder| {
         encoder.out.extend_from_slice(DECLARATION);
         encoder.out.extend_from_slice(b"<methodCall><methodName>");
         encoder.out.extend_from_slice(method.as_bytes());
@@ -38,7 +38,7 @@ pub fn to_call<P: Serialize + ?Sized>(method: &str, params: &P, out: &mut Vec<u8
 ///
 /// An [`EncodeError`] if the value cannot be written, nil included; then `out` is unchanged.
 pub fn to_response<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), EncodeError> {
-    response(value, false, out)
+    response(value, Nil::OnlyMembers, out)
 }
 
 /// Like [`to_response`], for methods whose help documents a nil result.
@@ -49,10 +49,10 @@ pub fn to_response<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Resul
 ///
 /// Those of [`to_response`], except for nil.
 pub fn to_response_with_nil<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), EncodeError> {
-    response(value, true, out)
+    response(value, Nil::Allowed, out)
 }
 
-fn response<T: Serialize + ?Sized>(value: &T, nil: bool, out: &mut Vec<u8>) -> Result<(), EncodeError> {
+fn response<T: Serialize + ?Sized>(value: &T, nil: Nil, out: &mut Vec<u8>) -> Result<(), EncodeError> {
     write_or_roll_back(out, nil, |encoder| {
         encoder.out.extend_from_slice(DECLARATION);
         encoder.out.extend_from_slice(b"<methodResponse><params><param><value>");
@@ -138,7 +138,7 @@ pub fn to_fault(fault: &Fault, out: &mut Vec<u8>) {
 pub fn to_fragment(value: &Value) -> Result<String, EncodeError> {
     // Capacity for the tags, and for a string that needs no escapes: most values then take one allocation.
     let text = if let Value::String(text) = value { text.len() } else { 0 };
-    fragment(value, 32 + text)
+    fragment(value, 32 + text, Nil::Allowed)
 }
 
 /// The value that a reader would get if `value` were sent. Nil is allowed.
@@ -147,17 +147,28 @@ pub fn to_fragment(value: &Value) -> Result<String, EncodeError> {
 ///
 /// An [`EncodeError`] if the value cannot be sent.
 pub fn to_value<T: Serialize + ?Sized>(value: &T) -> Result<Value, EncodeError> {
-    // Convert by encoding and then decoding. This is slower than a dedicated serializer, but guarantees the same rules
-    // as on the wire.
-    let text = fragment(value, 0)?;
-    let limits = Limits { body_bytes: usize::MAX, values: usize::MAX, ..Limits::default() };
-    // Text written here can be read back, unless it contains an invalid `Fragment` or a map with the same key twice.
-    value_from_fragment(&text, &limits).map_err(|error| EncodeError::Fragment(error.message().to_owned()))
+    read_back(&fragment(value, 0, Nil::Allowed)?)
 }
 
-fn fragment<T: Serialize + ?Sized>(value: &T, capacity: usize) -> Result<String, EncodeError> {
+/// Like [`to_value`], but accepts `None` only as a struct's field, where a reader restores it.
+///
+/// # Errors
+///
+/// Those of [`to_value`], and [`EncodeError::Nil`] for `()` and any other `None`.
+pub fn to_exact_value<T: Serialize + ?Sized>(value: &T) -> Result<Value, EncodeError> {
+    read_back(&fragment(value, 0, Nil::OnlyFields)?)
+}
+
+/// Encoding and then decoding is slower than a dedicated serializer, but guarantees the same rules as on the wire.
+fn read_back(text: &str) -> Result<Value, EncodeError> {
+    let limits = Limits { body_bytes: usize::MAX, values: usize::MAX, ..Limits::default() };
+    // Text written here can be read back, unless it contains an invalid `Fragment` or a map with the same key twice.
+    value_from_fragment(text, &limits).map_err(|error| EncodeError::Fragment(error.message().to_owned()))
+}
+
+fn fragment<T: Serialize + ?Sized>(value: &T, capacity: usize, nil: Nil) -> Result<String, EncodeError> {
     let mut out = Vec::with_capacity(capacity);
-    value.serialize(Inner::new(&mut Encoder::new(&mut out, true)))?;
+    value.serialize(Inner::new(&mut Encoder::new(&mut out, nil)))?;
     // The encoder only writes UTF-8. If a bug broke that, return an error instead of panicking.
     String::from_utf8(out).map_err(|error| EncodeError::Fragment(error.to_string()))
 }
@@ -165,7 +176,7 @@ fn fragment<T: Serialize + ?Sized>(value: &T, capacity: usize) -> Result<String,
 /// Runs `write`, and removes its output if it fails.
 fn write_or_roll_back(
     out: &mut Vec<u8>,
-    nil: bool,
+    nil: Nil,
     write: impl FnOnce(&mut Encoder<'_>) -> Result<(), EncodeError>,
 ) -> Result<(), EncodeError> {
     // Enough for most messages, which avoids repeated growth.

@@ -165,10 +165,10 @@ pub enum EncodeError {
     /// Arrays and structs nested more deeply than a reader accepts by default ([`Limits::depth`](super::Limits)).
     #[error("nesting depth exceeds the limit of {0}")]
     Depth(usize),
-    /// A map key that is not a string.
-    #[error("a struct's member names must be strings")]
+    /// A map key that is neither a string nor an integer.
+    #[error("a map's keys must be strings or integers")]
     Key,
-    /// An enum variant with data.
+    /// Never returned, because enum variants with data are supported.
     #[error("the variant {0} carries data, which XML-RPC cannot represent")]
     Variant(&'static str),
     /// A method name that is empty or has other characters than `A-Za-z0-9_.:/`.

@@ -147,7 +147,9 @@ pub(super) fn push_f64(out: &mut Vec<u8>, number: f64) {
 
 /// Like [`push_f64`], but not through `f64`, which would turn 0.1 into 0.10000000149011612.
 pub(super) fn push_f32(out: &mut Vec<u8>, number: f32) {
-    push_double(out, number);
+    // Readers parse a double and narrow it. Rounding twice can turn the shortest digits into a neighbouring `f32`.
+    let is_restored = number.to_string().parse().is_ok_and(|double: f64| double as f32 == number);
+    if is_restored { push_double(out, number) } else { push_double(out, f64::from(number)) }
 }
 
 fn push_double(out: &mut Vec<u8>, number: impl Display) {

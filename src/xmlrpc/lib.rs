@@ -12,7 +12,8 @@
 //! | [`Bytes`] (serde bytes) | `<base64>` |
 //! | [`DateTime`] | `<dateTime.iso8601>` |
 //! | sequences, tuples | `<array>` |
-//! | structs, maps with string keys | `<struct>`; a member that is `None` is left out |
+//! | structs, maps with string or integer keys | `<struct>`; a member that is `None` is left out |
+//! | enum variants with data | `<struct>` with one member, which has the variant's name |
 //! | `()`, `None` elsewhere | `<nil/>`, where nil is allowed |
 //!
 //! # Written and accepted forms
@@ -96,6 +97,8 @@ mod tests;
 
 pub use datetime::DateTime;
 pub use decode::{Call, from_fragment, from_response};
+#[doc(hidden)]
+pub use encode::to_exact_value;
 pub use encode::{ArrayResponse, to_call, to_fault, to_fragment, to_response, to_response_with_nil, to_value};
 pub use error::{DecodeError, DecodeErrorKind, EncodeError, Fault};
 #[doc(hidden)]
@@ -106,6 +109,8 @@ pub use shape::{Probe, Shape};
 pub use text::text;
 pub use value::{Bytes, Fragment, Value};
 pub use wide::{I8, WithI8, any_u64};
+#[doc(hidden)]
+pub use wide::{string_or_u64, without_point};
 
 /// The deepest nesting of a stored value: the default of [`Limits::depth`], and the limit for the writer.
 const DEPTH: usize = 64;

@@ -65,7 +65,7 @@ pub(super) fn parse_base64(text: &str) -> Result<Vec<u8>, DecodeError> {
 }
 
 /// The beginning of a string in quotes, for messages.
-fn quote_prefix(text: &str) -> String {
+pub(super) fn quote_prefix(text: &str) -> String {
     const LENGTH: usize = 40;
     let mut clipped: String = text.chars().take(LENGTH).collect();
     if clipped.len() < text.len() {

@@ -17,10 +17,21 @@ use super::wide::{I8, push_without_i8, rewrite};
 
 type Written = Result<(), EncodeError>;
 
+/// Where `None` and `()` are accepted.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Nil {
+    /// Everywhere: a member that is `None` is left out, and the rest become `<nil/>`.
+    Allowed,
+    /// Only `None` as a member, which is left out.
+    OnlyMembers,
+    /// Only `None` directly in a struct's field. A reader could not restore a map's entry or a `Some(None)`.
+    OnlyFields,
+}
+
 /// The output buffer and the encoding options.
 pub(super) struct Encoder<'o> {
     pub(super) out: &'o mut Vec<u8>,
-    nil: bool,
+    nil: Nil,
     /// The number of open arrays and structs.
     depth: usize,
     /// Set when a member's value turns out to be `None`. The code that wrote the member's name then removes the member
@@ -31,13 +42,13 @@ pub(super) struct Encoder<'o> {
 }
 
 impl<'o> Encoder<'o> {
-    pub(super) fn new(out: &'o mut Vec<u8>, nil: bool) -> Self {
+    pub(super) fn new(out: &'o mut Vec<u8>, nil: Nil) -> Self {
         Self { out, nil, depth: 0, absent: false, i8: I8::Everywhere }
     }
 
     /// Creates an encoder for the elements of an array. The caller writes the array's own tags.
     pub(super) fn in_array(out: &'o mut Vec<u8>) -> Self {
-        Self { out, nil: false, depth: 1, absent: false, i8: I8::Everywhere }
+        Self { out, nil: Nil::OnlyMembers, depth: 1, absent: false, i8: I8::Everywhere }
     }
 
     #[inline]
@@ -49,7 +60,7 @@ impl<'o> Encoder<'o> {
     }
 
     fn nil(&mut self) -> Written {
-        if !self.nil {
+        if self.nil != Nil::Allowed {
             return Err(EncodeError::Nil);
         }
         self.tagged("<nil/>", |_| {}, "")
@@ -81,10 +92,10 @@ impl<'o> Encoder<'o> {
         Ok(())
     }
 
-    /// Writes the value of a member whose name begins at `start`; removes the whole member if the value is `None`.
-    fn member_value<T: Serialize + ?Sized>(&mut self, start: usize, value: &T) -> Written {
+    /// Writes the value of a member whose name begins at `start`; removes an optional member if the value is `None`.
+    fn member_value<T: Serialize + ?Sized>(&mut self, start: usize, value: &T, is_optional: bool) -> Written {
         self.begin_value()?;
-        value.serialize(Inner { encoder: self, member: true })?;
+        value.serialize(Inner { encoder: self, member: is_optional })?;
         self.end_member(start);
         Ok(())
     }
@@ -92,6 +103,20 @@ impl<'o> Encoder<'o> {
     fn begin_value(&mut self) -> Written {
         self.out.extend_from_slice(b"</name><value>");
         self.check_depth()
+    }
+
+    /// Opens the struct whose only member holds a variant's data.
+    fn begin_variant(&mut self, variant: &str) -> Written {
+        self.depth += 1;
+        self.out.extend_from_slice(b"<struct><member><name>");
+        push_text(self.out, variant, None)?;
+        self.begin_value()
+    }
+
+    fn end_variant(&mut self) -> Written {
+        self.depth -= 1;
+        self.out.extend_from_slice(b"</value></member></struct>");
+        Ok(())
     }
 
     fn end_member(&mut self, start: usize) {
@@ -115,16 +140,22 @@ impl<'e, 'o> Inner<'e, 'o> {
         Self { encoder, member: false }
     }
 
+    /// The serializer for the content of a `Some` or a newtype.
+    #[inline]
+    fn wrapped(self) -> Self {
+        Self { member: self.member && self.encoder.nil != Nil::OnlyFields, ..self }
+    }
+
     fn array(self) -> Result<Elements<'e, 'o>, EncodeError> {
         self.encoder.depth += 1;
         self.encoder.out.extend_from_slice(b"<array><data>");
         Ok(Elements { encoder: self.encoder, params: false })
     }
 
-    fn members(self) -> Result<Members<'e, 'o>, EncodeError> {
+    fn members(self, are_optional: bool) -> Result<Members<'e, 'o>, EncodeError> {
         self.encoder.depth += 1;
         self.encoder.out.extend_from_slice(b"<struct>");
-        Ok(Members { encoder: self.encoder, start: 0 })
+        Ok(Members { encoder: self.encoder, start: 0, are_optional })
     }
 }
 
@@ -141,10 +172,10 @@ impl<'e, 'o> Serializer for Inner<'e, 'o> {
     type SerializeSeq = Elements<'e, 'o>;
     type SerializeTuple = Elements<'e, 'o>;
     type SerializeTupleStruct = Elements<'e, 'o>;
-    type SerializeTupleVariant = Impossible<(), EncodeError>;
+    type SerializeTupleVariant = Elements<'e, 'o>;
     type SerializeMap = Members<'e, 'o>;
     type SerializeStruct = Members<'e, 'o>;
-    type SerializeStructVariant = Impossible<(), EncodeError>;
+    type SerializeStructVariant = Members<'e, 'o>;
 
     widen! {
         serialize_i8: i8 => serialize_i64;
@@ -226,7 +257,7 @@ impl<'e, 'o> Serializer for Inner<'e, 'o> {
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Written {
-        value.serialize(self)
+        value.serialize(self.wrapped())
     }
 
     fn serialize_unit(self) -> Written {
@@ -257,7 +288,7 @@ impl<'e, 'o> Serializer for Inner<'e, 'o> {
                     self.encoder.i8 = before;
                     Ok(())
                 }
-                None => value.serialize(self),
+                None => value.serialize(self.wrapped()),
             },
         }
     }
@@ -267,9 +298,11 @@ impl<'e, 'o> Serializer for Inner<'e, 'o> {
         _: &'static str,
         _: u32,
         variant: &'static str,
-        _: &T,
+        value: &T,
     ) -> Written {
-        Err(EncodeError::Variant(variant))
+        self.encoder.begin_variant(variant)?;
+        value.serialize(Inner::new(self.encoder))?;
+        self.encoder.end_variant()
     }
 
     fn serialize_seq(self, _len: Option<usize>) -> Result<Elements<'e, 'o>, EncodeError> {
@@ -291,15 +324,18 @@ impl<'e, 'o> Serializer for Inner<'e, 'o> {
         variant: &'static str,
         _: usize,
     ) -> Result<Self::SerializeTupleVariant, EncodeError> {
-        Err(EncodeError::Variant(variant))
+        self.encoder.begin_variant(variant)?;
+        self.array()
     }
 
-    fn serialize_map(self, _len: Option<usize>) -> Result<Members<'e, 'o>, EncodeError> {
-        self.members()
+    fn serialize_map(self, len: Option<usize>) -> Result<Members<'e, 'o>, EncodeError> {
+        // Serde writes a struct that has a flattened field as a map of unknown length.
+        let are_optional = self.encoder.nil != Nil::OnlyFields || len.is_none();
+        self.members(are_optional)
     }
 
     fn serialize_struct(self, _: &'static str, _: usize) -> Result<Members<'e, 'o>, EncodeError> {
-        self.members()
+        self.members(true)
     }
 
     fn serialize_struct_variant(
@@ -309,7 +345,8 @@ impl<'e, 'o> Serializer for Inner<'e, 'o> {
         variant: &'static str,
         _: usize,
     ) -> Result<Self::SerializeStructVariant, EncodeError> {
-        Err(EncodeError::Variant(variant))
+        self.encoder.begin_variant(variant)?;
+        self.members(true)
     }
 }
 
@@ -350,7 +387,7 @@ impl Elements<'_, '_> {
         }
     }
 
-    fn finish(self) -> Written {
+    fn finish(&mut self) -> Written {
         if !self.params {
             self.encoder.depth -= 1;
             self.encoder.out.extend_from_slice(b"</data></array>");
@@ -369,7 +406,7 @@ macro_rules! elements {
                 self.push(value)
             }
 
-            fn end(self) -> Written {
+            fn end(mut self) -> Written {
                 self.finish()
             }
         }
@@ -382,11 +419,27 @@ elements! {
     SerializeTupleStruct: serialize_field;
 }
 
+impl ser::SerializeTupleVariant for Elements<'_, '_> {
+    type Ok = ();
+    type Error = EncodeError;
+
+    fn serialize_field<T: Serialize + ?Sized>(&mut self, value: &T) -> Written {
+        self.push(value)
+    }
+
+    fn end(mut self) -> Written {
+        self.finish()?;
+        self.encoder.end_variant()
+    }
+}
+
 /// The members of a struct.
 pub(super) struct Members<'e, 'o> {
     encoder: &'e mut Encoder<'o>,
     /// Where the last member begins in the output.
     start: usize,
+    /// Whether a member that is `None` is left out.
+    are_optional: bool,
 }
 
 impl Members<'_, '_> {
@@ -396,7 +449,7 @@ impl Members<'_, '_> {
         self.encoder.out.extend_from_slice(b"<member><name>");
     }
 
-    fn finish(self) -> Written {
+    fn finish(&mut self) -> Written {
         self.encoder.depth -= 1;
         self.encoder.out.extend_from_slice(b"</struct>");
         Ok(())
@@ -413,10 +466,10 @@ impl ser::SerializeMap for Members<'_, '_> {
     }
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Written {
-        self.encoder.member_value(self.start, value)
+        self.encoder.member_value(self.start, value, self.are_optional)
     }
 
-    fn end(self) -> Written {
+    fn end(mut self) -> Written {
         self.finish()
     }
 }
@@ -428,11 +481,25 @@ impl ser::SerializeStruct for Members<'_, '_> {
     fn serialize_field<T: Serialize + ?Sized>(&mut self, key: &'static str, value: &T) -> Written {
         self.begin();
         push_text(self.encoder.out, key, None)?;
-        self.encoder.member_value(self.start, value)
+        self.encoder.member_value(self.start, value, self.are_optional)
     }
 
-    fn end(self) -> Written {
+    fn end(mut self) -> Written {
         self.finish()
+    }
+}
+
+impl ser::SerializeStructVariant for Members<'_, '_> {
+    type Ok = ();
+    type Error = EncodeError;
+
+    fn serialize_field<T: Serialize + ?Sized>(&mut self, key: &'static str, value: &T) -> Written {
+        ser::SerializeStruct::serialize_field(self, key, value)
+    }
+
+    fn end(mut self) -> Written {
+        self.finish()?;
+        self.encoder.end_variant()
     }
 }
 
@@ -449,14 +516,6 @@ macro_rules! refuse {
     (scalars $error:expr) => {
         refuse! { $error;
             serialize_bool(bool) -> ();
-            serialize_i8(i8) -> ();
-            serialize_i16(i16) -> ();
-            serialize_i32(i32) -> ();
-            serialize_i64(i64) -> ();
-            serialize_u8(u8) -> ();
-            serialize_u16(u16) -> ();
-            serialize_u32(u32) -> ();
-            serialize_u64(u64) -> ();
             serialize_f32(f32) -> ();
             serialize_f64(f64) -> ();
             serialize_bytes(&[u8]) -> ();
@@ -475,7 +534,7 @@ macro_rules! refuse {
     };
 }
 
-/// Writes a string without a tag of its own: a member's name, a date, or a fragment. It accepts only strings.
+/// Writes a string or an integer without a tag of its own: a member's name, a date, or a fragment.
 struct Text<'a> {
     out: &'a mut Vec<u8>,
     /// Whether to escape the text; `false` for markup.
@@ -512,6 +571,25 @@ impl Serializer for Text<'_> {
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &'static str, v: &T) -> Written {
         v.serialize(self)
+    }
+
+    fn serialize_i128(self, number: i128) -> Written {
+        self.collect_str(&number)
+    }
+
+    fn serialize_u128(self, number: u128) -> Written {
+        self.collect_str(&number)
+    }
+
+    widen! {
+        serialize_i8: i8 => serialize_i128;
+        serialize_i16: i16 => serialize_i128;
+        serialize_i32: i32 => serialize_i128;
+        serialize_i64: i64 => serialize_i128;
+        serialize_u8: u8 => serialize_i128;
+        serialize_u16: u16 => serialize_i128;
+        serialize_u32: u32 => serialize_i128;
+        serialize_u64: u64 => serialize_i128;
     }
 
     refuse! { scalars EncodeError::Key }
@@ -564,6 +642,14 @@ impl<'e, 'o> Serializer for CallParams<'e, 'o> {
 
     refuse! { scalars EncodeError::NotAList }
     refuse! { EncodeError::NotAList;
+        serialize_i8(i8) -> ();
+        serialize_i16(i16) -> ();
+        serialize_i32(i32) -> ();
+        serialize_i64(i64) -> ();
+        serialize_u8(u8) -> ();
+        serialize_u16(u16) -> ();
+        serialize_u32(u32) -> ();
+        serialize_u64(u64) -> ();
         serialize_str(&str) -> ();
         serialize_char(char) -> ();
         serialize_unit_variant(&'static str, u32, &'static str) -> ();

@@ -12,13 +12,13 @@
 use std::fmt;
 use std::marker::PhantomData;
 
-use serde::de::{self, Deserializer, Visitor};
+use serde::de::{self, Deserialize, Deserializer, Visitor};
 use serde::ser::{Serialize, Serializer};
 
-use super::Shape;
 use super::error::DecodeError;
 use super::escape::{push_f64, push_int};
 use super::scalar::parse_int;
+use super::{Shape, Value};
 
 /// The largest magnitude up to which a double represents every integer exactly.
 const EXACT: i64 = 1 << 53;
@@ -108,6 +108,14 @@ pub(super) fn exact_i64(number: f64) -> Result<i64, DecodeError> {
     }
 }
 
+/// Removes the `.0` from an integer beyond 32 bits that was sent as a double, and then converted to a string. Any other
+/// string is unchanged.
+#[must_use]
+pub fn without_point(text: &str) -> &str {
+    let is_sent_as_double = |number: i64| i32::try_from(number).is_err() && (-EXACT..=EXACT).contains(&number);
+    text.strip_suffix(".0").filter(|digits| digits.parse().is_ok_and(is_sent_as_double)).unwrap_or(text)
+}
+
 /// The types that [`any_u64`] can read: `u64` and `Option<u64>`.
 pub trait AnyU64: From<u64> {
     /// The newtype name by which a [`Probe`](super::Probe) recognizes it.
@@ -122,11 +130,12 @@ impl AnyU64 for Option<u64> {
     const NAME: &'static str = "$synod::xmlrpc::any_u64::Option";
 }
 
-/// The shape of the type that [`any_u64`] reads under this name.
+/// The shape of the type that [`any_u64`] or [`string_or_u64`] reads under this name.
 pub(super) fn shape_named(name: &str) -> Option<Shape> {
     match name {
         <u64 as AnyU64>::NAME => Some(Shape::Int),
         <Option<u64> as AnyU64>::NAME => Some(Shape::Optional(Box::new(Shape::Int))),
+        STRING_OR_U64 => Some(Shape::Optional(Box::new(Shape::String))),
         _ => None,
     }
 }
@@ -159,7 +168,7 @@ pub fn any_u64<'de, D: Deserializer<'de>, T: AnyU64>(deserializer: D) -> Result<
         }
 
         fn visit_str<E: de::Error>(self, digits: &str) -> Result<T, E> {
-            self.visit_i64(parse_int(digits).map_err(E::custom)?)
+            self.visit_i64(parse_int(without_point(digits)).map_err(E::custom)?)
         }
 
         fn visit_newtype_struct<D: Deserializer<'de>>(self, inner: D) -> Result<T, D::Error> {
@@ -167,4 +176,35 @@ pub fn any_u64<'de, D: Deserializer<'de>, T: AnyU64>(deserializer: D) -> Result<
         }
     }
     deserializer.deserialize_newtype_struct(T::NAME, AnyVisitor(PhantomData))
+}
+
+const STRING_OR_U64: &str = "$synod::xmlrpc::string_or_u64";
+
+/// Reads an optional string. A non-negative integer or whole double becomes its digits.
+///
+/// # Errors
+///
+/// The value is none of these.
+pub fn string_or_u64<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+    struct TextVisitor;
+    impl<'de> Visitor<'de> for TextVisitor {
+        type Value = Option<String>;
+
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("a string")
+        }
+
+        fn visit_u64<E: de::Error>(self, number: u64) -> Result<Self::Value, E> {
+            Ok(Some(number.to_string()))
+        }
+
+        fn visit_newtype_struct<D: Deserializer<'de>>(self, inner: D) -> Result<Self::Value, D::Error> {
+            let read = match Value::deserialize(inner)? {
+                number @ (Value::Int(_) | Value::Double(_)) => any_u64(number).and_then(|id| self.visit_u64(id)),
+                other => Option::deserialize(other),
+            };
+            read.map_err(|error| de::Error::custom(error.message()))
+        }
+    }
+    deserializer.deserialize_newtype_struct(STRING_OR_U64, TextVisitor)
 }

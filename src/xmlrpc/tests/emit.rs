@@ -115,9 +115,15 @@ fn unrepresentable_values_are_refused() {
     check([None, Some(1)], EncodeError::Nil);
     check(Value::Nil, EncodeError::Nil);
     check(BTreeMap::from([("a", Value::Nil)]), EncodeError::Nil);
-    check(BTreeMap::from([(1, 2)]), EncodeError::Key);
+    check(BTreeMap::from([((1, 1), 2)]), EncodeError::Key);
     check(BTreeMap::from([("a\u{1}", 2)]), EncodeError::Character('\u{1}'));
-    check(Kind::Data(1), EncodeError::Variant("Data"));
+}
+
+#[test]
+fn variant_names_and_integer_keys_become_member_names() {
+    let member = |name| format!("<struct><member><name>{name}</name><value><int>1</int></value></member></struct>");
+    assert_eq!(inner(Kind::Data(1)).unwrap(), member("Data"));
+    assert_eq!(inner(BTreeMap::from([(-7, 1)])).unwrap(), member("-7"));
 }
 
 #[test]

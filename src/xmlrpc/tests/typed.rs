@@ -24,6 +24,15 @@ struct Sample {
     either: Vec<Either>,
     shape: Shape,
     any: Value,
+    steps: BTreeMap<i16, Step>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+enum Step {
+    Stop,
+    Repeat(Box<Self>),
+    Move(i32, f32),
+    Say { text: Option<String> },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -81,6 +90,12 @@ fn sample() -> Sample {
         ],
         shape: Shape::Circle { radius: 0.5 },
         any: Value::Array(vec![Value::Int(1), string("x")]),
+        steps: [
+            (-1, Step::Repeat(Box::new(Step::Stop))),
+            (2, Step::Move(1, 7.038_531e-26)),
+            (10, Step::Say { text: None }),
+        ]
+        .into(),
     };
     Sample { note: Some("n".into()), nested: Some(Box::new(leaf.clone())), color: Color::Red, ..leaf }
 }
@@ -99,6 +114,23 @@ fn typed_and_untyped_agree() {
     let mut again = Vec::new();
     to_call("m", &(&untyped,), &mut again).unwrap();
     assert_eq!(decode_bytes::<(Sample,)>(&again, &limits).unwrap().0, sample);
+}
+
+#[test]
+fn variants_and_integer_keys_drop_no_member() {
+    let value = |names: [&str; 2]| Value::Struct(names.map(|name| (name.to_owned(), string("Stop"))).into());
+    assert!(Step::deserialize(value(["Repeat", "Say"])).unwrap_err().message().contains("one member"));
+    assert!(Step::deserialize(Value::Struct(BTreeMap::new())).is_err());
+    for other in ["01", "+1", "x", "256"] {
+        assert!(BTreeMap::<u8, Step>::deserialize(value(["1", other])).is_err(), "{other}");
+    }
+}
+
+#[test]
+fn variants_count_towards_the_depth() {
+    let nested = |depth| (1..depth).fold(Step::Stop, |step, _| Step::Repeat(Box::new(step)));
+    assert_eq!(Step::deserialize(to_value(&nested(64)).unwrap()).unwrap(), nested(64));
+    assert_eq!(to_value(&nested(65)), Err(EncodeError::Depth(64)));
 }
 
 #[test]

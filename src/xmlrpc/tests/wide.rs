@@ -100,3 +100,24 @@ fn wide_integers_round_trip_in_flattened_structs() {
         assert!(decode::<(Flat,)>(&body).is_err(), "{wrong}");
     }
 }
+
+#[test]
+fn only_a_number_that_is_sent_as_a_double_may_keep_its_point() {
+    assert_eq!(u64::deserialize(string("2147483648.0")).unwrap(), 1 << 31);
+    assert_eq!(any_u64::<_, u64>(string("9007199254740992.0")).unwrap(), 1 << 53);
+    for text in ["2147483647.0", "9007199254740994.0", "2147483648.5", "2.14748e9", ".0"] {
+        assert_eq!(without_point(text), text);
+    }
+}
+
+#[test]
+fn a_list_cursor_is_a_string_or_a_number() {
+    for value in [string("2147483648"), Value::Int(1 << 31), Value::Double(2_147_483_648.0)] {
+        assert_eq!(string_or_u64(value).unwrap().unwrap(), "2147483648");
+    }
+    assert_eq!(string_or_u64(Value::Nil).unwrap(), None);
+    for value in [Value::Int(-1), Value::Double(0.5), Value::Boolean(true)] {
+        assert_eq!(string_or_u64(value).unwrap_err().kind().code(), -32602);
+    }
+    assert_eq!(Shape::of(|probe| string_or_u64(probe)), Shape::Optional(Box::new(Shape::String)));
+}
