@@ -2,9 +2,11 @@
 //!
 //! A bare word that looks like an option is never taken for a name or a value: it is an option of the command, or an
 //! error. Quotes make it data, and so does an earlier `--`. Bare words that resemble other syntax are data, and cause
-//! [`warnings`].
+//! [`warnings`], except in prose.
 
 use std::time::Duration;
+
+use synod::xmlrpc::without_point;
 
 use super::warnings::{self, Role, Warning};
 use super::words::{self, Shape, Word, Words, is_option, is_short_option};
@@ -193,10 +195,20 @@ impl<'a> Arguments<'a> {
 
     /// A value to store: the rest of the line as typed, one quoted string, or the content of a file.
     pub(super) fn rest_of_line(&mut self, what: &str) -> Result<Literal, UsageError> {
-        match self.file()? {
-            Some(file) => Ok(file),
-            None => self.rest_as(what, Self::bare_value),
+        if let Some(file) = self.file()? {
+            return Ok(file);
         }
+        self.rest_as(what, |words, rest, what| {
+            // After several words, `on <port>` is more likely the end of a sentence.
+            let node = split_node(rest).filter(|(value, _)| !value.contains(char::is_whitespace));
+            if let Some((_, port)) = node.filter(|_| !words.is_past_options) {
+                let confirm = words.how_to_confirm(rest);
+                let text =
+                    format!("'on {port}' is part of the {what}, because this command selects no node; {confirm}");
+                words.warnings.push(Warning { text, node: Some(port) });
+            }
+            words.bare_value(rest, what)
+        })
     }
 
     /// Prose: the rest of the line as typed, or one quoted string.
@@ -216,11 +228,6 @@ impl<'a> Arguments<'a> {
         }
         let (start, rest) = (self.offset(), self.rest());
         self.check_free_text(rest, start, what);
-        if let Some((_, port)) = split_node(rest).filter(|_| !self.is_past_options) {
-            let confirm = self.how_to_confirm(rest);
-            let text = format!("'on {port}' is part of the {what}, because this command selects no node; {confirm}");
-            self.warnings.push(Warning { text, node: Some(port) });
-        }
         bare(self, rest, what)
     }
 
@@ -234,15 +241,6 @@ impl<'a> Arguments<'a> {
         let (text, on) = split_node(rest).unzip();
         let text = text.unwrap_or(rest);
         self.check_free_text(text, start, what);
-        // After a one-word value, `on <port>` clearly names a node; after several words it may be part of the text.
-        if let Some(port) = on.filter(|_| text.contains(char::is_whitespace)) {
-            let (with, without) = (warnings::quoted(rest), warnings::quoted(text));
-            let text = format!(
-                "'on {port}' selects the node and is not part of the {what}; write {with} to include it, or {without} \
-                 on {port} to confirm"
-            );
-            self.warnings.push(Warning { text, node: on });
-        }
         Ok((bare(self, text, what)?, on))
     }
 
@@ -277,11 +275,12 @@ impl<'a> Arguments<'a> {
         let words: Vec<&str> = text.split_whitespace().collect();
         let found = words.iter().enumerate().find_map(|(at, word)| {
             let role = if at == 0 { first } else { Role::Continuation };
+            let next = words.get(at + 1).copied();
             // Do not warn about shell syntax in a subcommand: the user must have quoted it, or the system shell would
             // have handled it.
-            let shell = warnings::shell_syntax(word, role).filter(|_| !self.is_subcommand);
+            let shell = warnings::shell_syntax(word, next, role).filter(|_| !self.is_subcommand);
             let is_confirmed = self.is_past_options && (self.is_subcommand || role != Role::Argument);
-            let foreign = warnings::foreign_syntax(word, words.get(at + 1).copied(), role).filter(|_| !is_confirmed);
+            let foreign = warnings::foreign_syntax(word, next, role).filter(|_| !is_confirmed);
             Some((shown(word), shell.or(foreign)?))
         });
         if let Some((word, advice)) = found {
@@ -290,9 +289,8 @@ impl<'a> Arguments<'a> {
         }
     }
 
-    /// Warns of syntax in an unquoted value that starts at the offset `start`, and of options that were removed from it.
+    /// Warns of options that were removed from the unquoted `text`, which starts at the offset `start`.
     pub(super) fn check_free_text(&mut self, text: &str, start: usize, what: &str) {
-        self.check_syntax(text, what, Role::Value);
         let end = start + text.len();
         for &(offset, option) in self.removed {
             // Do not warn about a long option directly before or after the value, which is normal usage. A short option
@@ -344,13 +342,14 @@ impl<'a> Arguments<'a> {
     }
 
     /// An unquoted value of any number of words, none of which looks like an option.
-    pub(super) fn bare_value(&self, text: &str, what: &str) -> Result<Literal, UsageError> {
+    pub(super) fn bare_value(&mut self, text: &str, what: &str) -> Result<Literal, UsageError> {
         self.reject_options(text.split_whitespace())?;
+        self.check_syntax(text, what, Role::Value);
         self.bare_text(text, what)
     }
 
     /// Unquoted prose, which may mention an option after its first word.
-    pub(super) fn bare_text(&self, text: &str, what: &str) -> Result<Literal, UsageError> {
+    pub(super) fn bare_text(&mut self, text: &str, what: &str) -> Result<Literal, UsageError> {
         self.reject_options(text.split_whitespace().take(1))?;
         if text.is_empty() {
             return Err(self.error(&format!("the {what} is missing; use \"\" for the empty string")));
@@ -380,8 +379,8 @@ impl<'a> Arguments<'a> {
 
     pub(super) fn number(&mut self, what: &str) -> Result<u64, UsageError> {
         let word = self.word(what)?;
-        let digits = word.raw.bytes().all(|byte| byte.is_ascii_digit());
-        let number = word.raw.parse::<u64>().ok().filter(|_| digits);
+        let digits = without_point(word.raw);
+        let number = digits.parse::<u64>().ok().filter(|_| digits.bytes().all(|byte| byte.is_ascii_digit()));
         number.ok_or_else(|| self.error(&format!("the {what} must be a number such as 3, not '{}'", shown(word.raw))))
     }
 
@@ -435,7 +434,7 @@ impl<'a> Arguments<'a> {
 }
 
 /// [`Arguments::bare_value`] or [`Arguments::bare_text`].
-type Bare<'a> = fn(&Arguments<'a>, &str, &str) -> Result<Literal, UsageError>;
+type Bare<'a> = fn(&mut Arguments<'a>, &str, &str) -> Result<Literal, UsageError>;
 
 fn whole_milliseconds(time: Duration) -> Option<u64> {
     u64::try_from(time.as_millis()).ok().filter(|ms| Duration::from_millis(*ms) == time)

@@ -1,23 +1,18 @@
 //! Tests of the warnings about misplaced arguments and other shells' syntax in names and values.
 
+use synod::guide::CHAPTERS;
+
 use super::options::examples;
 use super::{check, parse, parsed, quote};
 use crate::repl::command::table::Subcommand;
 
-/// Every command that takes free text; `_` marks the position of the text.
-const FREE_TEXT: [&str; 11] = [
-    "put k _",
-    "cas k 1 _",
-    "queue put q _",
-    "session put 1 k _",
-    "register write r _",
-    "append f _",
-    "board post _",
-    "board modify 1 _",
-    "board eventual post _",
-    "board eventual modify e _",
-    "set value _ on 8000",
-];
+/// Every command whose value is the rest of the line; `_` marks the position of the value.
+const VALUES: [&str; 6] =
+    ["put k _", "cas k 1 _", "queue put q _", "session put 1 k _", "register write r _", "set value _ on 8000"];
+
+/// Every command that takes prose.
+const PROSE: [&str; 5] =
+    ["append f _", "board post _", "board modify 1 _", "board eventual post _", "board eventual modify e _"];
 
 /// Every command with a prefix, and some with other names.
 const NAMES: [&str; 13] = [
@@ -59,34 +54,53 @@ fn check_warning(form: &str, text: &str, advice: &str) {
 }
 
 #[test]
-fn foreign_syntax_in_free_text_is_kept_with_a_warning() {
-    for form in FREE_TEXT {
-        for (text, advice) in [
-            ("5 # note", "a comment needs"),
-            ("5 #note", "a comment needs"),
-            ("5 // note", "a comment needs"),
-            ("1; put b 2", "each command needs"),
-            ("1;put b 2", "each command needs"),
-            ("1;", "each command needs"),
-            ("1 && get a", "each command needs"),
-            ("“my value”", "straight quotes"),
-            ("v -ttl=60", "--ttl <duration>"),
-            ("v EX 60", "--ttl <duration>"),
-            ("v -flags=1", "two hyphens"),
-            ("v –ttl 60", "two hyphens"),
-            ("$HOME/x", "not substituted"),
-            ("v | cat", "no pipes"),
-            ("v > file", "no pipes"),
-            ("< file", "--from"),
-            ("@file.json", "--from"),
-            ("= 5", "no '='"),
-            ("v \\", "next line"),
-        ] {
-            check_warning(form, text, advice);
+fn foreign_syntax_causes_a_warning_in_a_value_but_not_in_prose() {
+    for (text, advice) in [
+        ("5 # note", "a comment needs"),
+        ("5 // note", "a comment needs"),
+        ("1; put b 2", "each command needs"),
+        ("1;put b 2", "each command needs"),
+        ("1;", "each command needs"),
+        ("1 && get a", "each command needs"),
+        ("“my value”", "straight quotes"),
+        ("v -ttl=60", "--ttl <duration>"),
+        ("v EX 60", "--ttl <duration>"),
+        ("v -flags=1", "two hyphens"),
+        ("v –ttl 60", "two hyphens"),
+        ("$HOME/x", "not substituted"),
+        ("v | cat", "no pipes"),
+        ("v > file", "no pipes"),
+        ("< file", "--from"),
+        ("@Cargo.toml", "--from"),
+        ("= 5", "no '='"),
+        ("v \\", "next line"),
+    ] {
+        VALUES.iter().for_each(|form| check_warning(form, text, advice));
+        for line in PROSE.map(|form| form.replace('_', text)) {
+            assert_eq!(warnings(&line), [""; 0], "{line}");
         }
-        for text in ["#fff", "-5", "a - b", "it's 5 $", "a;b", "2 * 3", "@ann", "http://a/#b", r#"{"a": [1]}"#] {
-            assert_eq!(warnings(&form.replace('_', text)), [""; 0], "{form}: {text}");
+    }
+}
+
+#[test]
+fn ordinary_values_and_sentences_cause_no_warning() {
+    let words = ["#fff", "-5", "a;b", "@ann", "@types/node", "http://a/#b", "-Xmx1g", "-Dlog=debug", "ttl=60", "*.txt"];
+    let phrases = [
+        "a - b",
+        "it's 5 $",
+        "2 * 3",
+        "Lab #2 is due",
+        "join #general",
+        "Doors open at nine; bring your ID",
+        "she said “yes”",
+        "hello world on 8001",
+        "java -Xmx1g -jar app.jar",
+    ];
+    for form in VALUES.iter().chain(&PROSE) {
+        for line in words.iter().chain(&phrases).map(|text| form.replace('_', text)) {
+            assert_eq!([warnings(&line), subcommand_warnings(&line, &[])].concat(), [""; 0], "{line}");
         }
+        assert_eq!(warnings(&form.replace('_', r#"{"a": [1]}"#)), [""; 0], "{form}");
     }
 }
 
@@ -120,7 +134,7 @@ fn a_word_that_resembles_another_argument_is_kept_with_a_warning() {
     check_warning("lock job _ 8000", "on", "selects no node");
     check_warning("watch _", "1m", "'watch \"\" 60'");
     check_warning("list _", "keys", "'list \"\" keys'");
-    for form in ["put k _", "cas k 1 _", "queue put q _", "session put 1 k _", "append f _"] {
+    for form in ["put k _", "cas k 1 _", "queue put q _", "session put 1 k _"] {
         check_warning(form, "v on 8000", "is part of the");
     }
 }
@@ -128,14 +142,10 @@ fn a_word_that_resembles_another_argument_is_kept_with_a_warning() {
 #[test]
 fn words_that_are_dropped_from_free_text_are_reported() {
     let is_dropped = |found: Vec<String>| matches!(&found[..], [only] if only.contains("not part of the"));
-    for form in FREE_TEXT {
+    for form in VALUES.iter().chain(&PROSE) {
         let line = |text| form.replace('_', text);
         assert!(is_dropped(warnings(&line("-- Ann"))), "{form}");
         assert_eq!(warnings(&line("-- ls -l")), [""; 0], "{form}");
-        if form.starts_with("board") || form.starts_with("register") {
-            assert!(is_dropped(warnings(&line("it runs on 8000"))), "{form}");
-            assert_eq!(warnings(&line("hello on 8000")), [""; 0], "{form}");
-        }
         let start = form.split(' ').position(|word| word == "_").unwrap();
         for (option, dropped) in [("-v", [false, true, true, true]), ("--output", [false, false, true, false])] {
             for (index, expected) in (start - 1..).zip(dropped) {
@@ -165,7 +175,9 @@ fn a_subcommand_warns_only_of_what_the_system_shell_does_not_handle() {
 
 #[test]
 fn no_example_causes_a_warning() {
-    let warned: Vec<&str> = examples().filter(|example| !warnings(example).is_empty()).collect();
+    let guide = CHAPTERS.iter().flat_map(|chapter| chapter.markdown.lines());
+    let typed = guide.filter_map(|line| line.strip_prefix("synod> "));
+    let warned: Vec<&str> = examples().chain(typed).filter(|example| !warnings(example).is_empty()).collect();
     assert_eq!(warned, [""; 0]);
 }
 
