@@ -1,16 +1,19 @@
 //! Watch cursors from another history: from before a restart, from another cluster, or newer than a restored backup. A
-//! client that resumes from one gets a fault instead of silently missing events.
+//! client that resumes from one gets a fault instead of silently missing events. Also cursors beyond 32 bits.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
 use serde::Serialize;
+use serde_json::{Value as Json, json};
 use synod::api::{BoardStatus, Changes as Seen, EntryRow};
 use synod::api::{History, Watched, WriteOptions, Wrote};
 use synod::protocol::faults::{FORGOTTEN, OTHER_HISTORY};
 use synod::rpc::client::CallError;
 use synod::xmlrpc::Fault;
 
+use crate::operations::backup::{back_up, restored};
+use crate::support::http;
 use crate::support::nodes::{Nodes, fault};
 use crate::support::shell::{Sandbox, Shell};
 use crate::support::{until, wait_for};
@@ -191,24 +194,53 @@ fn a_watch_cursor_of_another_cluster_is_refused_after_a_snapshot() {
 fn the_shell_reports_a_cluster_reset_during_a_watch() {
     let sandbox = Sandbox::new();
     let mut session = sandbox.shell().session();
-    for number in 0..20 {
-        session.send(&format!("put k{number} v"), "Key '");
-    }
-    let watch = Shell::connect(sandbox.port(1)).start("watch k 20");
-    thread::scope(|scope| {
-        let seen = scope.spawn(|| watch.finish());
-        let mut number = 0;
-        session.send("restart --all", "All nodes are restarted");
-        while !seen.is_finished() {
-            number += 1;
-            session.send(&format!("put k{number} anew"), "Key '");
-            if number % 50 == 0 {
-                session.send("restart --all", "All nodes are restarted");
+    session.send("put k old", "Key '");
+    let mut watch = Shell::connect(sandbox.port(1)).session();
+    watch.send("watch k 1h since 0", "Key 'k' is now 'old'");
+    session.send("restart --all", "All nodes are restarted");
+    session.send("put k new", "Key '");
+    watch.read_until("watch", "watch 'k': the cluster was reset");
+    watch.read_until("watch", "Key 'k' is now 'new' (version 1;");
+    session.close();
+}
+
+/// After a restore, revisions and IDs exceed 32 bits, so XML-RPC clients receive them as doubles.
+#[test]
+fn a_number_sent_as_a_double_is_accepted_as_a_cursor() {
+    let nodes = {
+        let old = Nodes::production(3);
+        let file = old.data().join("backup");
+        back_up(&old, &file);
+        restored(&file)
+    };
+    let port = nodes.ports.first();
+    let writes = ["put k v", "board post p", "queue put q v", "session open 1h"];
+    Shell::connect(port).commands(writes.iter().chain(&writes).chain(&["create f"])).success();
+    let call = |method: &str, params: Json| nodes.call::<Json>(0, method, &params);
+    let revision = &call("kv.history", json!(["k"]))["changes"][1]["counter"];
+    let post = &call("board.strong.list", json!([]))[0]["id"];
+    let item = &call("queue.list", json!(["q"]))["entries"][0]["id"];
+    let session = &call("session.list", json!([]))["entries"][0]["id"];
+    for (method, params, cursor, rows, count) in [
+        ("kv.watch", r#"["k", _, 0]"#, revision, "/events", 1),
+        ("kv.history", r#"["k", {"at": _}]"#, revision, "/changes", 1),
+        ("board.strong.watch", "[_, 0]", revision, "/events", 2),
+        ("files.history", "[_]", revision, "/lines", 1),
+        ("board.strong.list", r#"[{"after": _}]"#, post, "", 1),
+        ("queue.list", r#"["q", {"after": _}]"#, item, "/entries", 1),
+        ("session.list", r#"[{"after": _}]"#, session, "/entries", 1),
+    ] {
+        let double = cursor.to_string();
+        let integer = double.strip_suffix(".0").expect(method);
+        for form in [&double, &format!("{double:?}"), integer] {
+            let params = params.replace('_', form);
+            let by_json = http::post(port, &format!("/v1/{method}"), &params, &["Content-Type: application/json"]).body;
+            for result in [call(method, params.parse().unwrap()), by_json.parse().unwrap()] {
+                let found = result.pointer(rows).and_then(Json::as_array).map(Vec::len);
+                assert_eq!(found, Some(count), "{method} {params}: {result}");
             }
         }
-        let ran = seen.join().unwrap();
-        assert!(ran.stdout.contains("the cluster was reset"), "{}{}", ran.stdout, ran.stderr);
-        assert!(ran.stdout.contains("anew' (version 1;"), "{}", ran.stdout);
-    });
-    session.close();
+    }
+    let ran = Shell::connect(port).commands([format!("get k at {revision}"), format!("watch k 0 since {revision}")]);
+    assert!(matches!(ran.success()[..], ["v", change] if change.starts_with("Key 'k' is now")), "{}", ran.stdout);
 }

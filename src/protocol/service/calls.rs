@@ -4,7 +4,7 @@
 //! that is recent enough. A watch is re-evaluated after every change.
 
 use serde::{Deserialize, Serialize};
-use synod_xmlrpc::{Fault, any_u64};
+use synod_xmlrpc::{Fault, any_u64, string_or_u64, without_point};
 
 use super::command::{Action, Command, Fence, Lease, SessionKey};
 use super::cursor::{HistoryId, Relation, WatchCursor};
@@ -81,8 +81,8 @@ pub struct ReadOptions {
     /// The call's deadline.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deadline_ms: Option<u32>,
-    /// For a list: start after this key.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// For a list: start after this key or ID.
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "string_or_u64")]
     pub after: Option<String>,
     /// For a list: the maximum number of rows.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -285,6 +285,12 @@ pub(super) fn command(node_info: &NodeInfo, request: Option<&str>, action: Actio
 }
 
 impl ReadOptions {
+    /// The option `after` of a list that is ordered by ID; 0 if absent. `what` names the ID in the fault.
+    pub(super) fn after_id(&self, what: &str) -> Result<u64, Fault> {
+        let id = self.after.as_deref().map_or(Ok(0), |after| without_point(after).parse());
+        id.map_err(|_| BAD_OPTION.fault(format!("the option after must be {what}, such as '17'; nothing was read")))
+    }
+
     /// Plans a read of the replicated state, at the requested consistency level.
     pub(crate) fn read<A: 'static>(
         self,

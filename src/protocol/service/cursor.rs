@@ -21,7 +21,7 @@
 use std::fmt;
 
 use serde::de::{self, Deserialize, Deserializer, IntoDeserializer, Visitor};
-use synod_xmlrpc::{Fault, any_u64};
+use synod_xmlrpc::{Fault, any_u64, without_point};
 
 use crate::faults::OTHER_HISTORY;
 use crate::host::Host;
@@ -173,7 +173,8 @@ impl Visitor<'_> for WatchCursorVisitor {
 
     fn visit_str<E: de::Error>(self, text: &str) -> Result<WatchCursor, E> {
         let hex = |text: &str| u64::from_str_radix(text, 16).ok().filter(|_| text.len() == 16);
-        let parts: Vec<&str> = text.split('.').collect();
+        // No generation exceeds 32 bits, so `7884000000000.0` is a revision that was sent as a double.
+        let parts: Vec<&str> = without_point(text).split('.').collect();
         let read = || {
             let since = WatchCursor { is_text: true, ..WatchCursor::default() };
             Some(match *parts.as_slice() {

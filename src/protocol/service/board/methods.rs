@@ -88,11 +88,7 @@ impl Method for List {
                 epoch: post.at.epoch,
                 counter: post.at.counter,
             };
-            let after = match options.after.as_deref().map(str::parse) {
-                None => 0,
-                Some(Ok(id)) => id,
-                Some(Err(_)) => return Err(BAD_OPTION.fault("the option after must be a post ID, such as '17'")),
-            };
+            let after = options.after_id("a post ID")?;
             let limit = options.limit.map_or(usize::MAX, |limit| limit as usize);
             let posts = match options.newest {
                 Some(true) if after > 0 => {

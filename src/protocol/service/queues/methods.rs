@@ -5,7 +5,6 @@ use synod_xmlrpc::Fault;
 use synod_xmlrpc::flattened::flattened;
 
 use super::Item;
-use crate::faults::BAD_OPTION;
 use crate::method::{Caller, Method, NodeInfo, Plan, method, methods};
 use crate::service::calls::{Freshness, ReadOptions, WriteOptions};
 use crate::service::command::Action;
@@ -119,9 +118,7 @@ impl Method for List {
 
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<ListedItems>, Fault> {
         let Self { name, options } = self;
-        let after = options.after.as_deref().map_or(Ok(0), |after| {
-            after.parse().map_err(|_| BAD_OPTION.fault("after must be an item ID, as a string; nothing was read"))
-        })?;
+        let after = options.after_id("an item ID")?;
         options.read(node_info, move |strong, options| {
             let services = strong.services();
             let limit = options.limit.map_or(Limits::PAGE, |limit| limit as usize).min(Limits::PAGE);

@@ -6,7 +6,6 @@ use synod_xmlrpc::flattened::flattened;
 
 use super::{SessionIds, SessionInfo, Sessions};
 use crate::ask::Ask;
-use crate::faults::BAD_OPTION;
 use crate::method::{Caller, Method, NodeInfo, Options, Plan, deadline, method, methods};
 use crate::service::calls::{Freshness, ReadOptions, WriteOptions, after_read};
 use crate::service::command::{Action, SessionKey};
@@ -170,9 +169,7 @@ impl Method for List {
     type Node = NodeInfo;
 
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<ListedSessions>, Fault> {
-        let after = self.options.after.as_deref().map_or(Ok(0), |after| {
-            after.parse().map_err(|_| BAD_OPTION.fault("after must be a session ID, as a string; nothing was read"))
-        })?;
+        let after = self.options.after_id("a session ID")?;
         let limit = self.options.limit.map_or(Limits::PAGE, |limit| limit as usize).min(Limits::PAGE);
         read_copy(self.options, node_info, move |services, freshness| {
             let page = services.sessions_list(after, limit);

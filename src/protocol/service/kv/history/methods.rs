@@ -5,7 +5,7 @@ use std::fmt;
 use serde::de::{self, Deserializer, Visitor};
 use serde::ser::Serializer;
 use serde::{Deserialize, Serialize};
-use synod_xmlrpc::Fault;
+use synod_xmlrpc::{Fault, without_point};
 
 use super::{HistoryChange, HistoryUsage, KvSeen};
 use crate::method::limits::Checker;
@@ -155,7 +155,8 @@ impl<'de> Deserialize<'de> for Revision {
             }
 
             fn visit_str<E: de::Error>(self, text: &str) -> Result<Revision, E> {
-                let found = if text == NOW { Some(Revision::Now) } else { digits(text).map(Revision::At) };
+                let found =
+                    if text == NOW { Some(Revision::Now) } else { digits(without_point(text)).map(Revision::At) };
                 found.ok_or_else(|| E::invalid_value(de::Unexpected::Str(text), &self))
             }
         }
