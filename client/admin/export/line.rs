@@ -104,6 +104,7 @@ impl Line {
             }
             Self::Post { post } => (None, Action::BoardPost { text: post }, None),
         };
+        let subject = subject.filter(|(_, name)| !name.is_empty());
         let subject = || subject.map(|(kind, name)| format!("{kind} '{}': ", truncate(name))).unwrap_or_default();
         if let Some(value) = value {
             let remedy = "this limit is fixed, so split the value, or remove it from the input";
@@ -115,7 +116,7 @@ impl Line {
                 "{}{what} of {bytes} bytes is larger than the fixed limit of {most}; shorten or remove it",
                 subject()
             ),
-            refusal => refusal.to_string().replace("; nothing was written", ""),
+            refusal => subject() + &refusal.to_string().replace("; nothing was written", ""),
         })
     }
 }
@@ -177,7 +178,7 @@ pub(crate) fn list_names(names: impl IntoIterator<Item = impl AsRef<str>>) -> St
 }
 
 /// Truncates and escapes an untrusted name for a message.
-fn truncate(name: &str) -> String {
+pub(crate) fn truncate(name: &str) -> String {
     const SHOWN: usize = 80;
     let shown: String = name.chars().take(SHOWN).collect();
     format!("{}{}", shown.escape_debug(), if shown.len() < name.len() { "..." } else { "" })

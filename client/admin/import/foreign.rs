@@ -6,6 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use log::warn;
 use serde::Deserialize;
+use serde_json::Value as Json;
 
 use super::format::Format;
 use super::json;
@@ -23,11 +24,8 @@ struct Record {
     key: String,
     /// etcd omits an empty value.
     value: Option<String>,
-    /// The etcd lease ID. It is a float, because some JSON tools rewrite a 64-bit ID as a double.
-    #[serde(default)]
-    lease: f64,
-    #[serde(default)]
-    flags: f64,
+    lease: Option<Json>,
+    flags: Option<Json>,
 }
 
 /// Converts records, and counts the data that is not imported.
@@ -69,8 +67,8 @@ impl Converter {
             serde_json::from_str(record).map_err(|error| json::reason(&error))?;
         self.records += 1;
         self.has_values |= value.is_some();
-        self.flagged += usize::from(flags != 0.0);
-        if lease != 0.0 {
+        self.flagged += usize::from(is_nonzero("flags", flags)?);
+        if is_nonzero("lease", lease)? {
             self.leased += 1;
             return Ok(None);
         }
@@ -110,4 +108,11 @@ impl Converter {
         }
         Ok(())
     }
+}
+
+/// Whether a 64-bit number is present and not 0. etcd's gateway writes it as a string, and some JSON tools as a double.
+fn is_nonzero(member: &str, number: Option<Json>) -> Result<bool, String> {
+    let Some(number) = number else { return Ok(false) };
+    let in_string = || Some(number.as_str()?.parse::<i128>().ok()? != 0);
+    number.as_f64().map(|number| number != 0.0).or_else(in_string).ok_or_else(|| format!("'{member}' must be a number"))
 }

@@ -114,7 +114,7 @@ fn etcd_keys(response: &str, is_format_given: bool) -> Result<&str, String> {
             "more" if value != "false" => {
                 return Err("etcd has more keys than this output; run etcdctl without --limit".to_owned());
             }
-            "count" => counts_keys = value != "0",
+            "count" => counts_keys = value.trim_matches('"') != "0",
             "header" | "more" => {}
             _ if is_format_given => {}
             _ => {

@@ -3,11 +3,14 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use synod::protocol::types::Value;
 
 use super::foreign::Converter;
 use super::format::{Format, recognize};
-use crate::admin::export::line::Line;
+use super::json;
+use crate::admin::export::line::{Line, truncate};
 use crate::cluster::failed::Failed;
 
 #[cfg(test)]
@@ -60,10 +63,18 @@ impl Input {
             let (number, record) = record.map_err(Failed::usage)?;
             if record.len() > MAX_RECORD_BYTES {
                 let why = format!("its {} bytes of JSON are more than any value or file can have", record.len());
-                return Err(Failed::refused(format!("{unit} {number}: {why}; split it, or remove it")));
+                return Err(Failed::refused(format!(
+                    "{unit} {number}: {}{why}; split it, or remove it",
+                    subject(format, record)
+                )));
             }
             let line = if format == Format::Synod { Line::read(record).map(Some) } else { converter.convert(record) };
-            let invalid = |why| Failed::usage(format!("{unit} {number}: invalid export {unit} of {format}: {why}"));
+            let invalid = |why| {
+                Failed::usage(format!(
+                    "{unit} {number}: invalid export {unit} of {format}: {}{why}",
+                    subject(format, record)
+                ))
+            };
             if let Some(line) = line.map_err(invalid)? {
                 entries += if let Line::File { lines, .. } = &line { lines.len().max(1) } else { 1 };
                 if entries > max_entries {
@@ -72,14 +83,14 @@ impl Input {
                          with --prefix, or raise --max-entries, which needs more memory"
                     )));
                 }
-                input.add(number, line, replaces)?;
+                input.add(number, record, line, replaces)?;
             }
         }
         converter.finish().map_err(Failed::usage)?;
         Ok(input)
     }
 
-    fn add(&mut self, number: usize, line: Line, replaces: bool) -> Result<(), Failed> {
+    fn add(&mut self, number: usize, record: &str, line: Line, replaces: bool) -> Result<(), Failed> {
         let unit = self.unit;
         line.check().map_err(|why| Failed::refused(format!("{unit} {number}: {why}")))?;
         self.count += 1;
@@ -100,9 +111,23 @@ impl Input {
         }
         match contradicted.filter(|_| !replaces) {
             Some(earlier) => Err(Failed::refused(format!(
-                "{unit} {number} has the same name as {unit} {earlier}, with different content; use --replace to keep the later one"
+                "{}{unit} {number} has the same name as {unit} {earlier}, with different content; use --replace to keep \
+                 the later one",
+                subject(self.format, record)
             ))),
             None => Ok(()),
         }
     }
+}
+
+/// Names a record's key, queue or file for a message, as in `key 'a': `; empty if it has no readable name.
+fn subject(format: Format, record: &str) -> String {
+    let named = json::members(record).find(|(kind, _)| matches!(&**kind, "key" | "queue" | "file"));
+    let subject = named.and_then(|(kind, name)| {
+        let name: String = serde_json::from_str(name).ok()?;
+        let decoded = STANDARD.decode(&name).ok().filter(|_| format == Format::Etcd);
+        let name = String::from_utf8_lossy(decoded.as_deref().unwrap_or(name.as_bytes()));
+        Some(format!("{kind} '{}': ", truncate(&name)))
+    });
+    subject.unwrap_or_default()
 }

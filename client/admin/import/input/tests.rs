@@ -52,7 +52,7 @@ fn ambiguous_input_is_refused_with_cause_and_remedy() {
         ("{\"kvs\":[]}\n{\"kvs\":[]}", ["line 2: more JSON", "one export at a time"]),
         (r#"[{"key":"YQ==","create_revision":2,"value":"YQ=="}]"#, ["record 1: invalid", "--format etcd"]),
         (r#"[{"key":"a","value":"YQ=="},{"key":"b","flags":0,"value":""}]"#, ["record 2: invalid", "--format consul"]),
-        (r#"[{"key":"a","flags":0,"value":"","ttl":5}]"#, ["of Consul: the member 'ttl'", "--format consul"]),
+        (r#"[{"key":"a","flags":0,"value":"","ttl":5}]"#, ["of Consul: key 'a': the member 'ttl'", "--format consul"]),
         (r#"[{"key":"a","flags":0,"value":"?"}]"#, ["record 1: invalid", "'value' is invalid base64"]),
         (r#"[{"Key":"a","Value":"YQ=="}]"#, ["record 1: invalid", "found the members 'Key', 'Value'"]),
         ("[1, 2]", ["record 1: invalid", "expected a JSON object"]),
@@ -63,7 +63,7 @@ fn ambiguous_input_is_refused_with_cause_and_remedy() {
         ),
         (r#"{"header":{"size":1},"body":"x"}"#, ["plain JSON object", "to_entries"]),
         (r#"{"file":"app.log","level":"info"}"#, ["plain JSON object", "to_entries"]),
-        (r#"{"key":"a","value":1,"ttl":5}"#, ["line 1: invalid export line of Synod: the member 'ttl'", "'ttl_ms'"]),
+        (r#"{"key":"a","value":1,"ttl":5}"#, ["line of Synod: key 'a': the member 'ttl'", "'ttl_ms'"]),
         ("{\"post\":\"\"}\n\n{\"post\":\"\",\"id\":1}", ["line 3: invalid", "the member 'id' is unexpected"]),
         ("{\"post\":\"\"}\n{\"post\":\"a", ["line 2: invalid JSON", "truncated"]),
         ("{\"post\":\"\"}\n{\n\"post\" 1}", ["line 2: invalid JSON", "at line 3 column 8"]),
@@ -90,6 +90,34 @@ fn oversized_value_error_names_its_key_in_every_format() {
         let parts = [" 1: ", "'big'", "800000 bytes encode to 1066685 as base64", "split"];
         assert!(status == Status::Refused && parts.iter().all(|part| text.contains(part)), "{text}");
         assert!(!text.contains("raise"), "{text}");
+    }
+}
+
+#[test]
+fn numbers_may_be_strings_as_in_the_output_of_etcds_gateway() {
+    let record = |key, lease| json!({"key": key, "value": "YQ==", "mod_revision": "2", "version": "1", "lease": lease});
+    let kvs = [record("YQ==", "0"), record("Yg==", "7587869753743927813")];
+    let export = json!({"header": {"revision": "3"}, "kvs": kvs, "count": "2"});
+    let input = Input::parse(&export.to_string(), None, false, MAX_ENTRIES).unwrap();
+    assert!(input.keys.keys().map(|key| &**key).eq(["a"]));
+    assert_eq!(Input::parse(r#"{"header":{},"count":"0"}"#, Some(Etcd), false, MAX_ENTRIES).unwrap().count, 0);
+}
+
+#[test]
+fn bad_record_error_names_its_key_in_every_format() {
+    for (text, expected) in [
+        (r#"{"kvs":[{"key":"YQ==","value":"?"}]}"#, "key 'a': 'value' is invalid base64"),
+        (r#"{"kvs":[{"lease":"soon","key":"YQ=="}]}"#, "key 'a': 'lease' must be a number"),
+        (r#"{"kvs":[{"key":"Yf8=","value":""}]}"#, "key 'a\u{fffd}': the key is not valid UTF-8"),
+        (r#"{"kvs":[{"key":"a?","value":""}]}"#, "key 'a?': 'key' is invalid base64"),
+        (r#"[{"key":"blue","flags":0,"value":5}]"#, "key 'blue': invalid type"),
+        (r#"{"key":"a\n","value":null}"#, "key 'a\\n': a value cannot contain null"),
+        (r#"{"key":"a","value":1} {"key":"a","value":2}"#, "key 'a': line 1 has the same name"),
+        (r#"{"queue":"q","value":[null]}"#, "queue 'q': a value"),
+        (r#"{"file":"f","lines":[1]}"#, "file 'f': 'lines'"),
+    ] {
+        let failed = Input::parse(text, None, false, MAX_ENTRIES).unwrap_err();
+        assert!(failed.text.contains(expected), "{text}: {}", failed.text);
     }
 }
 
