@@ -39,15 +39,17 @@ import ssl
 import threading
 import time
 import uuid
+import weakref
 from base64 import b64encode
-from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections import UserList, UserString, deque
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta, timezone
 from enum import Enum
 from functools import partial
 from http.client import BadStatusLine, HTTPException, HTTPResponse
 from numbers import Number
+from queue import Empty, SimpleQueue
 from types import FunctionType, MethodType
 from typing import TYPE_CHECKING, Any, NamedTuple, TypedDict, TypeVar
 from urllib.parse import unquote, urlsplit
@@ -89,8 +91,8 @@ _SILENT, _RESPONSIVE, _CURRENT = range(3)
 _LEASE_TICK = 0.5
 # How long a wait may take beyond its deadline or cancellation, to confirm its result or leave the queue.
 _GRACE = 3.0
-# The age at which the member list is read again.
-_REFRESH = 1.0
+# The age at which the member list is read again: after a call, and in the background.
+_REFRESH, _IDLE_REFRESH = 1.0, 3.0
 # Nodes refuse a larger request without reading it.
 _MAX_REQUEST_BYTES = 4 << 20
 
@@ -335,9 +337,14 @@ class _Marshaller(Marshaller):
         write(f"<value><double>{float.__repr__(value)}</double></value>\n")
 
     def _object(self, value: object, write: Any) -> None:
-        if isinstance(value, _OPAQUE) or not hasattr(value, "__dict__"):
+        if isinstance(value, Mapping):
+            self.dump_struct(value, write, _escape)
+        elif isinstance(value, (UserList, UserString)):
+            self.dispatch[type(value.data)](self, value.data, write)
+        elif isinstance(value, _OPAQUE) or not hasattr(value, "__dict__"):
             raise TypeError(f"cannot marshal {type(value)} objects: convert the value to a dict, list, string or number")
-        self._struct(vars(value), write)
+        else:
+            self._struct(vars(value), write)
 
     def _text(self, value: str, write: Any) -> None:
         write(f"<value><string>{_escape(value)}</string></value>\n")
@@ -403,7 +410,7 @@ class _Probe:
 
     def __init__(self, cluster: Cluster, address: _Address, identity: _Identity) -> None:
         self.health = _SILENT
-        self.is_done = False
+        self.is_done = self.is_rejected = False
         self.started = time.monotonic()
         self._pool = cluster._idle_probes
         try:
@@ -428,11 +435,35 @@ class _Probe:
             cluster._learn(address, identity, members, is_current=True)
         except (*_EXCHANGE_ERRORS, ValueError) as error:
             if _is_rejection(error):
-                self.health = _RESPONSIVE
+                self.health, self.is_rejected = _RESPONSIVE, True
             else:
                 cluster._failed_at[address] = time.monotonic()
         finally:
             self.is_done = True
+
+
+class _Refresher(threading.Thread):
+    """Keeps the member list current between calls, until the cluster is closed or garbage collected."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(daemon=True)
+        # Unlike an event, this queue is safe to use from the garbage collector.
+        self.stop: SimpleQueue[object] = SimpleQueue()
+        self._cluster = weakref.ref(cluster, self.stop.put)
+
+    def run(self) -> None:
+        probe = None
+        while True:
+            with suppress(Empty):
+                self.stop.get(timeout=_IDLE_REFRESH)
+                return
+            # Repeating a wrong secret gets this address blocked. The next successful call starts another thread.
+            if probe and probe.is_rejected:
+                return
+            cluster = self._cluster()
+            if cluster and cluster._claim_refresh():
+                probe = cluster._probe(cluster._order(None)[0], cluster._identity)
+            del cluster
 
 
 class _Hedge:
@@ -898,6 +929,7 @@ class Cluster:
         self._idle_probes: dict[_Address, list[_Connection]] = {}
         self._probes: dict[tuple[_Address, str | None], _Probe] = {}
         self._refresh_at = 0.0
+        self._refresher: _Refresher | None = None
         self._good = self._given[0]
         self._process = os.getpid()
 
@@ -913,6 +945,10 @@ class Cluster:
     def close(self) -> None:
         """Closes the connections. A later call opens new ones."""
         self._mind_fork()
+        with self._guard:
+            if self._refresher:
+                self._refresher.stop.put(None)
+            self._refresher, self._refresh_at = None, 0.0
         self._close_idle()
 
     def _close_idle(self) -> None:
@@ -1036,17 +1072,20 @@ class Cluster:
         existing: bool = False,
         previous: bool = False,
         idle: float | None = None,
+        cancel: threading.Event | None = None,
     ) -> Watch:
         """The changes of all keys that begin like this, from now on, each once and in order.
 
         Keys that begin like one of `also` are watched, too. With `existing`, the keys that there are come first. With
         `previous`, events have the value that was replaced. `since` goes on from the `position` of an earlier watch, or
         after a counter. With `idle`, the loop ends when nothing has happened for so many seconds.
+
+        During an outage this call waits too, for at most `idle`. Setting `cancel` ends it, like `Watch.cancel` later.
         """
         options: dict[str, Any] = {"also": builtins.list(also)} if also else {}
         if previous:
             options["prev"] = True
-        return Watch(self, prefix, options, None if since is None else str(_cursor(since)), existing, idle)
+        return Watch(self, prefix, options, None if since is None else str(_cursor(since)), existing, idle, cancel)
 
     # How a call finds its node.
 
@@ -1291,6 +1330,11 @@ class Cluster:
         self._reached.add(address)
         if not self._claim_refresh():
             return
+        # No thread can start at interpreter shutdown.
+        with self._guard, suppress(RuntimeError):
+            if not (self._refresher and self._refresher.is_alive()):
+                self._refresher = _Refresher(self)
+                self._refresher.start()
         try:
             message = _encode("cluster.members", [{"read": "local"}])
             hedge = _Hedge(self, address, identity, _HEDGE)
@@ -1569,15 +1613,7 @@ class Keys:
         # The order in which keys were written changes, so all pages must show one moment.
         wanted = {"at": "now" if newest and at is None else at, "from": start, "until": until, "newest": newest or None}
         options: dict[str, Any] = {name: value for name, value in wanted.items() if value is not None}
-        while True:
-            page = self._cluster.call("kv.list", prefix, options)
-            for row in page["entries"]:
-                yield Entry(row["key"], row["value"], int(row["version"]))
-            if not page["more"]:
-                return
-            options["after"] = page["entries"][-1]["key"]
-            if "revision" in page:
-                options["at"] = int(page["revision"])
+        yield from _entries(partial(self._cluster._ask, "kv.list", (prefix,)), options)
 
     def count(self, prefix: str = "", *, at: int | None = None) -> int:
         """How many keys begin like this; with `at`, after the change with this counter."""
@@ -1598,6 +1634,19 @@ class Keys:
             if not page["more"]:
                 return
             options = {"at": int(page["changes"][-1]["counter"]) - 1}
+
+
+def _entries(ask: Callable[[dict[str, Any]], _Call], options: dict[str, Any]) -> Iterator[Entry]:
+    """The entries of all pages of `kv.list`."""
+    while True:
+        page = ask(options).answer
+        for row in page["entries"]:
+            yield Entry(row["key"], row["value"], int(row["version"]))
+        if not page["more"]:
+            return
+        options["after"] = page["entries"][-1]["key"]
+        if "revision" in page:
+            options["at"] = int(page["revision"])
 
 
 class Files:
@@ -1738,12 +1787,9 @@ class _Lease:
         return self.until - 2 * self.ttl / 3
 
     def _keep(self) -> None:
-        cluster, due = self._cluster, self._renewal_time()
+        due = self._renewal_time()
         while not self.over.wait(max(0.0, min(_LEASE_TICK, due - _lease_time()))) and not self.loss():
             if _lease_time() < due:
-                # All members may be replaced between two renewals.
-                if cluster._claim_refresh():
-                    cluster._probe(cluster._order(None)[0], self.identity)
                 continue
             try:
                 self.renew()
@@ -1891,7 +1937,7 @@ class Lock(_Renewed):
     call `lock.check()` now and then. If the lock was not held to the end, the block ends with `LockLost`.
 
     Threads may share the object: each `acquire` waits for a grant of its own, and `token`, `check` and `release` refer
-    to the calling thread's. A thread without one may use or release the grant of another. The lock is not reentrant.
+    to the calling thread's. A thread that never called `acquire` may use or release the holder's. It is not reentrant.
     A forked child may pass its parent's token as a fence, but does not hold, renew or release that grant.
     """
 
@@ -1916,18 +1962,22 @@ class Lock(_Renewed):
         # The unreleased grants. There is no mutex, which a fork could copy while it is held: each change is atomic.
         self._grants: dict[threading.Thread, _Grant] = {}
         self._last = _Grant(cluster, ttl)
-        # The calling thread's latest grant, released or not.
+        # The calling thread's latest acquisition, even if it failed or was released.
         self._local = threading.local()
-        # The threads in a `with` block. They never use another's grant, even after their own was released.
+        # The threads in a `with` block.
         self._blocks: set[threading.Thread] = set()
+        self._acquiring: set[_Grant] = set()
+        # Whether an acquisition has ever failed, or overlapped with another.
+        self._is_contended = False
 
     def __repr__(self) -> str:
         return f"Lock({self.name!r}, token={self._lease.number})"
 
     def _candidates(self) -> list[_Grant]:
         """The grants that the calling thread may mean: its own, or else the unreleased ones, or else the latest."""
-        thread, grants = threading.current_thread(), self._grants.copy()
-        if thread in grants or thread in self._blocks:
+        # A single holder may call `acquire` and `release` from changing threads of a pool, as `asyncio.to_thread` does.
+        grants = self._grants.copy()
+        if hasattr(self._local, "grant") and (self._is_contended or self._blocks):
             return [self._local.grant]
         return list(grants.values()) or [self._last]
 
@@ -1984,18 +2034,26 @@ class Lock(_Renewed):
             self.owner = self._default_owner = _own_name()  # It changes with a fork.
         grant = _Grant(self._cluster, self.ttl, self._session._lease if self._session else None)
         grant.client = self._cluster._client()
+        self._local.grant = grant
+        self._acquiring.add(grant)
+        if len(self._acquiring) > 1 or self._grants:
+            self._is_contended = True
         wait = _Wait(self._cluster, self.wait, self._cancel)
         try:
             wait.retry(self._request, grant, self._session.id if self._session else None, wait)
             grant.begin()
+            self._last = self._grants[grant.thread] = grant
         except BaseException as error:
+            self._is_contended = True
+            grant.end("it was not acquired")
             if grant.may_exist:
                 self._withdraw(grant, min(_GRACE, wait.limit - time.monotonic()))
             if grant.may_exist and isinstance(error, SynodError) and _is_outage(error):
                 text = f"the wait for {self.name!r} ended in an outage; if it was granted, that grant is released or expires"
                 raise IndefiniteError(f"{text}: {error.message.partition('; ')[0]}", error.code, error.request) from error
             raise
-        self._local.grant = self._last = self._grants[grant.thread] = grant
+        finally:
+            self._acquiring.discard(grant)
         return self
 
     def _request(self, grant: _Grant, session: int | None, wait: _Wait) -> None:
@@ -2102,6 +2160,9 @@ class Lock(_Renewed):
             if answer is not None:
                 text = f"left barrier {self.name!r}, but cannot confirm that the other parties have"
                 raise IndefiniteError(text, error.code, request["request"]) from error
+            if grant.session:
+                grant.client = self._cluster._client()  # The outcome of the failed request must stay on record.
+                self._withdraw(grant, 0.0, token)
             text = f"{method} of {self.name!r} is unconfirmed, so the grant may last until its TTL or session ends"
             raise type(error)(f"{text}: {error}", error.code, error.request) from error
 
@@ -2138,6 +2199,7 @@ class Barrier(Lock):
     def release(self) -> None:
         """Leaves, and waits until all others have. Raises `LockLost` if it had to leave before.
 
+        The others may take any time: here `wait` limits only an outage. `cancel` ends this wait too.
         Raises `Unavailable` or `IndefiniteError` if the cluster does not confirm the call.
         """
         self._end("lock.release", self.name, self.owner, wait_ms=1000)
@@ -2276,8 +2338,7 @@ class Service:
 
         Once `cancel` is set, it raises `Cancelled`.
         """
-        watch = self._cluster.watch(self._prefix, existing=True, idle=idle)
-        watch._cancel = cancel or watch._cancel
+        watch = self._cluster.watch(self._prefix, existing=True, idle=idle, cancel=cancel)
         instances: dict[str, Any] = {}
         # All that were there come as one answer.
         for event in [next(watch) for _ in watch._listed]:
@@ -2329,10 +2390,11 @@ class Watch:
         since: str | None,
         existing: bool,
         idle: float | None,
+        cancel: threading.Event | None = None,
     ) -> None:
         self._cluster, self._prefix, self._options, self._idle = cluster, prefix, options, idle
         self._identity = cluster._identity
-        self._cancel = threading.Event()
+        self._cancel = cancel or threading.Event()
         self._events: deque[tuple[int, Event]] = deque()
         self._listed: dict[str, int] = {}
         # What the next events follow, what those that are here follow, and the last one that was taken: its counter, and its
@@ -2341,12 +2403,12 @@ class Watch:
         counter, _, place = seen.partition(".")
         self._before, self._seen = self._since, (int(counter or 0), int(place or 0))
         if since is None:
-            self._since = self._now()
+            self._since = self._start(self._now)
             # A counter alone would be taken for one of another history, after a restart of a lab for instance.
-            self._fetch(0.0)
+            self._start(self._fetch, 0.0)
         if existing:
             self._events.clear()
-            found = {entry.key: entry for each in (prefix, *options.get("also", ())) for entry in cluster.kv.list(each)}
+            found = {entry.key: entry for each in (prefix, *options.get("also", ())) for entry in self._list(each)}
             self._events.extend((0, Event("put", *entry, 0)) for entry in found.values())
             self._listed = {event.key: event.version for _, event in self._events}
 
@@ -2362,9 +2424,17 @@ class Watch:
         """Makes the present and every future `next` raise `Cancelled`. `position` stays valid."""
         self._cancel.set()
 
-    def _now(self) -> str:
+    def _start(self, step: Callable[..., _T], *args: Any) -> _T:
+        """Makes one of the first calls. Each has its own deadline, because a long listing is not idleness."""
+        wait = _Wait(self._cluster, self._idle, self._cancel)
+        return wait.retry(step, *args, wait=wait)
+
+    def _list(self, prefix: str) -> Iterator[Entry]:
+        return _entries(partial(self._start, partial(self._cluster._ask, "kv.list", (prefix,), identity=self._identity)), {})
+
+    def _now(self, wait: _Wait) -> str:
         """The counter of a node that knows of all that was answered before."""
-        return str(int(self._read_current("bully.status", ())["applied"]))
+        return str(int(self._read_current("bully.status", (), wait)["applied"]))
 
     def _read_current(self, method: str, args: Sequence[Any], wait: _Wait | None = None) -> Any:
         """A local read at a node that has just served a linearizable one, and so has every acknowledged write."""

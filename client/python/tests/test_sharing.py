@@ -88,8 +88,8 @@ class Threads(OneNode):
         spawn(lock.release).result(60)
         self.assertTrue(lost.result(60))
         self.assertRaisesRegex(ValueError, "not acquired", lock.release)
-        spawn(lock.__enter__).result(60)
-        lock.__exit__(None)
+        spawn(lock.acquire).result(60)
+        lock.release()
         self.assertEqual(self.cluster.call("lock.list"), [])
 
     def test_a_former_holder_never_uses_the_next_grant(self) -> None:
@@ -98,11 +98,22 @@ class Threads(OneNode):
             self.cluster.call("lock.release", "job", lock.owner, lock.token)
             spawn(lock.acquire).result(60)
             self.assertRaises(Fenced, self.cluster.kv.put, "key", 1, fence=lock)
-        lock.release()
+        spawn(lock.release).result(60)
         with self.assertRaisesRegex(ValueError, "not acquired"), lock:
             lock.release()
             spawn(lock.acquire).result(60)
-        lock.release()
+        spawn(lock.release).result(60)
+
+    def test_a_contender_never_borrows_a_grant(self) -> None:
+        lock = self.cluster.lock("job", 600, wait=0)
+        with lock:
+            pass
+        for enter, leave in [(lock.__enter__, lambda: lock.__exit__(None)), (lock.acquire, lock.release)]:
+            spawn(enter).result(60)
+            self.assertRaises(ValueError, self.cluster.kv.put, "key", 1, fence=lock)
+            self.assertRaises(LockBusy, lock.acquire)
+            self.assertRaisesRegex(ValueError, "not acquired", lock.release)
+            spawn(leave).result(60)
 
     def test_one_thread_opens_a_session(self) -> None:
         session = self.cluster.session(600)
@@ -169,6 +180,7 @@ class Waits(OneNode):
             with mock.patch.object(synod, "_is_outage", record), mock.patch.object(synod, "_POLL", 0.1):
                 self.nodes.kill(port)
                 waits += [spawn(next, leaders), spawn(next, instances), spawn(lambda: item.acquire().value)]
+                waits += [spawn(lambda: next(cluster.watch("ready", existing=True)).key)]
                 self.assertRaises(synod.Unavailable, next, brief)
                 until("a failed call of each wait", lambda: len(failed) > len(waits))
             cluster.timeout = 30
@@ -177,7 +189,7 @@ class Waits(OneNode):
             admin.service("web").register("1", "here", ttl=600)
             admin.queue("jobs").put(5)
             with admin.election("chief", 600).campaign("ann"):
-                self.assertEqual([wait.result(60) for wait in waits], [None, "ann", {"1": "here"}, 5])
+                self.assertEqual([wait.result(60) for wait in waits], [None, "ann", {"1": "here"}, 5, "ready"])
             item.ack()
 
     def test_every_recipe_can_be_cancelled(self) -> None:
@@ -205,6 +217,12 @@ class Waits(OneNode):
             with self.assertRaises(LockLost), lock:
                 lock._lease.until = synod._lease_time()
             until("the release of a lost lock", lambda: not self.cluster.call("lock.list"))
+            lock.acquire()
+            self.nodes.kill(self.nodes.ports[0])
+            with mock.patch.object(self.cluster, "timeout", 0.2):
+                self.assertRaises(synod.Unavailable, lock.release)
+            self.nodes.start(self.nodes.ports[0])
+            until("the release after an outage", lambda: not self.cluster.call("lock.list"))
             with self.cluster.lock("job", 600):
                 wait = spawn(lock.acquire)
                 self.await_waiters(1)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import socket
 import threading
 import unittest
@@ -71,12 +72,17 @@ class Members(unittest.TestCase):
             self.assertRaises(socket.timeout, hedge.check)
         self.assertEqual(hedge.winner, member)
 
-    def test_calls_and_leases_keep_the_list_current(self) -> None:
-        node, second, third = map(FakeNode, free_ports(3))
-        with node.listening(), Cluster(node.address, timeout=30) as cluster:
-            cluster.kv.get("color")
-            node.member = second.address
-            until("the new member", lambda: cluster.kv.get("color") and list(map(str, cluster._members)) == [node.member])
-            with mock.patch.object(cluster, "_write", return_value={"id": 1}), cluster.session(600):
-                node.member = third.address
-                until("the next member", lambda: list(map(str, cluster._members)) == [node.member])
+    def test_an_idle_client_refreshes_until_it_is_rejected_closed_or_dropped(self) -> None:
+        node, other = map(FakeNode, free_ports(2))
+        with node.listening(), mock.patch.multiple(synod, _REFRESH=0, _IDLE_REFRESH=0.05):
+            clusters = [Cluster(node.address, timeout=30)]
+            clusters[0].kv.get("color")
+            node.member = other.address
+            until("the new member", lambda: list(map(str, clusters[0]._members)) == [node.member])
+            for end in (lambda: setattr(node, "status", 401), lambda: clusters[0].close(), clusters.clear):
+                node.status = 200
+                clusters[0].kv.get("color")
+                thread = clusters[0]._refresher
+                self.assertTrue(thread.is_alive())
+                end()
+                until("the thread's end", lambda thread=thread: (gc.collect(), not thread.is_alive())[1])

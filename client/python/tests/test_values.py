@@ -8,7 +8,15 @@ import struct
 import subprocess
 import unittest
 import xmlrpc.client
-from collections import Counter, OrderedDict, defaultdict, namedtuple
+from collections import (
+    Counter,
+    OrderedDict,
+    UserDict,
+    UserList,
+    UserString,
+    defaultdict,
+    namedtuple,
+)
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
 from enum import Enum, IntEnum
@@ -137,6 +145,7 @@ class Values(unittest.TestCase):
     def test_common_types_are_read_as_plain_ones(self):
         for sent, read in [
             ([OrderedDict(a=1), defaultdict(int, a=1), Counter("a")], [{"a": 1}] * 3),
+            (UserDict(a=UserList([UserString("b")])), {"a": ["b"]}),
             ({Color.RED: Color.RED}, {"red": "red"}),
             (namedtuple("Pair", "a b")(IntEnum("Level", "LOW").LOW, (2,)), [1, [2]]),
             ([bytearray(b"a"), xmlrpc.client.Binary(b"a")], [b"a"] * 2),
