@@ -97,7 +97,7 @@ fn export_keys(caller: &mut Caller, prefix: &str, write: &mut Sink<'_>) -> Resul
     let (mut after, mut of_sessions) = (None, 0);
     loop {
         let page: Listed =
-            caller.read("kv.list", |options| (prefix, ReadOptions { after: after.take(), ..options }))?.answer;
+            caller.read("kv.list", |options| (prefix, ReadOptions { after: after.clone(), ..options }))?.answer;
         after = page.entries.last().map(|row| row.key.clone());
         for KeyRow { key, value, session, expires_in_ms, .. } in page.entries {
             match session {
@@ -135,7 +135,7 @@ pub(super) fn export_queues(caller: &mut Caller, prefix: &str, write: &mut Sink<
     let mut after = None;
     loop {
         let page: ListedQueues =
-            match caller.read("queue.names", |options| (ReadOptions { after: after.take(), ..options },)) {
+            match caller.read("queue.names", |options| (ReadOptions { after: after.clone(), ..options },)) {
                 // The first release has no queues.
                 Err(failed) if failed.code == Some(NO_METHOD) => return Ok(()),
                 page => page?.answer,
@@ -181,7 +181,7 @@ pub(super) fn items(
     let mut after = None;
     loop {
         let page: ListedItems =
-            caller.read("queue.list", |options| (queue, ReadOptions { after: after.take(), ..options }))?.answer;
+            caller.read("queue.list", |options| (queue, ReadOptions { after: after.clone(), ..options }))?.answer;
         after = page.entries.last().map(|item| item.id.to_string());
         page.entries.into_iter().try_for_each(|item| take(item.value))?;
         if !page.more {
@@ -194,7 +194,7 @@ pub(super) fn items(
 pub(super) fn posts(caller: &mut Caller, mut take: impl FnMut(String) -> Result<(), Failed>) -> Result<(), Failed> {
     let mut after: Option<String> = None;
     loop {
-        let params = |options| (ReadOptions { after: after.take(), limit: Some(PAGE_POSTS), ..options },);
+        let params = |options| (ReadOptions { after: after.clone(), limit: Some(PAGE_POSTS), ..options },);
         let page: Vec<PostRow> = caller.read("board.strong.list", params)?.answer;
         let Some(last) = page.last() else { return Ok(()) };
         after = Some(last.id.to_string());

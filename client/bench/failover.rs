@@ -315,7 +315,7 @@ impl Writer {
             let number = self.acknowledged + 1;
             let (key, value) = (&self.key, self.value(number));
             let put =
-                self.failover.write::<_, Wrote>("kv.put", |options| (key, value, options), ATTEMPT, &mut |_| true);
+                self.failover.write::<_, Wrote>("kv.put", |options| (key, &value, options), ATTEMPT, &mut |_| true);
             put.map_err(|failure| match failure {
                 CallFailure::Final(attempt) => {
                     Failure::Refused(format!("write {number} of '{key}': {}", attempt.error))

@@ -2,17 +2,18 @@
 //! name the shell's commands.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use synod::api::{ReadOptions, WriteOptions};
 use synod::protocol::types::NodeId;
+use synod::rpc::client::{Calling, Client};
 use synod_client::environment::{self, Fence};
 pub(crate) use synod_client::environment::{LOCK, TOKEN};
 pub(crate) use synod_client::failover::ATTEMPT;
-use synod_client::failover::{Attempt, Effect, Failover, Failure, KeepWaiting, Response};
+use synod_client::failover::{Attempt, Effect, Failover, Failure, KeepWaiting, RESPONSE_TIMEOUT, Response};
 
 use crate::cluster::failed::Failed;
 use crate::cluster::wait::Wait;
@@ -26,8 +27,9 @@ pub(crate) struct Caller {
     failover: Failover,
     /// The lock under which this process runs.
     fence: Option<Fence>,
-    /// Set by Ctrl-C, if a user waits for the calls.
+    /// The flag that cancels the calls, such as that of Ctrl-C.
     interrupted: Option<Arc<AtomicBool>>,
+    shows_spinner: bool,
 }
 
 /// A response, and the node that it came from.
@@ -43,14 +45,33 @@ impl Caller {
         let fence = environment::fence().map_err(ClusterError::NotOurs)?;
         let mut failover = Failover::new("shell").map_err(ClusterError::NotOurs)?;
         failover.prefers_first = cluster.socket().is_some();
-        failover.set_endpoints(cluster.endpoints());
-        Ok(Self { failover, fence, interrupted: None })
+        let mut caller = Self { failover, fence, interrupted: None, shows_spinner: false };
+        caller.switch_to(cluster);
+        Ok(caller)
     }
 
     /// Shows a spinner during calls, and lets Ctrl-C cancel the calls: see [`Wait`]. Callers made by [`Self::fork`] do
     /// not inherit this setting.
     pub(crate) fn until(self, interrupted: &Arc<AtomicBool>) -> Self {
-        Self { interrupted: Some(interrupted.clone()), ..self }
+        Self { shows_spinner: true, ..self.cancel_on(interrupted) }
+    }
+
+    /// Like [`Self::until`], without the spinner.
+    pub(crate) fn cancel_on(self, flag: &Arc<AtomicBool>) -> Self {
+        Self { interrupted: Some(flag.clone()), shows_spinner: false, ..self }
+    }
+
+    /// Gives these calls one time limit together, instead of a deadline each. They are retried even if all nodes are down.
+    pub(crate) fn waiting<T>(&mut self, limit: Duration, calls: impl FnOnce(&mut Self) -> T) -> T {
+        let outer = self.failover.wait.replace((Instant::now(), limit));
+        let result = calls(self);
+        self.failover.wait = outer;
+        result
+    }
+
+    /// The addresses at which it calls the cluster, including those of members that it has discovered.
+    pub(crate) fn addresses(&self) -> Vec<String> {
+        self.failover.addresses()
     }
 
     /// Updates the endpoints after a membership change.
@@ -63,6 +84,14 @@ impl Caller {
     pub(crate) fn switch_to(&mut self, cluster: &Cluster) {
         self.failover.detach();
         self.update_endpoints(cluster);
+        // In a lab, the background reads would appear in the traces.
+        if cluster.routes.is_production {
+            let calling = Calling { timeout: RESPONSE_TIMEOUT, ..cluster.calling.clone() };
+            let expected = Arc::clone(&cluster.expected);
+            self.failover.follow_members(&[], move |member| {
+                Port::new(member.node.number()).map(|_| Client::expecting(&member.address, &calling, &expected))
+            });
+        }
     }
 
     /// Whether this process runs under a lock.
@@ -72,7 +101,7 @@ impl Caller {
 
     /// A second caller, for concurrent calls. Its writes carry no fencing token, because it manages locks itself.
     pub(crate) fn fork(&mut self) -> Self {
-        Self { failover: self.failover.fork(), fence: None, interrupted: None }
+        Self { failover: self.failover.fork(), fence: None, interrupted: None, shows_spinner: false }
     }
 
     pub(crate) fn name(&self) -> &str {
@@ -83,7 +112,7 @@ impl Caller {
     pub(crate) fn read<P: Serialize, T: DeserializeOwned>(
         &mut self,
         method: &str,
-        params: impl FnOnce(ReadOptions) -> P,
+        params: impl Fn(ReadOptions) -> P,
     ) -> Result<Answered<T>, Failed> {
         self.run(Effect::Read, |failover, wait| failover.read(method, params, wait))
     }
@@ -94,7 +123,7 @@ impl Caller {
         method: &str,
         params: &P,
     ) -> Result<Answered<T>, Failed> {
-        self.run(Effect::Read, |failover, wait| failover.call(method, params, Effect::Read, ATTEMPT, wait))
+        self.run(Effect::Read, |failover, wait| failover.call(method, |_| params, Effect::Read, ATTEMPT, wait))
     }
 
     /// Makes a write that is applied exactly once. `attempt` is the time limit at each node.
@@ -102,7 +131,7 @@ impl Caller {
         &mut self,
         attempt: Duration,
         method: &str,
-        params: impl FnOnce(WriteOptions) -> P,
+        params: impl Fn(WriteOptions) -> P,
     ) -> Result<Answered<T>, Failed> {
         self.run(Effect::Write, |failover, wait| failover.write(method, params, attempt, wait))
     }
@@ -111,7 +140,7 @@ impl Caller {
     pub(crate) fn write<P: Serialize, T: DeserializeOwned>(
         &mut self,
         method: &str,
-        params: impl FnOnce(WriteOptions) -> P,
+        params: impl Fn(WriteOptions) -> P,
     ) -> Result<Answered<T>, Failed> {
         self.write_within(ATTEMPT, method, params)
     }
@@ -120,15 +149,16 @@ impl Caller {
     pub(crate) fn write_fenced<P: Serialize, T: DeserializeOwned>(
         &mut self,
         method: &str,
-        params: impl FnOnce(WriteOptions) -> P,
+        params: impl Fn(WriteOptions) -> P,
     ) -> Result<Answered<T>, Failed> {
         let (token, lock) = self.fence.clone().map_or((None, None), |fence| (Some(fence.token), fence.lock));
-        self.write(method, |options| params(WriteOptions { token, lock, ..options }))
+        self.write(method, |options| params(WriteOptions { token, lock: lock.clone(), ..options }))
     }
 
     /// See [`Failover::find_current_node`].
     pub(crate) fn find_current_node(&mut self) -> Result<(), Failed> {
-        let found = self.failover.find_current_node(&mut keep_waiting(self.interrupted.as_ref()));
+        let mut keep_waiting = self.keep_waiting();
+        let found = self.failover.find_current_node(&mut keep_waiting);
         found.map_err(|failure| self.explain(failure, Effect::Read))
     }
 
@@ -150,9 +180,19 @@ impl Caller {
         effect: Effect,
         call: impl FnOnce(&mut Failover, KeepWaiting<'_>) -> Response<T>,
     ) -> Result<Answered<T>, Failed> {
-        let response = call(&mut self.failover, &mut keep_waiting(self.interrupted.as_ref()));
+        let mut keep_waiting = self.keep_waiting();
+        let response = call(&mut self.failover, &mut keep_waiting);
         let (node, answer) = response.map_err(|failure| self.explain(failure, effect))?;
         Ok(Answered { node: port_of(node), answer })
+    }
+
+    fn keep_waiting(&self) -> impl FnMut(NodeId) -> bool + use<> {
+        let flag = self.interrupted.clone().unwrap_or_default();
+        let mut spinner = self.shows_spinner.then(|| Wait::until(&flag));
+        move |node| match &mut spinner {
+            Some(wait) => wait.keep_waiting(port_of(node)),
+            None => !flag.load(Ordering::Relaxed),
+        }
     }
 
     fn ports(&self) -> Vec<Port> {
@@ -167,8 +207,8 @@ impl Caller {
         let failed = |Attempt { node, error }| Failed::of(port_of(node), &error);
         let request = (effect == Effect::Write).then(|| self.failover.request());
         match failure {
-            Failure::Final(attempt) | Failure::Unavailable(Some(attempt)) => failed(attempt),
-            Failure::Unavailable(None) => unreachable(&self.ports(), effect),
+            Failure::Final(attempt) | Failure::Unavailable(attempt) => failed(attempt),
+            Failure::Unreachable(attempt) => unreachable(&self.ports(), attempt, effect),
             Failure::InDoubt(attempt) => in_doubt(failed(attempt), &request.unwrap_or_default()),
             Failure::Replaced { refusal, in_doubt } => foreign_only(failed(refusal), in_doubt.map(|it| failed(*it))),
             Failure::Interrupted { is_in_doubt } => interrupted(request.as_deref(), is_in_doubt),
@@ -180,15 +220,11 @@ fn port_of(node: NodeId) -> Port {
     Port::new(node.number()).expect("the cluster names each endpoint by a port")
 }
 
-fn keep_waiting(interrupted: Option<&Arc<AtomicBool>>) -> impl FnMut(NodeId) -> bool + use<> {
-    let mut wait = interrupted.map(Wait::until);
-    move |node| wait.as_mut().is_none_or(|wait| wait.keep_waiting(port_of(node)))
-}
-
-fn unreachable(ports: &[Port], effect: Effect) -> Failed {
+fn unreachable(ports: &[Port], attempt: Option<Attempt>, effect: Effect) -> Failed {
+    let cause = attempt.map(|Attempt { node, error }| format!(" (node {node}: {error})")).unwrap_or_default();
     let first = ports.first().map_or_else(|| "<port>".to_owned(), Port::to_string);
     let text = format!(
-        "unavailable: none of the nodes {} is reachable; nothing was {}; start them ('start {first}') and retry",
+        "unavailable: none of the nodes {} is reachable{cause}; nothing was {}; start them ('start {first}') and retry",
         listed(ports),
         if effect == Effect::Write { "written" } else { "read" }
     );

@@ -68,6 +68,12 @@ impl Failed {
                      an address of its own (--connect)"
                 ),
             ),
+            CallError::Unreachable(cause) if !error.is_refused() && !matches!(cause, Error::ConnectionFailed) => (
+                Status::Unavailable,
+                format!(
+                    "unavailable: node {port} did not receive the request ({cause}); nothing was done; retry, or use another node"
+                ),
+            ),
             CallError::Unreachable(_) => (
                 Status::Unavailable,
                 format!(
@@ -89,9 +95,9 @@ impl Failed {
                 Status::Unknown,
                 format!("outcome unknown: node {port} did not respond to the request ({cause}); check with 'status'"),
             ),
-            CallError::Status(http @ (401 | 403 | 429 | 503)) => {
+            CallError::Status(http @ (401 | 403 | 413 | 429 | 503)) => {
                 code = Some(i32::from(*http));
-                let status = if matches!(http, 401 | 403) { Status::Refused } else { Status::Unavailable };
+                let status = if matches!(http, 401 | 403 | 413) { Status::Refused } else { Status::Unavailable };
                 (status, format!("node {port} rejected the request, and nothing was done: {error}"))
             }
             CallError::Status(_) => {

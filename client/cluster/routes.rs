@@ -30,6 +30,8 @@ pub(super) struct Routes {
     pub(super) replacements: BTreeMap<Port, String>,
     /// The remaining user-supplied addresses, each with the node that responded there.
     pub(super) extra: Vec<(Port, String)>,
+    /// Whether the addresses lead to a cluster in production.
+    pub(super) is_production: bool,
 }
 
 /// Calls a method without parameters at these addresses until one responds. `explain` describes a failure.
@@ -41,7 +43,7 @@ pub(crate) fn first<T: DeserializeOwned + Send + 'static>(
 ) -> Result<First<T>, ClusterError> {
     // The default address is not a load balancer.
     let patience = if addresses == [LOCAL] { Duration::ZERO } else { QUICK_TIMEOUT };
-    hedge::first(addresses, connect, method, patience).map_err(|failures| {
+    hedge::first(addresses, connect, method, patience, Duration::MAX).map_err(|failures| {
         ClusterError::NoNode(failures.iter().map(|(address, error)| explain(address, error)).collect())
     })
 }
@@ -69,7 +71,7 @@ impl Routes {
             let probes: Vec<_> = indirect.map(|address| scope.spawn(|| route(address))).collect();
             probes.into_iter().filter_map(|probe| probe.join().ok()?).collect()
         });
-        let mut routes = Self::default();
+        let mut routes = Self { is_production: first.response.mode != "lab", ..Self::default() };
         for (port, address, replaces) in found {
             if replaces && !routes.replacements.contains_key(&port) {
                 routes.replacements.insert(port, address);

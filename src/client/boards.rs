@@ -60,7 +60,7 @@ impl Client {
     pub fn posts(&self) -> Result<Vec<Post>> {
         all_pages(|last: Option<&Post>| {
             let after = last.map(|post| post.id.to_string());
-            let page = self.read::<strong::List, _>(|options| (ReadOptions { after, ..options },))?;
+            let page = self.read::<strong::List, _>(|options| (ReadOptions { after: after.clone(), ..options },))?;
             Ok(page.into_iter().map(|PostRow { id, text, .. }| Post { id, text }).collect())
         })
     }
@@ -68,8 +68,8 @@ impl Client {
     /// Watches the board for changes after a revision. To miss no change, get the revision from [`Client::revision`]
     /// before listing with [`Client::posts`].
     pub fn watch_posts(&self, revision: u64) -> Watch<PostEvent> {
-        Watch::new(self, revision, |caller, position, wait_ms| {
-            let watched = caller.call::<strong::Watch, _>(Effect::Read, |_| (position, wait_ms))?;
+        Watch::new(self, revision, |caller, position, wait| {
+            let watched = caller.poll::<strong::Watch, _>(wait, |wait_ms| (position, wait_ms))?;
             let event = |BoardRow { id, text, counter, .. }| Ok(PostEvent { id, text, revision: counter });
             let position = watched.position.unwrap_or_else(|| watched.next.to_string());
             Ok((watched.events.into_iter().map(event).collect(), position))
@@ -100,7 +100,7 @@ impl Client {
         let mut caller = self.caller();
         all_pages(|last: Option<&EventualPost>| {
             let options = ListOptions { after: last.map(|post| post.id.clone()), ..ListOptions::default() };
-            let page = caller.call::<eventual::List, _>(Effect::Read, |_| (options,))?;
+            let page = caller.call::<eventual::List, _>(Effect::Read, |_| (&options,))?;
             let post = |EntryRow { id, text, .. }| EventualPost { id: id.to_string(), text: text.unwrap_or_default() };
             Ok(page.into_iter().map(post).collect())
         })

@@ -68,7 +68,8 @@ impl Builder {
         Self { client_cert: Some(file.into()), ..self }
     }
 
-    /// Sets for how long a call is retried; 10 s by default. An attempt that has begun may take up to 6 s more.
+    /// Sets the time limit of a call with all its retries, and of each page of a listing; 10 s by default. Connecting
+    /// may take this long too, or 2 s if that is longer.
     pub fn deadline(self, deadline: Duration) -> Self {
         Self { deadline, ..self }
     }

@@ -46,7 +46,7 @@ pub enum ErrorKind {
     Expired,
     /// The Paxos instance is retired.
     Retired,
-    /// A limit of the cluster is reached, or its disk is full.
+    /// A value or request is too large, a limit of the cluster is reached, or its disk is full.
     LimitExceeded,
     /// The changes after a revision are compacted, or belong to another history. List again, and continue from there.
     HistoryLost,
@@ -54,6 +54,8 @@ pub enum ErrorKind {
     OtherCluster,
     /// Any other definite refusal: see [`Error::fault_code`].
     Rejected,
+    /// The flag of [`Client::cancel_on`](crate::Client::cancel_on) was set.
+    Cancelled,
 }
 
 impl Error {
@@ -63,6 +65,10 @@ impl Error {
 
     pub(crate) fn invalid_input(why: impl fmt::Display) -> Self {
         Self::new(ErrorKind::InvalidInput, format_args!("{why}; nothing was sent"))
+    }
+
+    pub(crate) fn cancelled() -> Self {
+        Self::new(ErrorKind::Cancelled, "cancelled; nothing was done")
     }
 
     /// The error's class.
@@ -97,9 +103,14 @@ impl Error {
     /// Converts the error of one attempt. The result is definite unless the error is an indefinite fault.
     pub(crate) fn from_call(error: &CallError) -> Self {
         let (kind, fault_code) = match error {
+            // On the wire, a key that holds no integer shares its fault code with invalid options.
+            CallError::Fault(fault) if fault.code == BAD_OPTION.code && fault.string.starts_with("cannot add ") => {
+                (ErrorKind::Conflict, Some(fault.code))
+            }
             CallError::Fault(fault) => (kind_of(fault.code), Some(fault.code)),
             CallError::Arguments(_) => (ErrorKind::InvalidInput, None),
             CallError::Status(401 | 403) => (ErrorKind::PermissionDenied, None),
+            CallError::Status(413) => (ErrorKind::LimitExceeded, None),
             _ => (ErrorKind::Unavailable, None),
         };
         Self { fault_code, ..Self::new(kind, error) }
@@ -116,14 +127,17 @@ impl Error {
             Failure::InDoubt(attempt) => in_doubt(attempt),
             Failure::Replaced { in_doubt: Some(attempt), .. } => in_doubt(*attempt),
             Failure::Final(attempt) | Failure::Replaced { refusal: attempt, .. } => Self::from_call(&attempt.error),
-            Failure::Unavailable(Some(attempt)) => {
-                Self { kind: ErrorKind::Unavailable, ..Self::from_call(&attempt.error) }
-            }
+            Failure::Unavailable(attempt) => Self { kind: ErrorKind::Unavailable, ..Self::from_call(&attempt.error) },
             Failure::Interrupted { is_in_doubt: true } => {
                 Self::new(ErrorKind::OutcomeUnknown, "outcome unknown: cancelled")
             }
-            Failure::Unavailable(None) | Failure::Interrupted { .. } => {
-                Self::new(ErrorKind::Unavailable, "unavailable: no node responded; nothing was done; try again")
+            Failure::Interrupted { .. } => Self::cancelled(),
+            Failure::Unreachable(attempt) => {
+                let cause = attempt.map(|attempt| format!(" ({})", attempt.error)).unwrap_or_default();
+                Self::new(
+                    ErrorKind::Unavailable,
+                    format_args!("unavailable: no node responded{cause}; nothing was done; try again"),
+                )
             }
         }
     }

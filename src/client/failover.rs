@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use parking_lot::RwLock;
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use synod_base::debug;
@@ -19,22 +18,26 @@ use synod_protocol::faults::{
     RESTARTED, RESULT_EVICTED, REUSED, STOPPED, TOO_LARGE, UNAVAILABLE, UNKNOWN,
 };
 use synod_protocol::service::calls::{ReadOptions, WriteOptions};
+use synod_protocol::strong::methods::Member;
 use synod_protocol::types::NodeId;
-use synod_xmlrpc::to_call;
-use ureq::Error;
+use synod_xmlrpc::{EncodeError, Limits, to_call};
+use ureq::{Error, Timeout};
 
+pub use crate::endpoints::Endpoint;
+use crate::endpoints::{Endpoints, Node, PROBE};
 use crate::hedge::{self, Watchdog};
-use crate::monitored::{self, Monitored};
-use crate::node::{CallError, Client, decode};
+use crate::interrupt::{self, GivenUp};
+use crate::node::{CallError, Client, UNIX, decode};
 
 /// The deadline of one attempt at one node. It covers several elections, so a node without a leader has time to get
 /// one.
 pub const ATTEMPT: Duration = Duration::from_secs(2);
 /// The response timeout of one attempt.
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(6);
-/// The default overall deadline, after which no attempt starts. It allows for five partitioned nodes that each use a
-/// full attempt.
+/// The default deadline of a call. It allows for five partitioned nodes that each use a full attempt.
 pub const DEADLINE: Duration = ATTEMPT.saturating_mul(5);
+/// The end of a deadline is reserved for a node's refusal to arrive. Without the refusal the outcome would be unknown.
+const RESERVE: Duration = Duration::from_millis(500);
 /// The pause after all nodes have failed.
 pub(crate) const PAUSE: Duration = Duration::from_millis(50);
 
@@ -42,28 +45,17 @@ pub(crate) const PAUSE: Duration = Duration::from_millis(50);
 /// attempt left the outcome unknown.
 const DEFINITE: [FaultKind; 9] = [COMPARE, EXISTS, FENCED, FULL, NOT_FOUND, NOT_HOLDER, REUSED, TOO_LARGE, BAD_OPTION];
 
-/// An address at which the cluster can be called.
-#[derive(Clone, Debug)]
-pub struct Endpoint {
-    /// The node ID reported in this endpoint's responses and failures.
-    pub node: NodeId,
-    pub client: Client,
-    pub monitor: Option<Monitored>,
-    /// Whether a refused connection is retried until the deadline, even if all addresses refuse.
-    pub may_return: bool,
-}
-
 /// A client of a whole cluster that makes one call at a time.
 #[derive(Debug)]
 pub struct Failover {
     /// Shared with all forks.
-    endpoints: Arc<RwLock<Vec<Endpoint>>>,
-    /// The index of the endpoint that responded last.
-    at: usize,
+    endpoints: Arc<Endpoints>,
     /// Whether each call starts at the first endpoint, a Unix socket, because the others may not authenticate the
     /// caller.
     pub prefers_first: bool,
     pub deadline: Duration,
+    /// While the calls are part of a wait: its start and its time limit, which replaces the deadline.
+    pub wait: Option<(Instant, Duration)>,
     /// The unique client part of the request IDs.
     name: String,
     sequence: u64,
@@ -84,7 +76,7 @@ pub enum Effect {
     Unrepeatable,
 }
 
-/// Whether to keep waiting for this node; called about every 50 ms.
+/// Whether to keep waiting for this node; called every 50 to 250 ms.
 pub type KeepWaiting<'a> = &'a mut dyn FnMut(NodeId) -> bool;
 
 /// A response, and the node that it came from.
@@ -102,8 +94,10 @@ pub struct Attempt {
 pub enum Failure {
     /// The call failed, and a retry would fail in the same way or is unsafe.
     Final(Attempt),
-    /// Definite: no node could serve the call. The attempt is a node's last refusal; `None` if none has responded.
-    Unavailable(Option<Attempt>),
+    /// Definite: no node could serve the call. The attempt is a node's last refusal.
+    Unavailable(Attempt),
+    /// Definite: no node has responded. The attempt is the most informative failure.
+    Unreachable(Option<Attempt>),
     /// Indefinite: this attempt may have had its effect, and the later ones were inconclusive.
     InDoubt(Attempt),
     /// Only nodes of another cluster respond. An earlier attempt may still be in doubt.
@@ -119,6 +113,9 @@ enum Verdict {
     /// Nothing happened, and another node may succeed.
     NoEffect,
     InDoubt,
+    /// A rejection that reveals nothing about an earlier attempt, whose outcome is unknown.
+    Inconclusive,
+    NotMember,
     OtherCluster,
 }
 
@@ -128,9 +125,9 @@ impl Failover {
         let random = getrandom::u64().map_err(|error| format!("cannot generate a random number: {error}"))?;
         Ok(Self {
             endpoints: Arc::default(),
-            at: 0,
             prefers_first: false,
             deadline: DEADLINE,
+            wait: None,
             name: format!("{prefix}-{:012x}", random >> 16),
             sequence: 0,
             forks: 0,
@@ -142,12 +139,22 @@ impl Failover {
     pub fn fork(&mut self) -> Self {
         self.forks += 1;
         let (endpoints, name) = (self.endpoints.clone(), format!("{}-{}", self.name, self.forks));
-        Self { endpoints, name, sequence: 0, forks: 0, failed_attempts: 0, ..*self }
+        Self { endpoints, name, wait: None, sequence: 0, forks: 0, failed_attempts: 0, ..*self }
     }
 
     /// Replaces the endpoints, also those of the forks.
     pub fn set_endpoints(&self, endpoints: Vec<Endpoint>) {
-        *self.endpoints.write() = endpoints;
+        self.endpoints.set(endpoints);
+    }
+
+    /// Adds these members to the endpoints, and follows the membership from now on.
+    pub fn follow_members(
+        &self,
+        members: &[Member],
+        connect: impl Fn(&Member) -> Option<Client> + Send + Sync + 'static,
+    ) {
+        self.endpoints.follow_members(Box::new(connect));
+        self.endpoints.set_members(members);
     }
 
     /// Clears this client's endpoints, without affecting its existing forks.
@@ -156,8 +163,10 @@ impl Failover {
     }
 
     /// Starts the next call at the endpoint with this index.
-    pub const fn start_at(&mut self, index: usize) {
-        self.at = index;
+    pub fn start_at(&mut self, index: usize) {
+        if let Some(node) = self.endpoints.all().iter().cycle().nth(index) {
+            self.endpoints.prefer(node);
+        }
     }
 
     pub fn name(&self) -> &str {
@@ -165,7 +174,11 @@ impl Failover {
     }
 
     pub fn nodes(&self) -> Vec<NodeId> {
-        self.endpoints.read().iter().map(|endpoint| endpoint.node).collect()
+        self.endpoints.all().iter().map(|node| node.endpoint.node).collect()
+    }
+
+    pub fn addresses(&self) -> Vec<String> {
+        self.endpoints.all().iter().map(|node| node.endpoint.client.address().to_owned()).collect()
     }
 
     pub const fn failed_attempts(&self) -> u64 {
@@ -177,73 +190,69 @@ impl Failover {
         format!("{}/{}", self.name, self.sequence)
     }
 
-    /// Restricts the calls to one node until [`Failover::unpin`]; `None` if it is unknown.
-    pub fn pin(&mut self, node: NodeId) -> Option<Pinned> {
-        let endpoint = self.endpoints.read().iter().find(|endpoint| endpoint.node == node)?.clone();
-        let endpoint = Endpoint { client: endpoint.client.only(Some(node)), ..endpoint };
-        Some(Pinned(std::mem::replace(&mut self.endpoints, Arc::new(vec![endpoint].into())), self.at))
+    pub(crate) fn next_request(&mut self) -> String {
+        self.sequence += 1;
+        self.request()
     }
 
-    pub fn unpin(&mut self, Pinned(endpoints, at): Pinned) {
-        (self.endpoints, self.at) = (endpoints, at);
+    /// Restricts the calls to one node until [`Failover::unpin`]; `None` if it is unknown.
+    pub fn pin(&mut self, node: NodeId) -> Option<Pinned> {
+        let endpoint = self.endpoints.all().iter().find(|known| known.endpoint.node == node)?.endpoint.clone();
+        let pinned = Pinned(std::mem::take(&mut self.endpoints));
+        self.endpoints.set(vec![Endpoint { client: endpoint.client.only(Some(node)), ..endpoint }]);
+        Some(pinned)
+    }
+
+    pub fn unpin(&mut self, Pinned(endpoints): Pinned) {
+        self.endpoints = endpoints;
     }
 
     /// Makes a read that takes options.
     pub fn read<P: Serialize, T: DeserializeOwned>(
         &mut self,
         method: &str,
-        params: impl FnOnce(ReadOptions) -> P,
+        params: impl Fn(ReadOptions) -> P,
         keep_waiting: KeepWaiting<'_>,
     ) -> Response<T> {
-        let options = ReadOptions { deadline_ms: Some(self.attempt_ms(ATTEMPT)), ..ReadOptions::default() };
-        self.call(method, &params(options), Effect::Read, ATTEMPT, keep_waiting)
+        let params = |ms| params(ReadOptions { deadline_ms: Some(ms), ..ReadOptions::default() });
+        self.call(method, params, Effect::Read, ATTEMPT, keep_waiting)
     }
 
     /// Makes a write with the next request ID. Each node may try for `attempt`.
     pub fn write<P: Serialize, T: DeserializeOwned>(
         &mut self,
         method: &str,
-        params: impl FnOnce(WriteOptions) -> P,
+        params: impl Fn(WriteOptions) -> P,
         attempt: Duration,
         keep_waiting: KeepWaiting<'_>,
     ) -> Response<T> {
-        self.sequence += 1;
-        let (request, deadline_ms) = (Some(self.request()), Some(self.attempt_ms(attempt)));
-        let options = WriteOptions { request, deadline_ms, ..WriteOptions::default() };
-        self.call(method, &params(options), Effect::Write, attempt, keep_waiting)
-    }
-
-    pub(crate) fn attempt_ms(&self, attempt: Duration) -> u32 {
-        u32::try_from(attempt.min(self.deadline).as_millis()).unwrap_or(u32::MAX)
+        let request = Some(self.next_request());
+        let options = |ms| WriteOptions { request: request.clone(), deadline_ms: Some(ms), ..WriteOptions::default() };
+        self.call(method, |ms| params(options(ms)), Effect::Write, attempt, keep_waiting)
     }
 
     /// Moves to a node that has applied every acknowledged write. A watch needs this before each poll, because a node that
     /// is cut off reports no changes.
     pub fn find_current_node(&mut self, keep_waiting: KeepWaiting<'_>) -> Result<(), Failure> {
-        self.read::<_, IgnoredAny>(hedge::PROBE, |options| (options,), keep_waiting)?;
-        // The watch must poll the node that served this read. If that was not the first endpoint (`at` wraps
-        // around), stop preferring the Unix socket.
-        self.prefers_first &= self.at.is_multiple_of(self.count());
-        Ok(())
+        self.read::<_, IgnoredAny>(PROBE, |options| (options,), keep_waiting).map(drop)
     }
 
-    /// Calls any method, with retries.
+    /// Calls any method, with retries. `params` receives the node's deadline for each attempt, in ms.
     pub fn call<P: Serialize, T: DeserializeOwned>(
         &mut self,
         method: &str,
-        params: &P,
+        params: impl Fn(u32) -> P,
         effect: Effect,
         attempt: Duration,
         keep_waiting: KeepWaiting<'_>,
     ) -> Response<T> {
-        let (mut body, mut result) = (Vec::new(), None);
-        let mut unencodable = to_call(method, params, &mut body).err();
-        let mut send = |client: &Client, keep_waiting: &mut dyn FnMut() -> bool| {
-            unencodable.take().map_or(Ok(()), Err)?;
-            result = Some(decode(&client.post_while(body.clone(), keep_waiting)?)??);
+        let mut result = None;
+        let mut send = |client: &Client, deadline_ms| {
+            let body = encoded(&|body| to_call(method, &params(deadline_ms), body))?;
+            result = Some(decode(&client.post(&body)?)??);
             Ok(())
         };
-        let node = self.retry(method, effect, hedge::DELAY.min(attempt / 4), keep_waiting, &mut send)?;
+        let node = self.retry(method, effect, attempt, keep_waiting, &mut send)?;
         Ok((node, result.expect("the retry loop succeeds only after a successful attempt")))
     }
 
@@ -252,95 +261,174 @@ impl Failover {
         &mut self,
         method: &str,
         effect: Effect,
-        hedge_delay: Duration,
+        attempt: Duration,
         keep_waiting: KeepWaiting<'_>,
         send: &mut SendCall<'_>,
     ) -> Result<NodeId, Failure> {
-        let started = Instant::now();
-        if self.prefers_first {
-            self.at = 0;
-        }
-        let is_responsive = |endpoint: &Endpoint| !endpoint.monitor.as_ref().is_some_and(Monitored::is_hung);
-        self.at += self.rotation().iter().position(is_responsive).unwrap_or(0);
-        let (mut in_doubt, mut refusal): (Option<Attempt>, Option<Attempt>) = (None, None);
-        // These two variables describe the current pass over the endpoints. `foreign` holds a rejection by a node of
-        // another cluster. `is_up` is whether any node of the expected cluster may be running.
-        let (mut foreign, mut is_up): (Option<Attempt>, bool) = (None, false);
-        for tried in 1.. {
-            let endpoints = self.rotation();
-            let Some(Endpoint { node, client, .. }) = endpoints.first().cloned() else { break };
-            let may_return = endpoints.iter().any(|endpoint| endpoint.may_return);
-            let clients = endpoints.into_iter().map(|endpoint| endpoint.client).collect();
-            let (mut watchdog, mut better) = (Watchdog::new(clients, hedge_delay), None);
-            let result = send(&client, &mut || {
+        let began = Instant::now();
+        let mut deadline = self.wait.map_or(self.deadline, |(since, limit)| limit.saturating_sub(since.elapsed()));
+        let hedge_delay = hedge::DELAY.min(attempt / 4).min(deadline / 8);
+        let mut reserve = RESERVE.min(deadline / 4);
+        let (mut failures, mut round, mut next) = (Failures::default(), Round::default(), self.first_node());
+        let failed_before = self.failed_attempts;
+        while let Some(current) = next {
+            let (node, client) = (current.endpoint.node, &current.endpoint.client);
+            let left = deadline.saturating_sub(began.elapsed());
+            let deadline_ms = u32::try_from(attempt.min(left.saturating_sub(reserve)).as_millis()).unwrap_or(u32::MAX);
+            let (mut watchdog, mut better) = (Watchdog::new(&self.endpoints, &current, hedge_delay), None);
+            let mut proceed = || {
                 better = watchdog.better_node();
                 better.is_none() && keep_waiting(node)
-            });
-            let error = match result {
-                Ok(()) => return Ok(node),
-                Err(_) if better.is_some() => monitored::timeout(),
-                Err(error) => error,
             };
+            let Err(error) = interrupt::within(left, &mut proceed, || send(client, deadline_ms)) else {
+                self.endpoints.on_served(&current, self.failed_attempts > failed_before);
+                return Ok(node);
+            };
+            let error = as_timeout_if_given_up(error);
             debug!("{method} at {}: {error}", client.address());
-            is_up |= !error.is_absent();
-            let (verdict, attempt) = (classify(&error, effect, in_doubt.is_some()), Attempt { node, error });
-            self.failed_attempts += u64::from(verdict != Verdict::Final);
+            let verdict = classify(method, &error, effect, failures.in_doubt.is_some());
+            // Other nodes may be unable to authenticate a Unix socket caller. The local node's failure is then the cause.
+            let is_remote_rejection =
+                self.prefers_first && !is_socket(&current) && matches!(error, CallError::Status(401));
+            let failed = Attempt { node, error };
+            // Unlike an outage, a rejection or an invalid certificate may be permanent. It ends even an unlimited wait.
+            let ordinary_deadline = began.elapsed().saturating_add(self.deadline);
             match verdict {
-                Verdict::OtherCluster => foreign = Some(attempt),
-                // Other nodes may be unable to authenticate a Unix socket caller, and then respond with 401. Report the
-                // local node's earlier rejection instead, which is more informative.
-                Verdict::Final if self.prefers_first && matches!(attempt.error, CallError::Status(401)) => {
-                    return Err(match (refusal, foreign) {
-                        (None, Some(foreign)) => Failure::Final(foreign),
-                        (None, None) if tried == 1 => Failure::Final(attempt),
-                        (refusal, _) => Failure::Unavailable(refusal),
-                    });
+                _ if is_remote_rejection && self.wait.is_some() => {}
+                Verdict::Final if is_remote_rejection && self.failed_attempts > failed_before => {
+                    return Err(round.foreign.map_or_else(|| failures.conclude(), Failure::Final));
                 }
-                Verdict::Final => return Err(Failure::Final(attempt)),
-                Verdict::InDoubt if effect == Effect::Unrepeatable => {
-                    self.at += better.unwrap_or(1);
-                    return Err(Failure::InDoubt(attempt));
+                Verdict::Final => return Err(Failure::Final(failed)),
+                Verdict::OtherCluster => round.foreign = Some(failed),
+                _ => {
+                    round.is_any_up |= !failed.error.is_absent();
+                    round.tls_failures += usize::from(failed.error.is_tls_failure());
+                    failures.record(&verdict, failed);
+                    match verdict {
+                        Verdict::NotMember => round.non_members += 1,
+                        Verdict::InDoubt => reserve = Duration::ZERO,
+                        Verdict::Inconclusive => deadline = deadline.min(ordinary_deadline),
+                        _ => {}
+                    }
                 }
-                Verdict::InDoubt => _ = in_doubt.get_or_insert(attempt),
-                Verdict::NoEffect if is_refusal(&attempt.error) => refusal = Some(attempt),
-                Verdict::NoEffect => {}
             }
+            self.failed_attempts += 1;
             if !keep_waiting(node) {
-                return Err(Failure::Interrupted { is_in_doubt: in_doubt.is_some() });
+                return Err(Failure::Interrupted { is_in_doubt: failures.in_doubt.is_some() });
             }
-            self.at += better.unwrap_or(1);
-            let is_round_over = tried % self.count().max(1) == 0;
-            let are_all_down = in_doubt.is_none() && foreign.is_none() && refusal.is_none() && better.is_none();
-            if is_round_over && let (Some(refusal), false) = (foreign.take(), std::mem::take(&mut is_up)) {
-                return Err(Failure::Replaced { refusal, in_doubt: in_doubt.map(Box::new) });
-            }
-            if is_round_over && are_all_down && !may_return || started.elapsed() >= self.deadline {
+            next = self.endpoints.skip(&current, better.as_deref());
+            let is_in_doubt = failures.in_doubt.is_some();
+            if is_in_doubt && effect == Effect::Unrepeatable {
                 break;
             }
-            if is_round_over {
-                thread::sleep(PAUSE);
+            let left = move || deadline.saturating_sub(began.elapsed() + reserve);
+            round.tried += 1;
+            let nodes = self.endpoints.all();
+            if round.tried >= nodes.len() && better.is_none() {
+                let Round { tried, non_members, tls_failures, foreign, is_any_up } = std::mem::take(&mut round);
+                if 2 * tls_failures > tried && !is_any_up {
+                    deadline = deadline.min(ordinary_deadline);
+                }
+                let may_return = self.wait.is_some() || nodes.iter().any(|node| node.endpoint.may_return);
+                match (foreign, failures.refusal.take_if(|_| non_members == tried && !is_in_doubt && !may_return)) {
+                    (Some(refusal), _) if !is_any_up => {
+                        return Err(Failure::Replaced { refusal, in_doubt: failures.in_doubt.map(Box::new) });
+                    }
+                    (_, Some(non_member)) => return Err(Failure::Final(non_member)),
+                    (None, None) if !may_return && !is_in_doubt && failures.refusal.is_none() => break,
+                    _ => thread::sleep(interrupt::poll_interval(began.elapsed()).min(left())),
+                }
+            }
+            if left().is_zero() {
+                break;
             }
         }
-        Err(in_doubt.map_or(Failure::Unavailable(refusal), Failure::InDoubt))
+        Err(failures.conclude())
     }
 
-    fn count(&self) -> usize {
-        self.endpoints.read().len()
-    }
-
-    /// The endpoints, starting with the one that is tried next.
-    fn rotation(&self) -> Vec<Endpoint> {
-        let endpoints = self.endpoints.read();
-        endpoints.iter().cycle().skip(self.at % endpoints.len().max(1)).take(endpoints.len()).cloned().collect()
+    fn first_node(&self) -> Option<Arc<Node>> {
+        if !self.prefers_first {
+            return self.endpoints.preferred();
+        }
+        let first = self.endpoints.all().first().cloned()?;
+        let Some((healthier, _)) = self.endpoints.healthier_than(&first) else { return Some(first) };
+        self.endpoints.check(&first, hedge::DELAY);
+        Some(healthier)
     }
 }
 
-/// The endpoints and the current index, saved by [`Failover::pin`].
-pub struct Pinned(Arc<RwLock<Vec<Endpoint>>>, usize);
+/// The most informative failed attempts of a call.
+#[derive(Default)]
+struct Failures {
+    in_doubt: Option<Attempt>,
+    refusal: Option<Attempt>,
+    unreachable: Option<Attempt>,
+}
 
-/// A callback that makes one attempt and stores the result itself. This hides the call's types from the retry loop, so
-/// the loop is compiled only once.
-type SendCall<'a> = dyn FnMut(&Client, &mut dyn FnMut() -> bool) -> Result<(), CallError> + 'a;
+impl Failures {
+    fn record(&mut self, verdict: &Verdict, attempt: Attempt) {
+        match verdict {
+            Verdict::InDoubt | Verdict::Inconclusive => _ = self.in_doubt.get_or_insert(attempt),
+            Verdict::NotMember => _ = self.refusal.get_or_insert(attempt),
+            _ if is_refusal(&attempt.error) => self.refusal = Some(attempt),
+            _ if attempt.error.is_refused() || attempt.error.is_timeout() => {
+                _ = self.unreachable.get_or_insert(attempt)
+            }
+            _ => self.unreachable = Some(attempt),
+        }
+    }
+
+    fn conclude(self) -> Failure {
+        match self {
+            Self { in_doubt: Some(attempt), .. } => Failure::InDoubt(attempt),
+            Self { refusal: Some(attempt), .. } => Failure::Unavailable(attempt),
+            Self { unreachable, .. } => Failure::Unreachable(unreachable),
+        }
+    }
+}
+
+/// One pass over the endpoints.
+#[derive(Default)]
+struct Round {
+    tried: usize,
+    non_members: usize,
+    tls_failures: usize,
+    /// A rejection by a node of another cluster.
+    foreign: Option<Attempt>,
+    /// Whether a node of the expected cluster may be running.
+    is_any_up: bool,
+}
+
+/// The endpoints, saved by [`Failover::pin`].
+pub struct Pinned(Arc<Endpoints>);
+
+/// A callback that makes one attempt with a deadline in ms, and stores the result itself. This hides the call's types from
+/// the retry loop, so the loop is compiled only once.
+type SendCall<'a> = dyn FnMut(&Client, u32) -> Result<(), CallError> + 'a;
+
+/// Encodes a request, and refuses one that no node would read.
+fn encoded(encode: &dyn Fn(&mut Vec<u8>) -> Result<(), EncodeError>) -> Result<Vec<u8>, CallError> {
+    let (mut body, most) = (Vec::with_capacity(1024), Limits::CALL.body_bytes);
+    encode(&mut body)?;
+    if body.len() > most {
+        let why = format!("the request is too large: {} bytes, but the limit is {most}; nothing was sent", body.len());
+        return Err(TOO_LARGE.fault(why).into());
+    }
+    Ok(body)
+}
+
+fn as_timeout_if_given_up(mut error: CallError) -> CallError {
+    if let CallError::Unreachable(cause) | CallError::NoAnswer(cause) = &mut error
+        && (GivenUp::is(cause) || matches!(cause, Error::Timeout(Timeout::Global)))
+    {
+        *cause = Error::Timeout(Timeout::RecvResponse);
+    }
+    error
+}
+
+fn is_socket(node: &Node) -> bool {
+    node.endpoint.client.address().starts_with(UNIX)
+}
 
 /// Whether a node has responded, and declined the call.
 fn is_refusal(error: &CallError) -> bool {
@@ -348,20 +436,25 @@ fn is_refusal(error: &CallError) -> bool {
 }
 
 /// Classifies a failed attempt; `was_in_doubt` if an earlier one may have had its effect.
-fn classify(error: &CallError, effect: Effect, was_in_doubt: bool) -> Verdict {
+fn classify(method: &str, error: &CallError, effect: Effect, was_in_doubt: bool) -> Verdict {
     let if_executed = if effect == Effect::Read { Verdict::NoEffect } else { Verdict::InDoubt };
     let fault = match error {
         CallError::Arguments(_) => return Verdict::Final,
         // A node that requires TLS has not read the call.
         CallError::Unreachable(_) | CallError::NoAnswer(Error::Tls(_)) => return Verdict::NoEffect,
-        CallError::Status(429 | 503) => return Verdict::NoEffect,
-        CallError::Status(401 | 403) => return if was_in_doubt { Verdict::InDoubt } else { Verdict::Final },
+        CallError::Status(401 | 403 | 413) => return if was_in_doubt { Verdict::Inconclusive } else { Verdict::Final },
+        // Such a request was refused unread, perhaps by something else that now has a former node's address.
+        CallError::Status(400 | 404 | 405 | 429 | 431 | 503) => return Verdict::NoEffect,
         CallError::NoAnswer(_) | CallError::Garbled(_) | CallError::Status(_) => return if_executed,
         CallError::Fault(fault) => fault,
     };
     match FaultKind::of_code(fault.code) {
         Some(UNAVAILABLE) => Verdict::NoEffect,
-        Some(PREEMPTED | NO_MEMBER) if effect == Effect::Proposal => Verdict::NoEffect,
+        Some(PREEMPTED) if effect == Effect::Proposal => Verdict::NoEffect,
+        // From the other methods of these groups, the fault may concern the node in their parameters.
+        Some(NO_MEMBER) if method == PROBE || !["cluster.", "lab."].iter().any(|it| method.starts_with(it)) => {
+            Verdict::NotMember
+        }
         Some(OTHER_CLUSTER) => Verdict::OtherCluster,
         Some(UNKNOWN | STOPPED) => if_executed,
         // A lab restart deletes the request IDs too, so a retry would be applied again.
@@ -371,8 +464,8 @@ fn classify(error: &CallError, effect: Effect, was_in_doubt: bool) -> Verdict {
         Some(RESULT_EVICTED) => Verdict::Final,
         // An earlier attempt may still get its value chosen, so the proposal stays in doubt until a node reports the
         // chosen value.
-        _ if was_in_doubt && effect == Effect::Proposal => Verdict::InDoubt,
-        kind if was_in_doubt && !kind.is_some_and(|kind| DEFINITE.contains(&kind)) => Verdict::InDoubt,
+        _ if was_in_doubt && effect == Effect::Proposal => Verdict::Inconclusive,
+        kind if was_in_doubt && !kind.is_some_and(|kind| DEFINITE.contains(&kind)) => Verdict::Inconclusive,
         _ => Verdict::Final,
     }
 }
@@ -380,7 +473,7 @@ fn classify(error: &CallError, effect: Effect, was_in_doubt: bool) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::Effect::{Proposal, Read, Write};
-    use super::Verdict::{Final, InDoubt, NoEffect};
+    use super::Verdict::{Final, InDoubt, Inconclusive, NoEffect, NotMember};
     use super::*;
 
     #[test]
@@ -391,12 +484,13 @@ mod tests {
             (UNKNOWN, Read, NoEffect, NoEffect),
             (RESULT_EVICTED, Write, Final, Final),
             (COMPARE, Write, Final, Final),
-            (NO_MEMBER, Write, Final, InDoubt),
+            (NO_MEMBER, Write, NotMember, NotMember),
             (FULL, Write, Final, Final),
-            (FULL, Proposal, Final, InDoubt),
+            (FULL, Proposal, Final, Inconclusive),
             (PREEMPTED, Proposal, NoEffect, NoEffect),
         ] {
-            let verdicts = [false, true].map(|doubt| classify(&CallError::Fault(kind.fault("why")), effect, doubt));
+            let verdicts =
+                [false, true].map(|doubt| classify("kv.put", &CallError::Fault(kind.fault("why")), effect, doubt));
             assert_eq!(verdicts, [at_first, after_doubt], "{} {effect:?}", kind.name);
         }
     }

@@ -10,7 +10,6 @@ use synod_protocol::service::kv::methods::{self, Cas, Delete, DeletePrefix, Even
 use synod_protocol::service::reply::Wrote;
 
 use crate::client::millis;
-use crate::failover::Effect;
 use crate::value::{decode, encode};
 use crate::{Client, Error, ErrorKind, Result, Watch};
 
@@ -86,10 +85,10 @@ impl Client {
         &self,
         key: &str,
         value: &T,
-        adjust: impl FnOnce(WriteOptions) -> WriteOptions,
+        adjust: impl Fn(WriteOptions) -> WriteOptions,
     ) -> Result<Written> {
         let value = encode(value)?;
-        Ok(Written::of(&self.write_fenced::<Put, _>(|options| (key, value, adjust(options)))?))
+        Ok(Written::of(&self.write_fenced::<Put, _>(|options| (key, &value, adjust(options)))?))
     }
 
     /// Sets a key if it has this version; 0 means that it must not exist.
@@ -98,7 +97,7 @@ impl Client {
     /// [`ErrorKind::Conflict`] if it has another version.
     pub fn compare_and_set<T: Serialize + ?Sized>(&self, key: &str, version: u64, value: &T) -> Result<Written> {
         let value = encode(value)?;
-        Ok(Written::of(&self.write_fenced::<Cas, _>(|options| (key, version, value, options))?))
+        Ok(Written::of(&self.write_fenced::<Cas, _>(|options| (key, version, &value, options))?))
     }
 
     /// Adds to an integer, and returns the sum. A missing key counts as 0.
@@ -127,7 +126,7 @@ impl Client {
         loop {
             let after = entries.last().map(|entry| entry.key.clone());
             let page = self.read::<List, _>(|ReadOptions { deadline_ms, .. }| {
-                (prefix, KeyOptions { deadline_ms, after, at: Some(at), ..KeyOptions::default() })
+                (prefix, KeyOptions { deadline_ms, after: after.clone(), at: Some(at), ..KeyOptions::default() })
             })?;
             for KeyRow { key, value, version, .. } in page.entries {
                 entries.push(Entry { value: decode(&key, &value)?, key, version });
@@ -143,8 +142,8 @@ impl Client {
     /// Watches the keys with a prefix for changes after a revision, such as that of a [`Listing`].
     pub fn watch<T: DeserializeOwned + Send + 'static>(&self, prefix: &str, revision: u64) -> Watch<KeyEvent<T>> {
         let prefix = prefix.to_owned();
-        Watch::new(self, revision, move |caller, position, wait_ms| {
-            let watched = caller.call::<methods::Watch, _>(Effect::Read, |_| (&prefix, position, wait_ms))?;
+        Watch::new(self, revision, move |caller, position, wait| {
+            let watched = caller.poll::<methods::Watch, _>(wait, |wait_ms| (&prefix, position, wait_ms))?;
             let event = |EventRow { key, value, counter, .. }| {
                 Ok(KeyEvent { value: value.map(|value| decode(&key, &value)).transpose()?, key, revision: counter })
             };

@@ -4,14 +4,16 @@
 //! countdown later. The cluster's clock runs while this machine is suspended, so the clock here does too.
 
 use std::sync::Arc;
-use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 use rustix::time::{ClockId, clock_gettime};
 use synod_base::debug;
 
-use crate::failover::{ATTEMPT, KeepWaiting};
+use crate::client::Caller;
+use crate::failover::ATTEMPT;
 use crate::{Error, ErrorKind};
 
 /// The renewal thread reads the clock at this interval, because a sleep does not count time spent suspended.
@@ -62,7 +64,7 @@ pub struct Lease {
     ttl: Duration,
     clock: fn() -> Duration,
     state: Mutex<State>,
-    stopped: Condvar,
+    ended: Condvar,
 }
 
 #[derive(Debug)]
@@ -78,7 +80,7 @@ impl Lease {
     #[must_use]
     pub const fn new(ttl: Duration, renewed_at: Duration) -> Self {
         let state = Mutex::new(State { renewed_at, why_lost: None, is_stopped: false });
-        Self { ttl, clock: now, state, stopped: Condvar::new() }
+        Self { ttl, clock: now, state, ended: Condvar::new() }
     }
 
     /// How long the lease is certainly valid, or why it was lost. A lost lease stays lost.
@@ -91,6 +93,16 @@ impl Lease {
         state.why_lost.clone().map_or(Ok(remaining), Err)
     }
 
+    /// Waits for up to `timeout`, and returns whether the lease is lost.
+    pub(crate) fn wait_until_lost(&self, timeout: Duration) -> bool {
+        let began = Instant::now();
+        while let Ok(remaining) = self.remaining() {
+            let Some(left) = timeout.checked_sub(began.elapsed()) else { return false };
+            self.ended.wait_for(&mut self.state.lock(), left.min(remaining).min(CLOCK_CHECK));
+        }
+        true
+    }
+
     /// Renews the lease three times per TTL, until it is stopped or lost. `renew` receives the deadline of one attempt.
     pub fn keep(&self, mut renew: impl FnMut(Duration) -> Result<(), NotRenewed>) {
         while let Ok(remaining) = self.remaining() {
@@ -99,7 +111,7 @@ impl Lease {
             if state.is_stopped {
                 return;
             } else if !pause.is_zero() {
-                self.stopped.wait_for(&mut state, pause.min(CLOCK_CHECK));
+                self.ended.wait_for(&mut state, pause.min(CLOCK_CHECK));
                 continue;
             }
             drop(state);
@@ -107,10 +119,13 @@ impl Lease {
             let mut state = self.state.lock();
             match renewed {
                 Ok(()) => state.renewed_at = began,
-                Err(NotRenewed::Rejected(why)) => _ = state.why_lost.get_or_insert(why),
+                Err(NotRenewed::Rejected(why)) => {
+                    state.why_lost.get_or_insert(why);
+                    self.ended.notify_all();
+                }
                 Err(NotRenewed::Unconfirmed(why)) => {
                     debug!("cannot renew a lease: {why}");
-                    self.stopped.wait_for(&mut state, crate::failover::PAUSE);
+                    self.ended.wait_for(&mut state, crate::failover::PAUSE);
                 }
             }
         }
@@ -119,7 +134,7 @@ impl Lease {
     /// Ends [`Lease::keep`].
     pub fn stop(&self) {
         self.state.lock().is_stopped = true;
-        self.stopped.notify_all();
+        self.ended.notify_all();
     }
 }
 
@@ -127,27 +142,35 @@ impl Lease {
 #[derive(Debug)]
 pub(crate) struct Renewer {
     pub(crate) lease: Arc<Lease>,
-    thread: Option<JoinHandle<()>>,
+    /// Cancels a pending renewal.
+    is_stopped: Arc<AtomicBool>,
 }
 
 impl Renewer {
     pub(crate) fn start(
         lease: Lease,
-        mut renew: impl FnMut(Duration, KeepWaiting<'_>) -> crate::Result<()> + Send + 'static,
+        mut caller: Caller,
+        mut renew: impl FnMut(&mut Caller, Duration) -> crate::Result<()> + Send + 'static,
     ) -> crate::Result<Self> {
         let lease = Arc::new(lease);
         let own = Arc::clone(&lease);
-        let keep = move || own.keep(|attempt| Ok(renew(attempt, &mut |_| !own.state.lock().is_stopped)?));
+        let is_stopped = Arc::clone(caller.cancel.insert(Arc::default()));
+        // A renewal has as long as the lease lasts, whatever the deadline of the user's calls.
+        let keep = move || {
+            own.keep(|attempt| {
+                Ok(caller.waiting(own.remaining().unwrap_or_default(), |caller| renew(caller, attempt))?)
+            });
+        };
         let thread = thread::Builder::new().name("synod renewal".to_owned()).spawn(keep);
         let failed =
             |error| Error::new(ErrorKind::Unavailable, format_args!("cannot start the renewal thread: {error}"));
-        Ok(Self { lease, thread: Some(thread.map_err(failed)?) })
+        thread.map(|_| Self { lease, is_stopped }).map_err(failed)
     }
 
-    /// Stops the renewal thread. Returns `false` if it was already stopped.
+    /// Stops the renewal thread, without waiting for it. Returns `false` if it was already stopped.
     pub(crate) fn stop(&mut self) -> bool {
         self.lease.stop();
-        self.thread.take().map(JoinHandle::join).is_some()
+        !self.is_stopped.swap(true, Ordering::Relaxed)
     }
 }
 

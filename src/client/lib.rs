@@ -23,8 +23,17 @@
 //! | store keys | [`Client::put`], [`Client::get`], [`Client::list`], [`Transaction`], [`Client::watch`] |
 //! | coordinate | [`Lock`], [`Session`] |
 //! | store text | [`Client::append_to_file`], [`Client::post`], [`Client::post_eventually`] |
+//! | call any other method | [`Client::call`] |
 //!
-//! Values are any serde types that XML-RPC can carry. It has no null, so an `Option` may only be a struct's field.
+//! Values are serde types, laid out as by `serde_json`: an enum variant with data is a struct with one member, and an
+//! integer map key is a string. [`Bytes`] is `<base64>`. A value reads back equal, or its write fails with
+//! [`ErrorKind::InvalidInput`]. XML-RPC has no null, so only a struct's field may be `None`; the field is left out.
+//! The exceptions come from serde attributes, which a serializer cannot see:
+//!
+//! - A `None` field with a `default` reads back as that default. With `deserialize_with` it needs a `default`.
+//! - A `None` is dropped from a map that is flattened, or serialized without a length.
+//! - Under `flatten`, `tag` and `untagged`, reading an integer key can fail with [`ErrorKind::WrongType`].
+//! - An `untagged` enum reads back as the first variant that fits.
 //!
 //! An [`Error`] is *definite* (the call had no effect) or *indefinite* (it may have had one, or may yet).
 //!
@@ -32,9 +41,12 @@
 
 mod boards;
 mod builder;
+mod call;
 mod client;
+mod endpoints;
 mod error;
 mod files;
+mod interrupt;
 mod keys;
 mod lock;
 mod paxos;
@@ -77,4 +89,6 @@ pub use lock::Lock;
 pub use paxos::Chosen;
 pub use session::Session;
 pub use transaction::{Committed, Condition, Operation, Transaction};
+#[doc(inline)]
+pub use value::Bytes;
 pub use watch::Watch;

@@ -6,9 +6,9 @@ use synod_protocol::service::locks::methods::{Acquire, LockAnswer, Release, Rene
 
 use crate::client::{Caller, millis};
 use crate::environment::Fence;
-use crate::failover::{ATTEMPT, KeepWaiting};
+use crate::failover::ATTEMPT;
 use crate::lease::{Lease, Renewer};
-use crate::lock_wait::{self, Waiter};
+use crate::lock_wait::{self, WAITER_TTL, Waiter};
 use crate::{Client, Error, ErrorKind, Result};
 
 /// An exclusive lock, which a thread renews. Dropping it releases the lock.
@@ -38,7 +38,7 @@ struct Pending {
 }
 
 impl Client {
-    /// Waits for a lock, in FIFO order. If this process dies, the lock expires after `ttl`.
+    /// Waits for a lock, in FIFO order and through outages. If this process dies, the lock expires after `ttl`.
     pub fn lock(&self, name: &str, ttl: Duration) -> Result<Lock> {
         loop {
             if let Some(lock) = self.try_lock(name, ttl, Duration::MAX)? {
@@ -48,26 +48,50 @@ impl Client {
     }
 
     /// Like [`Client::lock`], but returns `None` if the lock is still held by another owner after `wait`.
+    ///
+    /// # Errors
+    /// If an outage lasts beyond `wait`, the call fails at most 2 s later. A grant that it has missed expires by itself.
     pub fn try_lock(&self, name: &str, ttl: Duration, wait: Duration) -> Result<Option<Lock>> {
         let mut caller = self.unique_caller();
         let grant = Grant { name: name.to_owned(), owner: caller.failover().name().to_owned(), token: 0, ttl };
         let mut pending = Pending { caller, grant };
-        let granted = lock_wait::acquire(&mut pending, ttl, wait)?;
-        granted.map(|(_, lease)| Lock::start_renewing(self, pending.caller, pending.grant, lease)).transpose()
+        let granted = lock_wait::acquire(&mut pending, ttl, wait);
+        if granted.is_err() && pending.caller.is_cancelled() {
+            pending.withdraw();
+            return Err(Error::cancelled());
+        }
+        granted?.map(|(_, lease)| Lock::start_renewing(self, pending.caller, pending.grant, lease)).transpose()
+    }
+}
+
+impl Pending {
+    /// Leaves the queue, or releases a grant that has just been made. If that fails, either expires by itself.
+    fn withdraw(mut self) {
+        self.caller.cancel = None;
+        let limit = self.deadline().min(ATTEMPT);
+        let left = self.request(self.grant.ttl.min(WAITER_TTL), Duration::ZERO, ATTEMPT, limit / 2);
+        let token = left.ok().and_then(|answer| answer.token).unwrap_or(self.grant.token);
+        if token > 0 {
+            _ = self.caller.waiting(limit / 2, |caller| Grant { token, ..self.grant }.release(caller));
+        }
     }
 }
 
 impl Waiter for Pending {
     type Error = Error;
 
-    fn request(&mut self, ttl: Duration, queued: Duration, attempt: Duration) -> Result<LockAnswer> {
-        let params = |options| (&self.grant.name, &self.grant.owner, millis(ttl), millis(queued), options);
-        self.caller.write::<Acquire, _>(params, attempt, &mut |_| true)
+    fn deadline(&mut self) -> Duration {
+        self.caller.failover().deadline
     }
 
-    fn confirm(&mut self, token: u64, attempt: Duration) -> Result<bool> {
+    fn request(&mut self, ttl: Duration, queued: Duration, attempt: Duration, limit: Duration) -> Result<LockAnswer> {
+        let params = |options| (&self.grant.name, &self.grant.owner, millis(ttl), millis(queued), options);
+        self.caller.waiting(limit, |caller| caller.write::<Acquire, _>(params, attempt))
+    }
+
+    fn confirm(&mut self, token: u64, attempt: Duration, limit: Duration) -> Result<bool> {
         self.grant.token = token;
-        match self.grant.renew(&mut self.caller, attempt, &mut |_| true) {
+        match self.caller.waiting(limit, |caller| self.grant.renew(caller, attempt)) {
             Ok(()) => Ok(true),
             Err(error) if error.kind() == ErrorKind::Expired => Ok(false),
             // The cluster is unreachable, so the grant can be neither confirmed nor released. It may stay in effect
@@ -75,8 +99,9 @@ impl Waiter for Pending {
             Err(error) if error.kind() == ErrorKind::Unavailable => {
                 Err(Error::new(ErrorKind::OutcomeUnknown, format_args!("cannot confirm the grant: {error}")))
             }
+            Err(error) if !error.is_definite() => Err(error),
             Err(error) => {
-                _ = self.grant.release(&mut self.caller);
+                _ = self.caller.waiting(attempt, |caller| self.grant.release(caller));
                 Err(error)
             }
         }
@@ -84,11 +109,10 @@ impl Waiter for Pending {
 }
 
 impl Lock {
-    fn start_renewing(client: &Client, mut caller: Caller, grant: Grant, lease: Lease) -> Result<Self> {
+    fn start_renewing(client: &Client, caller: Caller, grant: Grant, lease: Lease) -> Result<Self> {
         let (mut fenced, renewed) = (client.clone(), grant.clone());
         fenced.fence = Some(Fence { token: grant.token, lock: Some(grant.name.clone()) });
-        let renewer =
-            Renewer::start(lease, move |attempt, keep_waiting| renewed.renew(&mut caller, attempt, keep_waiting))?;
+        let renewer = Renewer::start(lease, caller, move |caller, attempt| renewed.renew(caller, attempt))?;
         Ok(Self { grant, fenced, renewer })
     }
 
@@ -111,6 +135,12 @@ impl Lock {
         self.renewer.lease.remaining().ok()
     }
 
+    /// Waits for up to `timeout`, and returns whether the lock is lost.
+    #[must_use]
+    pub fn wait_until_lost(&self, timeout: Duration) -> bool {
+        self.renewer.lease.wait_until_lost(timeout)
+    }
+
     /// Releases the lock.
     ///
     /// # Errors
@@ -120,7 +150,7 @@ impl Lock {
     }
 
     fn stop_and_release(&mut self) -> Result<()> {
-        if self.renewer.stop() { self.grant.release(&mut self.fenced.caller()) } else { Ok(()) }
+        if self.renewer.stop() { self.grant.release(&mut self.fenced.caller().uncancellable()) } else { Ok(()) }
     }
 }
 
@@ -131,14 +161,14 @@ impl Drop for Lock {
 }
 
 impl Grant {
-    fn renew(&self, caller: &mut Caller, attempt: Duration, keep_waiting: KeepWaiting<'_>) -> Result<()> {
+    fn renew(&self, caller: &mut Caller, attempt: Duration) -> Result<()> {
         let params = |options| (&self.name, &self.owner, self.token, millis(self.ttl), options);
-        let is_granted = caller.write::<Renew, _>(params, attempt, keep_waiting)?.granted;
+        let is_granted = caller.write::<Renew, _>(params, attempt)?.granted;
         if is_granted { Ok(()) } else { Err(Error::new(ErrorKind::Expired, "the renewal was rejected")) }
     }
 
     fn release(&self, caller: &mut Caller) -> Result<()> {
         let params = |options| (&self.name, &self.owner, self.token, options);
-        caller.write::<Release, _>(params, ATTEMPT, &mut |_| true).map(drop)
+        caller.write::<Release, _>(params, ATTEMPT).map(drop)
     }
 }

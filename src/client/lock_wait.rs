@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use synod_protocol::service::locks::methods::LockAnswer;
 
-use crate::failover::ATTEMPT;
+use crate::failover::{ATTEMPT, DEADLINE};
 use crate::lease::{self, Lease, SHORTEST_ATTEMPT};
 
 /// The TTL of a queue entry, and of a grant before its first renewal.
@@ -16,37 +16,63 @@ pub const WAITER_TTL: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_secs(1);
 
 /// The cluster calls that [`acquire`] makes for one owner and one lock. In each call, `attempt` is the per-node
-/// deadline.
+/// deadline, and `limit` the time for which the call is retried.
 pub trait Waiter {
     type Error;
 
     /// Requests the lock for `ttl`. If the lock is held, joins its queue with the TTL `queued`.
-    fn request(&mut self, ttl: Duration, queued: Duration, attempt: Duration) -> Result<LockAnswer, Self::Error>;
+    fn request(
+        &mut self,
+        ttl: Duration,
+        queued: Duration,
+        attempt: Duration,
+        limit: Duration,
+    ) -> Result<LockAnswer, Self::Error>;
 
     /// Renews a new grant for its whole TTL; `false` if it has already expired.
-    fn confirm(&mut self, token: u64, attempt: Duration) -> Result<bool, Self::Error>;
+    fn confirm(&mut self, token: u64, attempt: Duration, limit: Duration) -> Result<bool, Self::Error>;
 
     /// Whether to keep waiting after this response.
     fn keep_waiting(&mut self, _: &LockAnswer) -> bool {
         true
     }
+
+    /// The deadline of an ordinary call.
+    fn deadline(&mut self) -> Duration {
+        DEADLINE
+    }
+}
+
+/// The time limit of all calls of a wait. It leaves time for the last response. Without a wait, it is the deadline of an
+/// ordinary call.
+#[must_use]
+pub fn limit(wait: Duration, deadline: Duration) -> Duration {
+    if wait.is_zero() { deadline } else { wait.saturating_add(deadline.min(ATTEMPT)) }
 }
 
 /// Returns the token and the lease of a grant; `None` if there is none after `wait`, or the waiter gives up.
 pub fn acquire<W: Waiter>(waiter: &mut W, ttl: Duration, wait: Duration) -> Result<Option<(u64, Lease)>, W::Error> {
     let (first_ttl, began) = (ttl.min(WAITER_TTL), Instant::now());
+    let limit = limit(wait, waiter.deadline());
+    let limit = || limit.saturating_sub(began.elapsed());
     loop {
         let left = wait.saturating_sub(began.elapsed());
         // When no time is left, send a last request with a queue TTL of zero, which removes this waiter from the queue.
         let (queued, attempt) =
             if left.is_zero() { (Duration::ZERO, ATTEMPT) } else { (WAITER_TTL, left.clamp(SHORTEST_ATTEMPT, POLL)) };
-        let answer = waiter.request(first_ttl, queued, attempt)?;
+        let answer = waiter.request(first_ttl, queued, attempt, limit())?;
         if let Some(token) = answer.token.filter(|_| answer.granted) {
             // The lock may have been granted some time ago, so count the lease from the renewal below instead of from
             // the grant.
-            let renewed_at = lease::now();
-            if waiter.confirm(token, lease::attempt_within(first_ttl))? {
-                return Ok(Some((token, Lease::new(ttl, renewed_at))));
+            for longest in [ttl / 2, ttl] {
+                let renewed_at = lease::now();
+                if !waiter.confirm(token, lease::attempt_within(first_ttl), limit())? {
+                    break;
+                }
+                // A renewal that has waited through an outage leaves too little of the lease.
+                if lease::now().saturating_sub(renewed_at) < longest {
+                    return Ok(Some((token, Lease::new(ttl, renewed_at))));
+                }
             }
         }
         if left.is_zero() || !waiter.keep_waiting(&answer) {
@@ -66,19 +92,24 @@ mod tests {
     impl Waiter for Script {
         type Error = ();
 
-        fn request(&mut self, ttl: Duration, queued: Duration, _: Duration) -> Result<LockAnswer, ()> {
+        fn request(&mut self, ttl: Duration, queued: Duration, _: Duration, _: Duration) -> Result<LockAnswer, ()> {
             self.1.push((ttl, queued));
             let token = self.0.remove(0);
             Ok(LockAnswer { granted: token.is_some(), token, ..LockAnswer::default() })
         }
 
-        fn confirm(&mut self, token: u64, _: Duration) -> Result<bool, ()> {
+        fn confirm(&mut self, token: u64, _: Duration, _: Duration) -> Result<bool, ()> {
             Ok(token.is_multiple_of(2))
         }
 
         fn keep_waiting(&mut self, _: &LockAnswer) -> bool {
             !self.0.is_empty()
         }
+    }
+
+    #[test]
+    fn a_grant_that_expires_while_it_is_confirmed_is_not_returned() {
+        assert!(acquire(&mut Script(vec![Some(2)], Vec::new()), Duration::ZERO, Duration::MAX).unwrap().is_none());
     }
 
     #[test]

@@ -5,8 +5,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::{RecvTimeoutError, channel};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use base64::Engine as _;
@@ -16,7 +14,7 @@ use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
-use rustls::{ClientConfig, RootCertStore};
+use rustls::{AlertDescription, ClientConfig, RootCertStore};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use synod_base::measure::Histogram;
@@ -29,16 +27,17 @@ use ureq::config::Config;
 use ureq::http::{Response, Uri};
 use ureq::tls::{Certificate, ClientCert, PemItem, PrivateKey, RootCerts, TlsConfig, parse_pem};
 use ureq::unversioned::resolver::{ResolvedSocketAddrs, Resolver};
-use ureq::unversioned::transport::{DefaultConnector, NextTimeout};
+use ureq::unversioned::transport::NextTimeout;
 use ureq::{Agent, Body, Error, RequestBuilder};
 use x509_parser::parse_x509_certificate;
 use x509_parser::x509::X509Version;
 
 use crate::cluster_id::{self, ExpectedCluster};
+use crate::interrupt::{self, GivenUp};
 use crate::node_id::{self, Misdirected};
 use crate::resolver::AddressCache;
 pub use crate::transport::open_socket;
-use crate::transport::{PlainConnector, SocketConnector};
+use crate::transport::{self, NodeConnector};
 
 /// The suffix of the fault message from a stopping node.
 pub const IS_STOPPING: &str = "is stopping; nothing was done; call another node";
@@ -227,13 +226,13 @@ pub enum CallError {
     /// The node responded with a fault.
     #[error("{0}")]
     Fault(#[from] Fault),
-    /// Definite: the node could not be reached, so nothing was sent.
+    /// Definite: the node could not be reached, or has not received the whole call.
     #[error("cannot connect: {0}")]
     Unreachable(Error),
     /// Indefinite: the call was sent, and no response arrived.
     #[error("no response: {0}")]
     NoAnswer(Error),
-    /// The HTTP status is not 200. A node that responds with 401, 403, 429 or 503 has not read the call.
+    /// The HTTP status is not 200. A node that responds with 401, 403, 413, 429 or 503 has not read the call.
     #[error("{}", status_hint(*.0))]
     Status(u16),
     /// The response is not XML-RPC over HTTP.
@@ -292,6 +291,18 @@ impl CallError {
         let (Self::Unreachable(Error::Io(error)) | Self::NoAnswer(Error::Io(error))) = self else { return false };
         error.kind() == io::ErrorKind::ConnectionRefused
     }
+
+    /// Whether the TLS handshake has failed for another reason than the network.
+    pub(crate) fn is_tls_failure(&self) -> bool {
+        matches!(self, Self::Unreachable(Error::Io(error)) if error.get_ref().is_some_and(|it| it.is::<rustls::Error>()))
+    }
+
+    /// Whether the connection was refused, or closed without a response, as by a proxy that has no node behind it.
+    pub(crate) fn is_turned_away(&self) -> bool {
+        use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionRefused, ConnectionReset, UnexpectedEof};
+        let (Self::Unreachable(Error::Io(error)) | Self::NoAnswer(Error::Io(error))) = self else { return false };
+        matches!(error.kind(), ConnectionRefused | ConnectionReset | ConnectionAborted | BrokenPipe | UnexpectedEof)
+    }
 }
 
 impl Client {
@@ -325,19 +336,20 @@ impl Client {
         let address = resolver.name();
         let (agent, origin) = match (address.strip_prefix(UNIX), authorities) {
             (Some(path), _) => {
-                let connector = SocketConnector(PathBuf::from(path));
+                let connector = NodeConnector { socket: Some(PathBuf::from(path)), ..NodeConnector::default() };
                 (Agent::with_parts(config.build(), connector, NoAddress), "http://localhost".to_owned())
             }
             (None, Some(Authorities(roots))) => {
                 let tls = TlsConfig::builder().root_certs(roots).client_cert(identity.map(|Identity(own)| own));
                 let tls = tls.unversioned_rustls_crypto_provider(crypto_provider()).build();
                 let agent =
-                    Agent::with_parts(config.tls_config(tls).build(), DefaultConnector::default(), resolver.clone());
+                    Agent::with_parts(config.tls_config(tls).build(), NodeConnector::default(), resolver.clone());
                 (agent, format!("https://{address}"))
             }
-            (None, None) => {
-                (Agent::with_parts(config.build(), PlainConnector, resolver.clone()), format!("http://{address}"))
-            }
+            (None, None) => (
+                Agent::with_parts(config.build(), NodeConnector::default(), resolver.clone()),
+                format!("http://{address}"),
+            ),
         };
         Self {
             agent,
@@ -392,7 +404,8 @@ impl Client {
         Ok(decode(&self.post(&body)?)??)
     }
 
-    /// Like [`Client::call`], but polls `keep_waiting` every 50 ms, and gives up if it returns `false`.
+    /// Like [`Client::call`], but polls `keep_waiting` every 50 ms, or up to 250 ms in a long wait, and gives up if it
+    /// returns `false`.
     ///
     /// # Errors
     /// As for [`Client::call`], or the call [was given up](CallError::is_given_up). The node is not notified, so the
@@ -405,19 +418,11 @@ impl Client {
     ) -> Result<T, CallError> {
         let mut body = Vec::new();
         to_call(method, params, &mut body)?;
-        Ok(decode(&self.post_while(body, &mut keep_waiting)?)??)
-    }
-
-    pub(crate) fn post_while(&self, body: Vec<u8>, proceed: &mut dyn FnMut() -> bool) -> Result<Vec<u8>, CallError> {
-        let (client, (sender, answer)) = (self.clone(), channel());
-        let sending = thread::Builder::new().spawn(move || _ = sender.send(client.post(&body)));
-        sending.map_err(|error| CallError::Unreachable(Error::Io(error)))?;
-        loop {
-            match answer.recv_timeout(Duration::from_millis(50)) {
-                Ok(answer) => return answer,
-                Err(RecvTimeoutError::Timeout) if proceed() => {}
-                Err(_) => return Err(CallError::NoAnswer(Error::Io(io::ErrorKind::Interrupted.into()))),
+        match interrupt::within(Duration::MAX, &mut keep_waiting, || self.post(&body)) {
+            Err(CallError::Unreachable(cause) | CallError::NoAnswer(cause)) if GivenUp::is(&cause) => {
+                Err(CallError::NoAnswer(Error::Io(io::ErrorKind::Interrupted.into())))
             }
+            response => Ok(decode(&response?)??),
         }
     }
 
@@ -425,8 +430,8 @@ impl Client {
     ///
     /// # Errors
     /// The same as for [`Client::call`], except that a fault is returned as a body.
-    fn post(&self, body: &[u8]) -> Result<Vec<u8>, CallError> {
-        self.exchange(body).map_err(transport_error)?.map_err(CallError::Status)
+    pub(crate) fn post(&self, body: &[u8]) -> Result<Vec<u8>, CallError> {
+        classified(|| self.exchange(body))
     }
 
     /// Fetches a machine-readable page, such as `/metrics`.
@@ -436,8 +441,8 @@ impl Client {
     pub fn get(&self, path: &str) -> Result<String, CallError> {
         let url = format!("{}{path}", self.url.trim_end_matches(RPC2));
         let send = |node: Option<&str>| self.with_headers(self.agent.get(&url), node).call();
-        let answer = node_id::send_to(self.node, self.address(), send).and_then(read).map_err(transport_error)?;
-        String::from_utf8(answer.map_err(CallError::Status)?).map_err(|error| CallError::Garbled(error.to_string()))
+        let page = classified(|| node_id::send_to(self.node, self.address(), send).and_then(read))?;
+        String::from_utf8(page).map_err(|error| CallError::Garbled(error.to_string()))
     }
 
     /// One HTTP exchange: returns the body, or the status if it is not 200.
@@ -493,24 +498,32 @@ fn read_call(response: Response<Body>) -> Result<Result<Vec<u8>, u16>, Error> {
 /// Reads a response: the body, or the status if it is not 200.
 fn read(mut response: Response<Body>) -> Result<Result<Vec<u8>, u16>, Error> {
     let status = response.status().as_u16();
-    let bytes = response.body_mut().with_config().limit(Limits::RESPONSE.body_bytes as u64).read_to_vec()?;
-    Ok(if status == 200 { Ok(bytes) } else { Err(status) })
+    let bytes = response.body_mut().with_config().limit(Limits::RESPONSE.body_bytes as u64).read_to_vec();
+    Ok(if status == 200 { Ok(bytes?) } else { Err(status) })
 }
 
-/// Classifies a transport error by whether the request may have been sent.
-fn transport_error(error: Error) -> CallError {
-    let never_sent = match &error {
-        _ if Misdirected::of(&error).is_some() => true,
-        // `NotFound` and `PermissionDenied` come from opening a Unix socket.
-        Error::Io(error) => {
-            use io::ErrorKind::{ConnectionRefused, NotFound, PermissionDenied};
-            matches!(error.kind(), ConnectionRefused | NotFound | PermissionDenied)
+/// Runs an exchange, and classifies its failure by whether a node may have received the request.
+fn classified(exchange: impl FnOnce() -> Result<Result<Vec<u8>, u16>, Error>) -> Result<Vec<u8>, CallError> {
+    match transport::tracked(exchange) {
+        (Ok(response), _) => response.map_err(CallError::Status),
+        (Err(error), true) if Misdirected::of(&error).is_none() && !is_certificate_rejected(&error) => {
+            Err(CallError::NoAnswer(error))
         }
-        Error::Timeout(phase) => matches!(phase, ureq::Timeout::Connect | ureq::Timeout::Resolve),
-        Error::ConnectionFailed | Error::HostNotFound | Error::BadUri(_) => true,
-        _ => false,
+        (Err(error), _) => Err(CallError::Unreachable(error)),
+    }
+}
+
+/// In TLS 1.3, a client learns only after sending its request that the handshake has failed on its certificate.
+fn is_certificate_rejected(error: &Error) -> bool {
+    use AlertDescription as Alert;
+    let Error::Io(error) = error else { return false };
+    let Some(rustls::Error::AlertReceived(alert)) = error.get_ref().and_then(|it| it.downcast_ref()) else {
+        return false;
     };
-    if never_sent { CallError::Unreachable(error) } else { CallError::NoAnswer(error) }
+    let invalid = [Alert::BadCertificate, Alert::CertificateExpired, Alert::CertificateRevoked, Alert::DecryptError];
+    let unknown =
+        [Alert::CertificateRequired, Alert::CertificateUnknown, Alert::UnknownCA, Alert::UnsupportedCertificate];
+    invalid.contains(alert) || unknown.contains(alert)
 }
 
 /// Decodes a node's response.
@@ -523,6 +536,7 @@ pub fn status_hint(status: u16) -> String {
     let hint = match status {
         401 => ": missing or wrong user name or secret",
         403 => ": the node does not serve calls under this host name",
+        413 => ": the request is too large",
         429 => ": too many wrong secrets came from this address",
         503 => ": the node is overloaded",
         _ => "",
@@ -548,7 +562,7 @@ impl Resolver for AddressCache {
     fn resolve(&self, _: &Uri, _: &Config, _: NextTimeout) -> Result<ResolvedSocketAddrs, Error> {
         let known = self.addresses().map_err(|error| {
             synod_base::debug!("{}: {error}", self.name());
-            Error::HostNotFound
+            if error.kind() == io::ErrorKind::NotFound { Error::HostNotFound } else { error.into() }
         })?;
         let mut addresses = self.empty();
         known.into_iter().take(MAX_ADDRESSES).for_each(|address| addresses.push(address));

@@ -23,7 +23,7 @@ impl Client {
     /// Proposes a value, and returns the chosen one. After an indefinite error, propose again.
     pub fn propose<T: Serialize + DeserializeOwned>(&self, instance: &str, value: &T) -> Result<Chosen<T>> {
         let value = encode(value)?;
-        let params = |ms| (value, instance, ProposeOptions { deadline_ms: Some(ms), ..ProposeOptions::default() });
+        let params = |ms| (&value, instance, ProposeOptions { deadline_ms: Some(ms), ..ProposeOptions::default() });
         let proposed = self.caller().call::<Propose, _>(Effect::Proposal, params)?;
         Ok(Chosen { value: decode(instance, &proposed.value)?, is_yours: proposed.outcome == Whose::Yours })
     }

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::{Condvar, Mutex, MutexGuard};
+
+use crate::interrupt;
 
 /// How long working addresses are cached.
 const TTL: Duration = Duration::from_secs(30);
@@ -99,7 +101,11 @@ impl AddressCache {
             let may_have_moved = |state: &mut State| state.is_looking_up && !state.is_confirmed;
             self.0.lookup_ended.wait_while_for(&mut state, may_have_moved, LOOKUP_WAIT);
         }
-        self.0.lookup_ended.wait_while(&mut state, |state| state.is_looking_up && state.addresses.is_empty());
+        let must_wait = |state: &mut State| state.is_looking_up && state.addresses.is_empty();
+        while must_wait(&mut state) {
+            let wait = MutexGuard::unlocked(&mut state, interrupt::next_wait).map_err(ureq::Error::into_io)?;
+            self.0.lookup_ended.wait_while_for(&mut state, must_wait, wait);
+        }
         if state.addresses.is_empty() {
             return Err(io::Error::new(ErrorKind::NotFound, state.error.clone()));
         }
@@ -137,6 +143,9 @@ mod tests {
         *cache.0.state.lock() = State { addresses: test_addresses(), ..State::default() };
         let silence = SILENCE.lock();
         assert_eq!(cache.addresses().unwrap(), test_addresses());
+        let never_resolved = AddressCache::with_lookup("other:1", cache.0.lookup);
+        let error = interrupt::within(Duration::MAX, &mut || false, || never_resolved.addresses()).unwrap_err();
+        assert!(interrupt::GivenUp::is(&error.into()));
         drop(silence);
         cache.0.lookup_ended.wait_while(&mut cache.0.state.lock(), |state| state.is_looking_up);
         assert_eq!(cache.addresses().unwrap(), test_addresses());

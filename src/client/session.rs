@@ -8,7 +8,7 @@ use synod_protocol::service::calls::WriteOptions;
 use synod_protocol::service::sessions::methods::{Close, Open, Renew, RenewOptions, Renewed};
 
 use crate::client::millis;
-use crate::failover::Effect;
+use crate::failover::{ATTEMPT, Effect};
 use crate::lease::{self, Lease, Renewer};
 use crate::{Client, Error, ErrorKind, Result, Written};
 
@@ -27,13 +27,11 @@ impl Client {
         let opened_at = lease::now();
         let id = self.write::<Open, _>(|options| (millis(ttl), name, options))?.id;
         let id = id.ok_or_else(|| Error::new(ErrorKind::OutcomeUnknown, "outcome unknown: the response has no ID"))?;
-        let mut caller = self.caller();
-        let renewer = Renewer::start(Lease::new(ttl, opened_at), move |attempt, keep_waiting| {
-            let renewed = caller.run(|failover| {
-                let params = (id, RenewOptions { deadline_ms: Some(failover.attempt_ms(attempt)) });
-                failover.call::<_, Renewed>(Renew::NAME, &params, Effect::Read, attempt, keep_waiting)
-            });
-            renewed.map(drop)
+        let renewer = Renewer::start(Lease::new(ttl, opened_at), self.caller(), move |caller, attempt| {
+            let params = |ms| (id, RenewOptions { deadline_ms: Some(ms) });
+            caller
+                .run(|failover, wait| failover.call::<_, Renewed>(Renew::NAME, params, Effect::Read, attempt, wait))
+                .map(drop)
         })?;
         Ok(Session { id, client: self.clone(), renewer })
     }
@@ -60,13 +58,22 @@ impl Session {
         self.renewer.lease.remaining().ok()
     }
 
+    /// Waits for up to `timeout`, and returns whether the session is lost.
+    #[must_use]
+    pub fn wait_until_lost(&self, timeout: Duration) -> bool {
+        self.renewer.lease.wait_until_lost(timeout)
+    }
+
     /// Closes the session.
     pub fn close(mut self) -> Result<()> {
         self.stop_and_close()
     }
 
     fn stop_and_close(&mut self) -> Result<()> {
-        if self.renewer.stop() { self.client.write::<Close, _>(|options| (self.id, options)).map(drop) } else { Ok(()) }
+        if self.renewer.stop() {
+            self.client.caller().uncancellable().write::<Close, _>(|options| (self.id, options), ATTEMPT)?;
+        }
+        Ok(())
     }
 }
 

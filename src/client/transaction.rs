@@ -166,7 +166,7 @@ impl Client {
         let conditions: Vec<CompareRow> = transaction.conditions.into_iter().collect::<Result<_>>()?;
         let then: Vec<OperationRow> = transaction.then.into_iter().collect::<Result<_>>()?;
         let otherwise: Vec<OperationRow> = transaction.otherwise.into_iter().collect::<Result<_>>()?;
-        let done = self.write_fenced::<Transact, _>(|options| (conditions, then, otherwise, options))?;
+        let done = self.write_fenced::<Transact, _>(|options| (&conditions, &then, &otherwise, options))?;
         let values = done.results.into_iter().map(|result| result.value).collect();
         Ok(Committed { succeeded: done.succeeded, revision: done.counter, values })
     }

@@ -1,61 +1,115 @@
-//! A plain transport for ureq, over TCP or a Unix socket, with fewer system calls than ureq's own.
+//! ureq's transport, over TCP or a Unix socket, and beneath TLS. It differs from ureq's own in three ways:
 //!
-//! ureq's own transport makes three system calls before each call to check that a pooled connection is still open. It
-//! sets the socket's timeouts again in each phase, because the remaining time has changed by microseconds, and it
-//! writes head and body separately. On one machine that was most of the cost of a call. This transport checks a
-//! connection with one system call, rounds timeouts to coarse steps, and sends a request in one write, when ureq first
-//! waits for the response.
+//! - It blocks only in `poll`, so the caller can interrupt it. It sets no socket timeout, which fails on macOS once the
+//!   peer has closed the connection.
+//! - It records whether the request was sent completely. If not, no node can have executed it.
+//! - It makes fewer system calls: one to check a pooled connection, and one write for head and body.
 
+use std::cell::Cell;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
-use rustix::net::{RecvFlags, recv};
+use socket2::{SockAddr, Socket, Type};
 use ureq::Error;
-use ureq::unversioned::transport::{Buffers, ConnectionDetails, Connector, LazyBuffers, NextTimeout, Transport};
+use ureq::unversioned::transport::{
+    Buffers, ConnectionDetails, Connector, LazyBuffers, NextTimeout, RustlsConnector, Transport,
+};
 
-/// Timeouts are rounded up to multiples of this.
-const STEP: Duration = Duration::from_millis(250);
-/// A request is buffered up to this size, in bytes, before it is sent.
-const MAX_PENDING: usize = 256 << 10;
+use crate::interrupt;
 
+/// The capacity that a pooled connection keeps for requests, in bytes.
+const KEPT_CAPACITY: usize = 256 << 10;
 /// The first byte of a TLS alert, which a TLS server sends to a plaintext client.
 const TLS_ALERT: u8 = 21;
 
-/// Opens [`Plain`] connections.
-#[derive(Debug)]
-pub(crate) struct PlainConnector;
+/// The progress of an exchange.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Handshake,
+    Unsent,
+    Sent,
+}
 
-impl Connector for PlainConnector {
-    type Out = Plain;
+thread_local!(static PHASE: Cell<Phase> = const { Cell::new(Phase::Unsent) });
 
-    fn connect(&self, details: &ConnectionDetails<'_>, _: Option<()>) -> Result<Option<Plain>, Error> {
-        let timeout = round_up(details.timeout).unwrap_or(Duration::from_secs(1));
-        let mut last = Error::HostNotFound;
-        for address in &details.addrs {
-            match open(address, timeout) {
-                Ok(stream) => return Ok(Some(Plain::new(stream, details))),
-                Err(error) if error.kind() == ErrorKind::TimedOut => last = Error::Timeout(details.timeout.reason),
-                Err(error) => last = error.into(),
-            }
+/// Runs an exchange, and also returns whether its request was sent completely.
+pub(crate) fn tracked<T>(exchange: impl FnOnce() -> T) -> (T, bool) {
+    // The callback of a pending call may make a call of its own.
+    let outer = PHASE.replace(Phase::Unsent);
+    (exchange(), PHASE.replace(outer) == Phase::Sent)
+}
+
+/// Opens connections to a node, with TLS if the URL requires it.
+#[derive(Debug, Default)]
+pub(crate) struct NodeConnector {
+    /// The Unix socket that replaces the URL's host.
+    pub(crate) socket: Option<PathBuf>,
+    pub(crate) tls: RustlsConnector,
+}
+
+impl Connector for NodeConnector {
+    type Out = Box<dyn Transport>;
+
+    fn connect(&self, details: &ConnectionDetails<'_>, _: Option<()>) -> Result<Option<Self::Out>, Error> {
+        PHASE.set(Phase::Handshake);
+        let addresses: Vec<SockAddr> = match &self.socket {
+            Some(path) => vec![SockAddr::unix(path)?],
+            None => details.addrs.iter().map(|address| (*address).into()).collect(),
+        };
+        let mut stream = Err(Error::HostNotFound);
+        for (index, address) in addresses.iter().enumerate() {
+            // An address that drops packets must leave time for the next one, and for the handshake.
+            let divisor = if index + 1 < addresses.len() { 2 } else { 1 };
+            let timeout = NextTimeout { after: (*details.timeout.after / divisor).into(), ..details.timeout };
+            stream = stream.or_else(|_| connect(address, timeout));
         }
-        Err(last)
+        let buffers = LazyBuffers::new(details.config.input_buffer_size(), details.config.output_buffer_size());
+        let connection = Connection {
+            stream: stream?,
+            buffers,
+            pending: Vec::new(),
+            is_tls: details.needs_tls(),
+            has_response: false,
+        };
+        let transport = self.tls.connect(details, Some(connection))?;
+        PHASE.set(Phase::Unsent);
+        Ok(transport.map(Transport::boxed))
     }
 }
 
-/// Opens [`Plain`] connections to a Unix socket.
-#[derive(Debug)]
-pub(crate) struct SocketConnector(pub(crate) PathBuf);
+/// Opens a non-blocking connection.
+fn connect(address: &SockAddr, timeout: NextTimeout) -> Result<TcpStream, Error> {
+    let socket = Socket::new(address.domain(), Type::STREAM, None)?;
+    socket.set_nonblocking(true)?;
+    if !address.is_unix() {
+        socket.set_tcp_nodelay(true)?;
+    }
+    let (started, stream) = (socket.connect(address), TcpStream::from(socket));
+    match started {
+        Err(error) if Errno::from_io_error(&error) == Some(Errno::INPROGRESS) => {
+            wait_for(&stream, PollFlags::OUT, Instant::now(), timeout)?;
+        }
+        started => started?,
+    }
+    stream.take_error()?.map_or(Ok(stream), |error| Err(error.into()))
+}
 
-impl Connector for SocketConnector {
-    type Out = Plain;
-
-    fn connect(&self, details: &ConnectionDetails<'_>, _: Option<()>) -> Result<Option<Plain>, Error> {
-        Ok(Some(Plain::new(open_socket(&self.0)?, details)))
+/// Waits until the socket is ready or has failed, for at most `timeout` after `began`.
+fn wait_for(stream: &TcpStream, events: PollFlags, began: Instant, timeout: NextTimeout) -> Result<(), Error> {
+    loop {
+        let wait = timeout.after.saturating_sub(began.elapsed()).min(interrupt::next_wait()?);
+        match poll(&mut [PollFd::new(stream, events)], Timespec::try_from(wait).ok().as_ref()) {
+            Ok(0) if wait.is_zero() => return Err(Error::Timeout(timeout.reason)),
+            Ok(0) | Err(Errno::INTR) => {}
+            Ok(_) => return Ok(()),
+            Err(error) => return Err(io::Error::from(error).into()),
+        }
     }
 }
 
@@ -74,69 +128,69 @@ pub fn open(address: &SocketAddr, timeout: Duration) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-/// One connection.
 #[derive(Debug)]
-pub(crate) struct Plain {
+struct Connection {
     stream: TcpStream,
     buffers: LazyBuffers,
-    /// The buffered request bytes.
+    /// The request. It is sent when ureq first waits for the response.
     pending: Vec<u8>,
+    is_tls: bool,
     /// Whether any byte of the current response has arrived.
     has_response: bool,
-    read_timeout: Option<Duration>,
-    write_timeout: Option<Duration>,
 }
 
-impl Plain {
-    fn new(stream: TcpStream, details: &ConnectionDetails<'_>) -> Self {
-        let buffers = LazyBuffers::new(details.config.input_buffer_size(), details.config.output_buffer_size());
-        Self { stream, buffers, pending: Vec::new(), has_response: false, read_timeout: None, write_timeout: None }
-    }
-
+impl Connection {
     fn send(&mut self, timeout: NextTimeout) -> Result<(), Error> {
-        let wanted = round_up(timeout);
-        if wanted != self.write_timeout {
-            self.stream.set_write_timeout(wanted)?;
-            self.write_timeout = wanted;
+        // A request that is already late stays unsent, so that its failure is definite.
+        interrupt::next_wait()?;
+        let (began, mut bytes) = (Instant::now(), std::mem::take(&mut self.pending));
+        let mut rest = bytes.as_slice();
+        while !rest.is_empty() {
+            match self.stream.write(rest) {
+                Ok(count) => rest = &rest[count..],
+                Err(error) if is_transient(&error) => wait_for(&self.stream, PollFlags::OUT, began, timeout)?,
+                // A server that refuses a request unread responds with the cause, and closes the connection.
+                Err(_) if self.stream.peek(&mut [0]).is_ok_and(|count| count > 0) => return Ok(()),
+                Err(error) => return Err(error.into()),
+            }
         }
-        let sent = self.stream.write_all(&self.pending);
-        self.pending.clear();
-        sent.map_err(|error| timeout_or(error, timeout))
+        if PHASE.get() == Phase::Unsent {
+            PHASE.set(Phase::Sent);
+        }
+        bytes.clear();
+        bytes.shrink_to(KEPT_CAPACITY);
+        self.pending = bytes;
+        Ok(())
     }
 }
 
-impl Transport for Plain {
+impl Transport for Connection {
     fn buffers(&mut self) -> &mut dyn Buffers {
         &mut self.buffers
     }
 
     fn transmit_output(&mut self, amount: usize, timeout: NextTimeout) -> Result<(), Error> {
-        let Self { pending, buffers, .. } = self;
-        pending.extend_from_slice(&buffers.output()[..amount]);
+        self.pending.extend_from_slice(&self.buffers.output()[..amount]);
         self.has_response = false;
-        if self.pending.len() > MAX_PENDING { self.send(timeout) } else { Ok(()) }
+        if PHASE.get() == Phase::Unsent { Ok(()) } else { self.send(timeout) }
     }
 
     fn await_input(&mut self, timeout: NextTimeout) -> Result<bool, Error> {
+        let began = Instant::now();
         if !self.pending.is_empty() {
             self.send(timeout)?;
         }
-        let wanted = round_up(timeout);
-        if wanted != self.read_timeout {
-            self.stream.set_read_timeout(wanted)?;
-            self.read_timeout = wanted;
-        }
         let count = loop {
+            wait_for(&self.stream, PollFlags::IN, began, timeout)?;
             match self.stream.read(self.buffers.input_append_buf()) {
-                Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(error) => return Err(timeout_or(error, timeout)),
-                Ok(count) => break count,
+                Err(error) if is_transient(&error) => {}
+                read => break read?,
             }
         };
         if count == 0 && !self.has_response {
             return Err(io::Error::new(ErrorKind::UnexpectedEof, "the connection was closed without a response").into());
         }
-        if !self.has_response && self.buffers.input_append_buf().first() == Some(&TLS_ALERT) {
+        if !self.is_tls && !self.has_response && self.buffers.input_append_buf().first() == Some(&TLS_ALERT) {
             return Err(Error::Tls("the server requires TLS"));
         }
         self.has_response |= count > 0;
@@ -144,24 +198,12 @@ impl Transport for Plain {
         Ok(count > 0)
     }
 
-    /// Checks with a non-blocking peek whether a pooled connection is still usable. Between calls a healthy connection
-    /// has nothing to read.
+    /// Between calls a healthy connection has nothing to read.
     fn is_open(&mut self) -> bool {
-        let peeked = recv(&self.stream, &mut [0_u8][..], RecvFlags::PEEK | RecvFlags::DONTWAIT);
-        matches!(peeked, Err(Errno::AGAIN))
+        self.stream.peek(&mut [0]).is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
     }
 }
 
-/// The remaining time, rounded up; `None` for no timeout.
-fn round_up(timeout: NextTimeout) -> Option<Duration> {
-    let left: Duration = *timeout.not_zero()?;
-    let steps = u32::try_from(left.as_millis().div_ceil(STEP.as_millis())).ok()?;
-    Some(STEP * steps.max(1))
-}
-
-fn timeout_or(error: io::Error, timeout: NextTimeout) -> Error {
-    match error.kind() {
-        ErrorKind::WouldBlock | ErrorKind::TimedOut => Error::Timeout(timeout.reason),
-        _ => error.into(),
-    }
+fn is_transient(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted)
 }

@@ -2,28 +2,33 @@
 
 use std::collections::VecDeque;
 use std::fmt;
+use std::time::{Duration, Instant};
 
-use crate::client::Caller;
-use crate::{Client, ErrorKind, Result};
+use serde::Serialize;
+use synod_protocol::method::Definition;
 
-/// The duration of a long poll, in milliseconds. A partitioned node reports no changes, so this also bounds how long
-/// such a node can delay the watch.
-const POLL_MS: u32 = 1000;
+use crate::client::{Caller, millis};
+use crate::failover::Effect;
+use crate::{Client, ErrorKind, Result, lock_wait};
 
-/// Returns the events after a position, and the next position.
-type Poll<E> = dyn FnMut(&mut Caller, &str, u32) -> Result<(VecDeque<Result<E>>, String)> + Send;
+/// The duration of a long poll, within the response timeout. Meanwhile probes detect a node that is cut off.
+const POLL: Duration = Duration::from_secs(4);
 
-/// A blocking iterator over changes. It yields each change exactly once and in order, even across failovers.
+/// Returns the events after a position, and the next position. Without events it waits for the given time.
+type Poll<E> = dyn FnMut(&mut Caller, &str, Duration) -> Result<(VecDeque<Result<E>>, String)> + Send;
+
+/// A blocking iterator over changes. It yields each change exactly once and in order, and waits through failovers and
+/// outages.
 ///
-/// Iteration can continue after [`ErrorKind::Unavailable`]. It can also continue after [`ErrorKind::WrongType`], which
-/// replaces one event whose value could not be decoded. Any other error, such as [`ErrorKind::HistoryLost`], ends the
-/// iteration.
+/// Iteration can continue after [`ErrorKind::WrongType`], which replaces one event whose value could not be decoded, and
+/// after [`ErrorKind::Unavailable`], which reports failing TLS handshakes. Any other error, such as
+/// [`ErrorKind::HistoryLost`] or [`ErrorKind::Cancelled`], ends it.
 #[must_use = "a watch makes no call until it is iterated"]
 pub struct Watch<E> {
     caller: Caller,
     poll: Box<Poll<E>>,
-    /// `None` once the watch has ended.
-    position: Option<String>,
+    /// The cursor, or the error that has ended the watch.
+    position: Result<String>,
     events: VecDeque<Result<E>>,
 }
 
@@ -31,19 +36,42 @@ impl<E> Watch<E> {
     pub(crate) fn new(
         client: &Client,
         revision: u64,
-        poll: impl FnMut(&mut Caller, &str, u32) -> Result<(VecDeque<Result<E>>, String)> + Send + 'static,
+        poll: impl FnMut(&mut Caller, &str, Duration) -> Result<(VecDeque<Result<E>>, String)> + Send + 'static,
     ) -> Self {
         Self {
             caller: client.caller(),
             poll: Box::new(poll),
-            position: Some(revision.to_string()),
+            position: Ok(revision.to_string()),
             events: VecDeque::new(),
         }
     }
 
-    fn poll(&mut self, position: &str) -> Result<(VecDeque<Result<E>>, String)> {
-        self.caller.find_current_node()?;
-        (self.poll)(&mut self.caller, position, POLL_MS)
+    /// Returns the next change; `None` if there is none within `timeout`.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Unavailable`] if an outage lasts beyond the timeout, by 2 s at most. The watch can then continue. A
+    /// watch that has ended returns its error again.
+    pub fn next_timeout(&mut self, timeout: Duration) -> Result<Option<E>> {
+        let (began, limit) = (Instant::now(), lock_wait::limit(timeout, self.caller.failover().deadline));
+        while self.events.is_empty() {
+            let position = self.position.clone()?;
+            let polled = self.caller.waiting(limit.saturating_sub(began.elapsed()), |caller| {
+                caller.find_current_node()?;
+                (self.poll)(caller, &position, timeout.saturating_sub(began.elapsed()))
+            });
+            match polled {
+                Ok((events, next)) => (self.events, self.position) = (events, Ok(next)),
+                Err(error) if error.kind() == ErrorKind::Unavailable => return Err(error),
+                Err(error) => {
+                    self.position = Err(error.clone());
+                    return Err(error);
+                }
+            }
+            if began.elapsed() >= timeout {
+                break;
+            }
+        }
+        self.events.pop_front().transpose()
     }
 }
 
@@ -51,17 +79,20 @@ impl<E> Iterator for Watch<E> {
     type Item = Result<E>;
 
     fn next(&mut self) -> Option<Result<E>> {
-        while self.events.is_empty() {
-            let position = self.position.take()?;
-            match self.poll(&position) {
-                Ok((events, next)) => (self.events, self.position) = (events, Some(next)),
-                Err(error) => {
-                    self.position = (error.kind() == ErrorKind::Unavailable).then_some(position);
-                    return Some(Err(error));
-                }
-            }
-        }
-        self.events.pop_front()
+        self.position.as_ref().ok()?;
+        self.next_timeout(Duration::MAX).transpose()
+    }
+}
+
+impl Caller {
+    /// Makes one long poll of at most `wait`. `params` receives the time that is left of it, in ms.
+    pub(crate) fn poll<M: Definition, P: Serialize>(
+        &mut self,
+        wait: Duration,
+        params: impl Fn(u64) -> P,
+    ) -> Result<M::Answer> {
+        let began = Instant::now();
+        self.call::<M, P>(Effect::Read, |_| params(millis(wait.min(POLL).saturating_sub(began.elapsed()))))
     }
 }
 

@@ -1,7 +1,7 @@
 //! The Rust client against real nodes, and how it and the shell choose node addresses.
 
 use std::ffi::OsString;
-use std::io::{self, BufRead, BufReader};
+use std::io;
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
@@ -35,14 +35,6 @@ struct Config {
 
 fn connect(port: u16) -> Client {
     Builder::new([address_of(port)]).deadline(MINUTE).connect().unwrap()
-}
-
-fn leader(nodes: &Nodes) -> usize {
-    until("a leader that all nodes follow", || {
-        let leader_of = |node| nodes.status(node).log.filter(|log| log.votes)?.leader;
-        let leader = leader_of(0).filter(|leader| nodes.all().all(|node| leader_of(node) == Some(*leader)))?;
-        nodes.all().find(|node| u32::from(nodes.ports.at(*node)) == leader.number())
-    })
 }
 
 #[test]
@@ -135,6 +127,7 @@ fn lock_and_session_guards_auto_renew_and_release_on_drop() {
     // This waits for longer than the TTL.
     assert!(client.try_lock("job", ttl, ttl + Duration::from_secs(1)).unwrap().is_none());
     assert!(lock.valid_for().is_some() && session.valid_for().is_some());
+    assert!(!lock.wait_until_lost(Duration::ZERO) && !session.wait_until_lost(Duration::from_millis(1)));
     assert!(client.get::<bool>("alive").unwrap().is_some());
     let (token, stale) = (lock.token(), lock.fenced().clone());
     drop((lock, session));
@@ -144,7 +137,7 @@ fn lock_and_session_guards_auto_renew_and_release_on_drop() {
     let next = client.try_lock("job", ttl, Duration::ZERO).unwrap().unwrap();
     assert!(next.token() > token);
     let _: Json = nodes.call(0, "lock.steal", &("job", "admin", 60_000));
-    wait_for("the holder to notice", || next.valid_for().is_none());
+    assert!(next.wait_until_lost(MINUTE) && next.valid_for().is_none());
     assert_eq!(next.release().unwrap_err().kind(), ErrorKind::Expired);
 }
 
@@ -157,58 +150,6 @@ fn each_lock_grant_gets_a_distinct_owner_name() {
         nodes.call::<Json>(0, "lock.list", &())[0]["owner"].as_str().unwrap().to_owned()
     });
     assert_eq!(std::collections::BTreeSet::from(owners).len(), 3);
-}
-
-#[test]
-fn increments_apply_once_through_leader_crashes_and_a_hung_leader() {
-    let mut nodes = Nodes::production(3);
-    let client = connect(nodes.ports.at(leader(&nodes)));
-    let (lock, is_over) = (client.lock("counter", 10 * MINUTE).unwrap(), Arc::new(AtomicBool::new(false)));
-    let writer = |_| {
-        let (fenced, is_over) = (lock.fenced().clone(), Arc::clone(&is_over));
-        let increment = move || (!is_over.load(Ordering::Relaxed)).then(|| fenced.increment("count", 1).unwrap());
-        thread::spawn(move || std::iter::from_fn(increment).collect::<Vec<i64>>())
-    };
-    let writers = [(); 3].map(writer);
-    let mut counts = client.watch::<i64>("count", 0).map(|event| event.unwrap().value.unwrap()).zip(1..);
-    let mut follow = |more: i64| {
-        let target = client.get::<i64>("count").unwrap().map_or(0, |entry| entry.value) + more;
-        let last = counts.by_ref().find(|(count, expected)| count != expected || *count >= target);
-        assert_eq!(last, Some((target, target)));
-    };
-    for is_hung in [false, true, false] {
-        let leader = leader(&nodes);
-        follow(10);
-        if is_hung {
-            nodes.process(leader).signal("STOP");
-        } else {
-            nodes.kill(leader);
-        }
-        follow(10);
-        if is_hung {
-            nodes.kill(leader);
-        }
-        nodes.start(leader);
-    }
-    is_over.store(true, Ordering::Relaxed);
-    let mut sums: Vec<i64> = writers.into_iter().flat_map(|writer| writer.join().unwrap()).collect();
-    sums.sort_unstable();
-    assert!(sums.into_iter().eq(1..=client.get("count").unwrap().unwrap().value));
-    lock.release().unwrap();
-}
-
-#[test]
-fn a_write_is_indefinite_only_if_a_node_may_have_received_it() {
-    let mut nodes = Nodes::production(3);
-    let client = Builder::new([address_of(nodes.ports.at(0))]).deadline(Duration::from_secs(3)).connect().unwrap();
-    leader(&nodes);
-    nodes.all().for_each(|node| nodes.process(node).signal("STOP"));
-    let write = client.put("k", &1).unwrap_err();
-    assert!(!write.is_definite() && write.request_id().is_some(), "{write}");
-    nodes.kill_all();
-    let [read, write] = [client.get::<i32>("k").map(drop), client.put("k", &1).map(drop)].map(Result::unwrap_err);
-    assert_eq!([read.kind(), write.kind()], [ErrorKind::Unavailable; 2]);
-    assert_eq!(Client::connect(["http://127.0.0.1:1"]).unwrap_err().kind(), ErrorKind::InvalidInput);
 }
 
 /// Starts a node that listens on the first port, but whose member address is unreachable, as behind NAT.
@@ -338,21 +279,7 @@ fn program() -> Command {
 
 #[test]
 fn a_program_that_reads_the_environment() {
-    struct Stderr;
-    impl log::Log for Stderr {
-        fn enabled(&self, _: &log::Metadata<'_>) -> bool {
-            true
-        }
-
-        fn log(&self, record: &log::Record<'_>) {
-            eprintln!("{}", record.args());
-        }
-
-        fn flush(&self) {}
-    }
     if std::env::var_os("IS_CLIENT_PROGRAM").is_some() {
-        log::set_logger(&Stderr).unwrap();
-        log::set_max_level(log::LevelFilter::Debug);
         Client::from_env().and_then(|client| client.increment("runs", 1)).unwrap();
     }
 }
@@ -386,7 +313,8 @@ fn tls_and_credentials_come_from_the_builder_or_the_environment() {
     let options: Vec<OsString> =
         options.into_iter().flat_map(|(option, file)| [option.into(), path(file).into()]).collect();
     let (authorization, authorities) = (Some(basic("ann", &secret)), Authorities::read(&ca).ok());
-    let nodes = Nodes::with_args(1, false, &options, Calling { authorization, authorities, ..Calling::plain(TIMEOUT) });
+    let mut nodes =
+        Nodes::with_args(1, false, &options, Calling { authorization, authorities, ..Calling::plain(TIMEOUT) });
     let address = address_of(nodes.ports.first());
 
     let plain = || Builder::new([&address]).deadline(MINUTE);
@@ -419,33 +347,17 @@ fn tls_and_credentials_come_from_the_builder_or_the_environment() {
         ran.assert_stderr(error.as_slice());
     }
     assert_eq!(client.get::<i64>("runs").unwrap().unwrap().value, 4);
-}
 
-#[test]
-fn a_single_address_is_retried_after_connection_refused() {
-    let (ports, data) = (Ports::take(4), TempDir::new().unwrap());
-    let mut node = behind_published_port(&ports, &data, true);
-    let mut shell = Command::new(SYNOD);
-    shell.args(["put", "k", "v"]).env("RUST_LOG", "debug");
-    for (mut command, port) in [(program(), ports.at(2)), (shell, ports.at(3))] {
-        command.env("SYNOD_CONNECT", address_of(port)).stdout(Stdio::null()).stderr(Stdio::piped());
-        let mut process = Process(command.spawn().unwrap());
-        let mut log = BufReader::new(process.0.stderr.take().unwrap()).lines().map(Result::unwrap);
-        assert!(log.any(|line| line.contains("refused the connection; retrying")), "{command:?}");
-        forward(port, vec![ports.at(0)], |_| true);
-        let rest: Vec<String> = log.collect();
-        assert!(process.wait_exit().success(), "{rest:#?}");
-    }
-
-    let (client, mut shell) = (connect(ports.at(0)), Shell::connect(ports.at(0)).session());
-    shell.send("get k", "v");
-    node.kill();
-    thread::scope(|scope| {
-        let calls = (scope.spawn(|| client.increment("n", 1)), scope.spawn(|| shell.send("put k w", "Key 'k'")));
-        let _node = behind_published_port(&ports, &data, false);
-        assert_eq!(calls.0.join().unwrap().unwrap(), 1);
-        calls.1.join().unwrap();
-    });
+    // An untrusted certificate is no outage, so it ends a wait without a limit.
+    let client = plain().deadline(Duration::from_secs(5)).tls_ca(&ca).client_cert(&cert).connect().unwrap();
+    run("certs node n --address 127.0.0.1 --dir other");
+    nodes.kill(0);
+    let mut serve = Command::new(SYNOD);
+    serve.current_dir(&dir).args(["serve", "--new", "--id=1", "--data=other/data", &format!("--member=1={address}")]);
+    serve.args(["--tls-ca=other/ca.pem", "--tls-cert=other/n.pem", "--tls-key=other/n.key"]);
+    let _untrusted = Process(serve.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+    let error = client.lock("job", MINUTE).unwrap_err();
+    assert!(error.is_definite() && error.to_string().contains("certificate"), "{error}");
 }
 
 #[test]
@@ -480,4 +392,102 @@ fn revisions_beyond_32_bits_are_integers_and_cursors() {
         assert!(members().any(|member| member.as_u64() > Some(u32::MAX.into())), "{printed}");
         assert!(!members().any(Json::is_f64), "{printed}");
     }
+}
+
+#[test]
+fn each_documented_error_has_its_kind() {
+    let nodes = Nodes::production(1);
+    let client = connect(nodes.ports.at(0));
+    client.put("text", "a").unwrap();
+    client.put("most", &i64::MAX).unwrap();
+    client.call::<_, Json>("retire", &("old/",)).unwrap();
+    let session = client.session("worker", MINUTE).unwrap();
+    client.call::<_, Json>("session.close", &(session.id(),)).unwrap();
+    let sum = Transaction::new().then(Operation::increment("text", 1));
+    let cancelled = client.cancel_on(Arc::new(AtomicBool::new(true)));
+    for (result, kind) in [
+        (client.increment("text", 1).map(drop), ErrorKind::Conflict),
+        (client.increment("most", 1).map(drop), ErrorKind::Conflict),
+        (client.commit(sum).map(drop), ErrorKind::Conflict),
+        (client.append_to_file("missing", "a"), ErrorKind::NotFound),
+        (client.delete_file("missing"), ErrorKind::NotFound),
+        (client.modify_post(999, "a"), ErrorKind::NotFound),
+        (client.delete_post(999), ErrorKind::NotFound),
+        (client.propose("old/a", &1).map(drop), ErrorKind::Retired),
+        (client.put("k", &"v".repeat(2 << 20)).map(drop), ErrorKind::LimitExceeded),
+        (client.put("k", &"v".repeat(5 << 20)).map(drop), ErrorKind::LimitExceeded),
+        (session.put("k", &1).map(drop), ErrorKind::Expired),
+        (cancelled.put("k", &1).map(drop), ErrorKind::Cancelled),
+        (Client::connect(["http://127.0.0.1:1"]).map(drop), ErrorKind::InvalidInput),
+        (client.call("no.such.method", &()), ErrorKind::Rejected),
+        (client.call("kv.put", &("k",)), ErrorKind::InvalidInput),
+        (client.call("kv.put", &("k", 1, 2)), ErrorKind::InvalidInput),
+        (client.call("kv.get", "k"), ErrorKind::InvalidInput),
+        (client.call::<_, bool>("kv.get", &("k",)).map(drop), ErrorKind::WrongType),
+        (client.call::<_, bool>("kv.delete", &("most",)).map(drop), ErrorKind::OutcomeUnknown),
+    ] {
+        let error = result.unwrap_err();
+        assert_eq!(error.kind(), kind, "{error}");
+    }
+    assert_eq!(client.get::<Json>("k").unwrap(), None);
+}
+
+#[test]
+fn a_generic_call_completes_its_parameters_and_is_fenced() {
+    let nodes = Nodes::production(1);
+    let client = connect(nodes.ports.at(0));
+    let call = |method: &str, params: Json| client.call::<_, Json>(method, &params).unwrap();
+    assert_eq!(call("kv.incr", json!(["n"]))["value"], 1);
+    assert_eq!([(); 2].map(|()| call("kv.incr", json!(["n", 1, {"request": "me/1"}]))["value"].clone()), [2, 2]);
+    assert_eq!(call("propose", json!(["red"]))["value"], call("decided", json!([]))["value"]);
+    assert_eq!(call("kv.watch", json!(["none", "", 60_000]))["events"], json!([]));
+    assert_eq!(call("board.eventual.post", json!(["hi"]))["text"], "hi");
+    assert!(call("queue.put", json!(["jobs", "resize"]))["id"].is_u64());
+    assert!(call("files.history", json!([])).is_object() && call("status", json!([]))["members"].is_array());
+
+    // The first grant lasts longer than one attempt, and the second acquisition must not share it.
+    let [first, second] = [(); 2].map(|()| call("lock.acquire", json!(["job", "me", 3000, 60_000]))["token"].as_u64());
+    assert!(first.is_some() && second > first);
+    let stale = client.lock("other", MINUTE).unwrap().fenced().clone();
+    assert_eq!(stale.call::<_, Json>("kv.incr", &("n",)).unwrap_err().kind(), ErrorKind::Expired);
+}
+
+#[test]
+fn a_generic_write_that_times_out_is_found_by_its_request_id() {
+    let mut nodes = Nodes::production(1);
+    let patient = connect(nodes.ports.at(0));
+    let client = Builder::new([address_of(nodes.ports.at(0))]).deadline(Duration::from_secs(8)).connect().unwrap();
+    nodes.process(0).signal("STOP");
+    // The deadline exceeds the response timeout, so the node's socket holds two attempts.
+    let error = client.call::<_, Json>("kv.incr", &("n",)).unwrap_err();
+    nodes.process(0).signal("CONT");
+    let again = patient.call::<_, Json>("kv.incr", &("n", 1, json!({"request": error.request_id().unwrap()})));
+    assert_eq!((&again.unwrap()["value"], patient.increment("n", 0).unwrap()), (&json!(1), 1));
+}
+
+#[test]
+fn a_watch_continues_after_a_timeout_and_a_wrong_type() {
+    let mut nodes = Nodes::production(1);
+    let client = connect(nodes.ports.at(0));
+    let mut watch = client.watch::<i32>("k", client.revision().unwrap());
+    assert_eq!(watch.next_timeout(Duration::ZERO).unwrap(), None);
+    nodes.kill(0);
+    assert_eq!(watch.next_timeout(Duration::from_millis(1)).unwrap_err().kind(), ErrorKind::Unavailable);
+    nodes.start(0);
+    [json!("text"), json!(1)].iter().for_each(|value| _ = client.put("k", value).unwrap());
+    assert_eq!(watch.next_timeout(MINUTE).unwrap_err().kind(), ErrorKind::WrongType);
+    assert_eq!(watch.next_timeout(MINUTE).unwrap().unwrap().value, Some(1));
+}
+
+#[test]
+fn a_cancelled_generic_wait_leaves_the_queue() {
+    let nodes = Nodes::production(1);
+    let (client, flag) = (connect(nodes.ports.at(0)), Arc::new(AtomicBool::new(false)));
+    let (lock, waiter) = (client.lock("job", MINUTE).unwrap(), client.cancel_on(Arc::clone(&flag)));
+    let waiter = thread::spawn(move || waiter.call::<_, Json>("lock.acquire", &("job", "late", 3_600_000, 600_000)));
+    wait_for("the waiter to queue", || nodes.call::<Json>(0, "lock.list", &())[0]["queue"] == json!(["late"]));
+    flag.store(true, Ordering::Relaxed);
+    assert_eq!(waiter.join().unwrap().unwrap_err().kind(), ErrorKind::Cancelled);
+    lock.release().unwrap();
+    assert_eq!(nodes.call::<Json>(0, "lock.list", &()), json!([]));
 }

@@ -35,15 +35,41 @@ pub(super) mod unlock;
 pub(super) mod unwatch;
 pub(super) mod watch;
 
+use std::time::{Duration, Instant};
+
 use serde::Serialize;
 use serde_json::json;
 use synod::api::{WriteOptions, Wrote};
 use synod::protocol::types::Value;
 use synod::protocol::values::shown;
+use synod_client::failover::{ATTEMPT, DEADLINE};
 
 use crate::console::Console;
 use crate::repl::command::{Answered, Ended, Lab, Literal, Port, Status, and, one_line};
 use crate::value::{to_bytes, with_value};
+
+/// The time that the user has given to a watch; `None` is unlimited.
+#[derive(Clone, Copy)]
+struct Timer {
+    began: Instant,
+    time: Option<Duration>,
+}
+
+impl Timer {
+    fn start(time: Option<Duration>) -> Self {
+        Self { began: Instant::now(), time }
+    }
+
+    fn left(self) -> Duration {
+        self.time.map_or(Duration::MAX, |time| time.saturating_sub(self.began.elapsed()))
+    }
+
+    /// For how long a poll is retried. The last one starts when no time is left, and gets one attempt. A watch of zero
+    /// seconds is an ordinary read.
+    fn limit(self) -> Duration {
+        if self.time == Some(Duration::ZERO) { DEADLINE } else { self.left().max(ATTEMPT) }
+    }
+}
 
 /// ` on <port>`, or nothing.
 fn on(port: Option<Port>) -> String {
@@ -77,7 +103,7 @@ pub(super) fn value_line(value: &Value) -> String {
 }
 
 /// Calls a method that changes a file.
-fn change_file<P: Serialize>(lab: &mut Lab, method: &str, params: impl FnOnce(WriteOptions) -> P) -> Ended {
+fn change_file<P: Serialize>(lab: &mut Lab, method: &str, params: impl Fn(WriteOptions) -> P) -> Ended {
     let done: Answered<Wrote> = lab.caller.write_fenced(method, params)?;
     let message = done.answer.message.clone().unwrap_or_default();
     put_wrote(&mut lab.console, &done);

@@ -108,7 +108,7 @@ fn change<P: Serialize>(
     on: Option<Port>,
     method: &str,
     what: &str,
-    params: impl FnOnce(WriteOptions) -> P,
+    params: impl Fn(WriteOptions) -> P,
 ) -> Ended {
     let done: Answered<Wrote> = lab.caller.on(on, |caller| caller.write(method, params))?;
     let id = done.answer.id.unwrap_or(0);
@@ -122,7 +122,7 @@ fn change<P: Serialize>(
 fn show(lab: &mut Lab, &on: &Option<Port>) -> Ended {
     let posts = all_pages(|last: Option<&PostRow>| {
         let after = last.map(|post| post.id.to_string());
-        let options = |options| (ReadOptions { after, limit: Some(PAGE_POSTS), ..options },);
+        let options = |options| (ReadOptions { after: after.clone(), limit: Some(PAGE_POSTS), ..options },);
         Ok::<Vec<PostRow>, Failed>(lab.caller.on(on, |caller| caller.read("board.strong.list", options))?.answer)
     })?;
     lab.console.put("posts", json!(posts));

@@ -93,7 +93,7 @@ fn list(lab: &mut Lab, (): &()) -> Ended {
 }
 
 fn set(lab: &mut Lab, change: &serde_json::Value) -> Ended {
-    let done: Answered<Wrote> = lab.caller.write("kv.set_limits", |options| (change, options))?;
+    let done: Answered<Wrote> = lab.caller.write("kv.set_limits", |options| (&change, options))?;
     put_wrote(&mut lab.console, &done);
     lab.console.say_good(format!("The limit is set on all nodes ({}).", log_position(&done.answer)));
     Ok(Status::Done)

@@ -91,7 +91,7 @@ fn list(lab: &mut Lab, (prefix, wanted): &Query) -> Ended {
     loop {
         let after = entries.last().map(|entry| &entry.key).or_else(|| keys.last()).max(prefixes.last()).cloned();
         let page: Answered<Listed> = lab.caller.read("kv.list", |options| {
-            (prefix, KeyOptions { deadline_ms: options.deadline_ms, after, at, ..wanted.clone() })
+            (prefix, KeyOptions { deadline_ms: options.deadline_ms, after: after.clone(), at, ..wanted.clone() })
         })?;
         if let Some(count) = page.answer.count {
             lab.console.put("count", json!(count));

@@ -111,7 +111,7 @@ fn acknowledge(lab: &mut Lab, (name, token): &(String, u64)) -> Ended {
 fn list(lab: &mut Lab, name: &String) -> Ended {
     let items = all_pages(|last: Option<&ItemRow>| {
         let after = last.map(|row| row.id.to_string());
-        let list = |options| (name, ReadOptions { after, ..options });
+        let list = |options| (name, ReadOptions { after: after.clone(), ..options });
         lab.caller.read::<_, ListedItems>("queue.list", list).map(|page| page.answer.entries)
     })?;
     lab.console.put("items", items.iter().map(json_of).collect());

@@ -62,7 +62,7 @@ fn register(lab: &mut Lab, (name, id, address, session): &(String, String, Liter
 fn list(lab: &mut Lab, name: &String) -> Ended {
     let instances = all_pages(|last: Option<&EndpointRow>| {
         let after = last.map(|row| row.id.clone());
-        let list = |options| (name, ReadOptions { after, ..options });
+        let list = |options| (name, ReadOptions { after: after.clone(), ..options });
         lab.caller.read::<_, ListedEndpoints>("service.list", list).map(|page| page.answer.entries)
     })?;
     let as_json = |row: &EndpointRow| json!({ "id": row.id, "address": shown(&row.address), "typed_address": typed(&row.address) });

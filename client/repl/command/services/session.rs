@@ -143,7 +143,7 @@ fn close(lab: &mut Lab, id: &u64) -> Ended {
 fn show(lab: &mut Lab, (): &()) -> Ended {
     let sessions = all_pages(|last: Option<&SessionRow>| {
         let after = last.map(|row| row.id.to_string());
-        let list = |options| (ReadOptions { after, ..options },);
+        let list = |options| (ReadOptions { after: after.clone(), ..options },);
         lab.caller.read::<_, ListedSessions>("session.list", list).map(|page| page.answer.entries)
     })?;
     lab.console.put("sessions", json!(sessions));

@@ -53,7 +53,8 @@ fn list<T: DeserializeOwned>(words: &Arguments<'_>, text: &str) -> Result<Vec<T>
 }
 
 fn transact(lab: &mut Lab, ((compare, then, otherwise), checks): &(Lists, bool)) -> Ended {
-    let done: Answered<TxnAnswer> = lab.caller.write_fenced("kv.txn", |options| (compare, then, otherwise, options))?;
+    let done: Answered<TxnAnswer> =
+        lab.caller.write_fenced("kv.txn", |options| (&compare, &then, &otherwise, options))?;
     let Answered { node, answer: TxnAnswer { succeeded, results, epoch, counter } } = done;
     let lines: Vec<String> = results.iter().map(|result| line_of(result, Notation::Plain)).collect();
     lab.console.put_all(json!({ "node": node.number(), "epoch": epoch, "counter": counter }));
