@@ -6,6 +6,7 @@ pub(crate) mod http;
 pub(crate) mod nodes;
 pub(crate) mod ports;
 pub(crate) mod process;
+pub(crate) mod proxy;
 pub(crate) mod releases;
 pub(crate) mod security;
 pub(crate) mod shell;

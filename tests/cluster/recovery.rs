@@ -14,7 +14,7 @@
 //! - [`procedures`]: every procedure of the manual keeps every acknowledged write.
 //! - [`careless`]: random sequences of operator mistakes.
 //!
-//! [`proxy`] intercepts the calls between nodes, and [`writes`] writes and checks data in bulk.
+//! [`writes`] writes and checks data in bulk.
 
 mod archive;
 mod bootstrap;
@@ -25,7 +25,6 @@ mod latency;
 mod mistakes;
 mod operator;
 mod procedures;
-mod proxy;
 mod readiness;
 mod readmission;
 mod repair;

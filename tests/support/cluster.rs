@@ -74,8 +74,7 @@ impl Cluster {
     }
 
     pub(crate) fn spawn(&mut self, node: u32, contacts: &[u32], flags: &[&str]) {
-        let address = |contact| self.proxies.get(&contact).cloned().unwrap_or_else(|| self.address(contact));
-        let contacts = contacts.iter().map(|&contact| (self.id_of(contact), address(contact)));
+        let contacts = contacts.iter().map(|&contact| (self.id_of(contact), self.contact(contact)));
         let serve = serve_command(&self.program, self.id_of(node), &self.data(node), contacts);
         let mut command = wrapped(&self.wrapper, serve);
         command.args(flags).args(["--listen", &format!("{}:{}", self.host, self.port(node))]).current_dir(self.root());
@@ -163,6 +162,11 @@ impl Cluster {
         address_of(self.port(node))
     }
 
+    /// The address at which others call a node: its proxy's, or else its own.
+    pub(crate) fn contact(&self, node: u32) -> String {
+        self.proxies.get(&node).cloned().unwrap_or_else(|| self.address(node))
+    }
+
     pub(crate) fn data(&self, node: u32) -> PathBuf {
         self.dir.path().join(node.to_string())
     }
@@ -245,7 +249,7 @@ impl Cluster {
     /// fault.
     #[track_caller]
     pub(crate) fn add(&self, at: u32, node: u32) -> Json {
-        self.change(at, "cluster.add", &(self.id_of(node), self.address(node)), MEMBER.code)
+        self.change(at, "cluster.add", &(self.id_of(node), self.contact(node)), MEMBER.code)
     }
 
     #[track_caller]
@@ -253,7 +257,7 @@ impl Cluster {
         self.change(
             at,
             "cluster.add",
-            &json!([self.id_of(node), self.address(node), { "learner": true }]),
+            &json!([self.id_of(node), self.contact(node), { "learner": true }]),
             MEMBER.code,
         );
     }

@@ -65,6 +65,10 @@ impl Shell {
         self
     }
 
+    pub(crate) fn into_command(self) -> Command {
+        self.command
+    }
+
     /// Runs a script from a pipe.
     #[track_caller]
     pub(crate) fn run(mut self, script: &str) -> Ran {

@@ -3,8 +3,8 @@
 use std::thread;
 use std::time::Duration;
 
-use super::proxy::Proxy;
 use crate::support::cluster::{Cluster, THREE};
+use crate::support::proxy::Proxy;
 
 /// The two other nodes of three.
 fn others(node: u32) -> [u32; 2] {

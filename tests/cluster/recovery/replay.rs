@@ -6,8 +6,8 @@ use parking_lot::Mutex;
 use serde_json::json;
 use synod::api::Proposed;
 
-use super::proxy::{Forward, Proxy};
 use crate::support::cluster::{Cluster, THREE};
+use crate::support::proxy::{Forward, Proxy};
 use crate::support::wait_for;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
