@@ -117,6 +117,11 @@ impl Endpoints {
         Arc::clone(&self.state.lock().nodes)
     }
 
+    /// Whether to wait for nodes that are all down. A lab's nodes stay down until the user starts them.
+    pub(crate) fn may_return(&self) -> bool {
+        self.connect.get().is_some() || self.all().iter().any(|node| node.endpoint.may_return)
+    }
+
     /// The node at which the next call starts. The shell's pings may have found the preferred one hung.
     pub(crate) fn preferred(&self) -> Option<Arc<Node>> {
         let state = self.state.lock();

@@ -27,6 +27,7 @@ pub use crate::endpoints::Endpoint;
 use crate::endpoints::{Endpoints, Node, PROBE};
 use crate::hedge::{self, Watchdog};
 use crate::interrupt::{self, GivenUp};
+use crate::monitored::PING;
 use crate::node::{CallError, Client, UNIX, decode};
 
 /// The deadline of one attempt at one node. It covers several elections, so a node without a leader has time to get
@@ -269,6 +270,11 @@ impl Failover {
         let mut deadline = self.wait.map_or(self.deadline, |(since, limit)| limit.saturating_sub(since.elapsed()));
         let hedge_delay = hedge::DELAY.min(attempt / 4).min(deadline / 8);
         let mut reserve = RESERVE.min(deadline / 4);
+        if effect == Effect::Unrepeatable && self.endpoints.all().len() > 1 {
+            // Such a call cannot move away from a hung node, so it goes to one that has just responded.
+            let mut ping = |client: &Client, _| client.call::<_, IgnoredAny>(PING, &()).map(drop);
+            self.retry(PING, Effect::Read, attempt, keep_waiting, &mut ping)?;
+        }
         let (mut failures, mut round, mut next) = (Failures::default(), Round::default(), self.first_node());
         let failed_before = self.failed_attempts;
         while let Some(current) = next {
@@ -323,13 +329,12 @@ impl Failover {
             }
             let left = move || deadline.saturating_sub(began.elapsed() + reserve);
             round.tried += 1;
-            let nodes = self.endpoints.all();
-            if round.tried >= nodes.len() && better.is_none() {
+            if round.tried >= self.endpoints.all().len() && better.is_none() {
                 let Round { tried, non_members, tls_failures, foreign, is_any_up } = std::mem::take(&mut round);
                 if 2 * tls_failures > tried && !is_any_up {
                     deadline = deadline.min(ordinary_deadline);
                 }
-                let may_return = self.wait.is_some() || nodes.iter().any(|node| node.endpoint.may_return);
+                let may_return = self.wait.is_some() || self.endpoints.may_return();
                 match (foreign, failures.refusal.take_if(|_| non_members == tried && !is_in_doubt && !may_return)) {
                     (Some(refusal), _) if !is_any_up => {
                         return Err(Failure::Replaced { refusal, in_doubt: failures.in_doubt.map(Box::new) });

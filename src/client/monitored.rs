@@ -16,7 +16,7 @@ use ureq::{Error, Timeout};
 
 use crate::node::{CallError, Client};
 
-const PING: &str = "synod.version";
+pub(crate) const PING: &str = "synod.version";
 
 /// How long a ping may take, in addition to a few round trips.
 const PING_TIMEOUT: Duration = Duration::from_millis(500);
