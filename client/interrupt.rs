@@ -8,6 +8,7 @@ use std::io::{self, Read};
 use std::os::fd::AsFd;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::sync::{Arc, LazyLock};
 use std::thread;
 use std::time::Duration;
@@ -63,6 +64,8 @@ pub(crate) struct Input {
     source: Box<dyn AsFd>,
     interrupted: Arc<AtomicBool>,
     is_at_end: bool,
+    /// Whether `poll` reports the end of a named FIFO. On macOS it never does.
+    polls_fifos: bool,
 }
 
 impl Input {
@@ -79,7 +82,21 @@ impl Input {
     }
 
     fn new(source: impl AsFd + 'static, interrupted: Arc<AtomicBool>) -> Self {
-        Self { source: Box::new(source), interrupted, is_at_end: false }
+        Self { source: Box::new(source), interrupted, is_at_end: false, polls_fifos: cfg!(target_os = "linux") }
+    }
+
+    /// Reads without `poll`. After Ctrl-C the thread stays blocked, and discards the producer's next write.
+    fn read_in_thread(&self, buffer: &mut [u8]) -> io::Result<rustix::io::Result<usize>> {
+        let (source, mut bytes) = (self.source.as_fd().try_clone_to_owned()?, vec![0; buffer.len()]);
+        let (sender, receiver) = channel();
+        thread::Builder::new().spawn(move || _ = sender.send((rustix::io::read(source, &mut bytes[..]), bytes)))?;
+        loop {
+            match receiver.recv_timeout(SIGNAL_DELAY) {
+                Ok((read, bytes)) => return Ok(read.inspect(|_| buffer.copy_from_slice(&bytes))),
+                Err(RecvTimeoutError::Timeout) if !self.interrupted.load(Ordering::SeqCst) => {}
+                Err(_) => return Ok(Err(Errno::INTR)),
+            }
+        }
     }
 
     fn has_producer(&self) -> bool {
@@ -98,11 +115,12 @@ impl Read for Input {
             if self.is_at_end || buffer.is_empty() {
                 return Ok(0);
             }
-            let ready = poll(&mut [PollFd::new(&self.source, PollFlags::IN)], Some(&POLL_INTERVAL));
-            if matches!(ready, Ok(0) | Err(Errno::INTR)) {
-                continue;
-            }
-            match rustix::io::read(&self.source, &mut *buffer) {
+            let read = match poll(&mut [PollFd::new(&self.source, PollFlags::IN)], Some(&POLL_INTERVAL)) {
+                Ok(0) if !self.polls_fifos && self.has_producer() => self.read_in_thread(buffer)?,
+                Ok(0) | Err(Errno::INTR) => continue,
+                _ => rustix::io::read(&self.source, &mut *buffer),
+            };
+            match read {
                 Ok(0) => {
                     self.is_at_end = true;
                     if self.has_producer() {
@@ -121,6 +139,27 @@ mod tests {
     use std::io::Write;
 
     use super::*;
+
+    /// Linux has the fault of macOS for a FIFO that has never had a writer: `read` reports its end, and `poll` does not.
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn the_end_of_a_fifo_is_found_although_poll_misses_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("fifo");
+        rustix::fs::mkfifoat(rustix::fs::CWD, &path, Mode::RWXU).unwrap();
+        let mut input = Input { polls_fifos: false, ..Input::open(&path).unwrap() };
+        assert_eq!(input.read(&mut [0]).unwrap(), 0);
+    }
+
+    #[test]
+    fn a_read_without_poll_returns_data_and_can_be_interrupted() {
+        let ((reader, mut writer), mut buffer) = (io::pipe().unwrap(), [0; 4]);
+        let input = Input::new(reader, Arc::default());
+        writer.write_all(b"part").unwrap();
+        assert_eq!((input.read_in_thread(&mut buffer).unwrap(), &buffer), (Ok(4), b"part"));
+        input.interrupted.store(true, Ordering::SeqCst);
+        assert_eq!(input.read_in_thread(&mut buffer).unwrap(), Err(Errno::INTR));
+    }
 
     #[test]
     fn a_pipe_is_read_to_its_end_unless_interrupted() {
