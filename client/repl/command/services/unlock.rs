@@ -40,13 +40,20 @@ fn unlock(lab: &mut Lab, (name, owner): &(String, Option<String>)) -> Ended {
 
 /// Releases an owner's grant, or removes the owner from the wait queue.
 pub(super) fn release(lab: &mut Lab, name: &str, owner: &str) -> Result<(), Failed> {
-    let held = holders(lab, name)?.into_iter().find(|lock| lock.owner == owner);
-    let done: Answered<Wrote> = match held {
-        Some(held) => lab.caller.write("lock.release", |options| (name, owner, held.token, options))?,
-        // The owner may be a waiter. Leaving the queue is idempotent, and the method takes no options without a token.
-        None => lab.caller.ask("lock.release", &(name, owner))?,
+    let key = (name.to_owned(), owner.to_owned());
+    // Another process may have a grant under the same explicit name, so this shell's own token comes first.
+    let token = match lab.tokens.get(&key).filter(|_| owner != lab.caller.name()) {
+        Some(&own) => Some(own),
+        None => holders(lab, name)?.into_iter().find(|lock| lock.owner == owner).map(|lock| lock.token),
     };
-    lab.tokens.remove(&(name.to_owned(), owner.to_owned()));
-    put_wrote(&mut lab.console, &done);
+    let done: Result<Answered<Wrote>, Failed> = match token {
+        Some(token) => lab.caller.write("lock.release", |options| (name, owner, token, options)),
+        // The owner may be a waiter. Leaving the queue is idempotent, and the method takes no options without a token.
+        None => lab.caller.ask("lock.release", &(name, owner)),
+    };
+    if done.as_ref().err().is_none_or(|failed| failed.is(NOT_HOLDER)) {
+        lab.tokens.remove(&key);
+    }
+    put_wrote(&mut lab.console, &done?);
     Ok(())
 }
