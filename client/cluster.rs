@@ -11,6 +11,7 @@ pub(crate) mod failed;
 mod processes;
 mod resize;
 pub(crate) mod routes;
+pub(crate) mod sharing;
 mod stored;
 pub(crate) mod wait;
 
@@ -19,6 +20,7 @@ use std::ffi::OsString;
 use std::fs::{File, TryLockError};
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
+use std::process::Child;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -107,6 +109,9 @@ pub(crate) struct Cluster {
     options: Vec<OsString>,
     /// Whether the cluster is being bootstrapped, so that an empty data directory does not mean lost state.
     is_new: bool,
+    /// This shell's lock as a user of the local lab: see [`sharing`].
+    users: Option<File>,
+    keeper: Option<Child>,
 }
 
 /// The mode in which nodes are started.
@@ -151,7 +156,7 @@ impl Cluster {
             cluster.nodes.insert(port, cluster.member_at(port, &member.address));
         }
         cluster.assume_all_are_members();
-        cluster.refresh_members();
+        cluster.refresh_members(&[]);
         Ok(cluster)
     }
 
@@ -176,6 +181,8 @@ impl Cluster {
             processes: Processes::default(),
             mode,
             is_new: false,
+            users: None,
+            keeper: None,
             options: Vec::new(),
         };
         cluster.nodes = ports.iter().map(|&port| (port, cluster.member_at(port, &address_of(port)))).collect();
@@ -290,6 +297,11 @@ impl Cluster {
     /// The address at which a member is called.
     pub(crate) fn route<'a>(&'a self, port: Port, address: &'a str) -> &'a str {
         self.routes.replacements.get(&port).map_or(address, String::as_str)
+    }
+
+    /// Whether the members' listed addresses are used. Otherwise they may lead nowhere, or elsewhere, from here.
+    pub(crate) fn is_direct(&self) -> bool {
+        self.routes.replacements.is_empty()
     }
 
     /// Whether this user-supplied address is used instead of a member's listed address.
@@ -416,21 +428,22 @@ impl Cluster {
         self.process(port)?.wait_until_up()
     }
 
-    /// Connects to the nodes on these ports, or starts them if nothing listens there.
-    pub(crate) fn open(local: &LocalArgs) -> Result<Self, ClusterError> {
+    /// The lab's ports on which something listens.
+    fn listening(local: &LocalArgs) -> Vec<Port> {
         // Errors in the data directory matter only if no node runs.
         let stored = Directories::read(local.data_dir().path()).lab(local).ok().flatten();
         let ports = stored.map_or_else(|| local.ports(), |lab| lab.initial);
-        let listening: Vec<Port> = ports.iter().copied().filter(|&port| is_listening(port)).collect();
-        let Some(&first) = listening.first() else {
-            return Self::start_lab(local);
-        };
+        ports.into_iter().filter(|&port| is_listening(port)).collect()
+    }
+
+    /// Connects to a running lab.
+    fn join(local: &LocalArgs, first: Port, listening: &[Port]) -> Result<Self, ClusterError> {
         let addresses: Vec<String> = listening.iter().map(|&port| address_of(port)).collect();
         let cluster = Self::connect(&addresses, &Calling::plain(TIMEOUT)).map_err(|error| {
             debug!("{error}");
             ClusterError::PortInUse { port: first }
         })?;
-        for &port in &listening {
+        for &port in listening {
             let answer: Result<Version, _> = match cluster.member(port) {
                 Some(member) => member.quick.call("synod.version", &()),
                 None => Client::new(&address_of(port), QUICK_TIMEOUT).call("synod.version", &()),
@@ -471,8 +484,9 @@ impl Cluster {
         })
     }
 
-    /// Updates the membership from a node's status, trying the previous source first.
-    pub(crate) fn refresh_members(&mut self) -> Refreshed {
+    /// Updates the membership from a node's status, trying the previous source first. If no known member has it, tries
+    /// the addresses in `learned`, because all members may have been replaced since the last refresh.
+    pub(crate) fn refresh_members(&mut self, learned: &[String]) -> Refreshed {
         let mut ports: Vec<Port> = self.present.iter().copied().collect();
         let first = ports.iter().position(|port| Some(*port) == self.last_source).unwrap_or(0);
         ports.rotate_left(first);
@@ -491,6 +505,11 @@ impl Cluster {
                     debug!("cannot fetch the members from {port}: {error}");
                 }
             }
+        }
+        let unknown = learned.iter().filter(|address| self.members().all(|(_, member)| member.address != **address));
+        let mut statuses = unknown.filter_map(|address| status_of(&self.member_via(address, address, None)).ok());
+        if let Some(status) = statuses.find(|status| self.is_up_to_date(status)) {
+            return Refreshed::Same { stopped: self.apply_status(&status) };
         }
         // Assume a replaced cluster only if a majority of the addresses is foreign. A foreign minority may be a wiped
         // member that bootstrapped a second cluster while the other members are down.
@@ -514,7 +533,7 @@ impl Cluster {
             (port, Member { process: old.process, ..new })
         };
         self.nodes = nodes.into_iter().map(renew).collect();
-        self.refresh_members();
+        self.refresh_members(&[]);
     }
 
     /// Whether the acceptors are still catching up with a membership change.
@@ -568,7 +587,7 @@ impl Cluster {
             gone.into_iter().filter_map(|port| Some((port, self.nodes.remove(&port)?))).collect();
         let is_up = |member: &Member| member.process.as_ref().is_some_and(|process| process.is_up());
         let ran = gone.iter().filter(|(_, member)| is_up(member)).map(|(port, _)| *port).collect();
-        end(gone);
+        self.end(gone);
         ran
     }
 
@@ -594,12 +613,21 @@ impl Cluster {
     /// Stops a node that failed to join, or that was a learner.
     pub(crate) fn stop_joining(&mut self, port: Port) {
         self.joining.remove(&port);
-        end(self.nodes.remove(&port).into_iter().map(|member| (port, member)).collect());
+        let gone = Vec::from_iter(self.nodes.remove_entry(&port));
+        self.end(gone);
+    }
+
+    /// Stops those former members that are child processes of this shell.
+    fn end(&mut self, gone: Vec<(Port, Member)>) {
+        if !gone.is_empty() {
+            self.renew_keeper();
+            processes::end(gone.into_iter().filter_map(|(_, member)| member.process));
+        }
     }
 
     /// Refreshes the members, and starts the local ones that joined in an earlier run of the shell.
     fn start_joined(&mut self) -> Result<(), ClusterError> {
-        self.refresh_members();
+        self.refresh_members(&[]);
         let unstarted = self.members().filter(|(_, member)| member.process.is_none()).map(|(port, _)| port);
         for port in unstarted.collect::<Vec<_>>() {
             if self.runs(port) && !is_listening(port) {
@@ -636,7 +664,10 @@ impl Nodes for Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        end(std::mem::take(&mut self.nodes).into_iter().collect());
+        if !self.hand_over() {
+            let all = Vec::from_iter(std::mem::take(&mut self.nodes));
+            self.end(all);
+        }
     }
 }
 
@@ -655,9 +686,4 @@ fn status_of(member: &Member) -> Result<NodeStatus, CallError> {
 
 fn ports(nodes: impl Iterator<Item = NodeId>) -> impl Iterator<Item = Port> {
     nodes.filter_map(|node| Port::new(node.number()))
-}
-
-/// Stops those members that are child processes of this shell.
-fn end(members: Vec<(Port, Member)>) {
-    processes::end(members.into_iter().filter_map(|(_, member)| member.process));
 }

@@ -5,6 +5,7 @@
 //! nodes.
 
 pub(crate) mod file;
+mod inherited;
 #[cfg(test)]
 mod tests;
 
@@ -112,14 +113,15 @@ impl FromArgMatches for ConnectArgs {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let ConnectOptions { connect, user, tls_ca, client_cert, context } = ConnectOptions::from_arg_matches(matches)?;
         let connect = Some(connect).filter(|addresses| !addresses.is_empty());
-        Ok(Self {
+        let args = Self {
             connect: given(matches, "connect", connect),
             user: given(matches, "user", user),
             tls_ca: given(matches, "tls_ca", tls_ca),
             client_cert: given(matches, "client_cert", client_cert),
             context: given(matches, "context", context),
             is_local: false,
-        })
+        };
+        Ok(args.without_overridden_inheritance())
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {

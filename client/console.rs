@@ -50,6 +50,8 @@ pub(crate) struct Console {
     reader_gone: bool,
     /// Whether writing the current command's output has failed for a reason other than a closed pipe.
     unwritten: bool,
+    /// Whether stdout belongs to the current command's program, so that lines of text go to stderr.
+    pub(crate) yields_stdout: bool,
 }
 
 impl Console {
@@ -64,6 +66,7 @@ impl Console {
             location: None,
             reader_gone: false,
             unwritten: false,
+            yields_stdout: false,
         }
     }
 
@@ -118,7 +121,7 @@ impl Console {
     /// Ends a command. With JSON output, this writes its object.
     pub(crate) fn end(&mut self, command: &str, status: Status) -> Status {
         self.last.clear();
-        self.location = None;
+        (self.location, self.yields_stdout) = (None, false);
         let (object, lines) = (std::mem::take(&mut self.object), std::mem::take(&mut self.lines));
         if self.output == Output::Json {
             let mut all = Map::new();
@@ -186,6 +189,7 @@ impl Console {
         let line = self.escaped(&line);
         match self.output {
             Output::Json => self.lines.push(line),
+            Output::Text if self.yields_stdout => _ = writeln!(output::stderr(), "{}", screen::wrapped(&line)),
             Output::Text if self.colours => self.write(&format!("{style}{}{style:#}\n", screen::wrapped(&line))),
             Output::Text => self.write(&format!("{}\n", screen::wrapped(&line))),
         }

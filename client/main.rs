@@ -44,10 +44,24 @@ use std::process::ExitCode;
 
 use args::{Action, Args};
 use clap::CommandFactory;
+use cluster::sharing;
+use repl::runner::supervisor;
 use status::Status;
 
 fn main() -> ExitCode {
-    let args = Args::from_process();
+    let helper = match std::env::args_os().nth(1).unwrap_or_default().to_str() {
+        Some(supervisor::ARGUMENT) => supervisor::run(),
+        Some(sharing::ARGUMENT) => sharing::keep(),
+        _ => return run(&Args::from_process()),
+    };
+    if let Err(error) = helper {
+        _ = writeln!(output::stderr(), "error: a helper process of the shell has failed: {error}");
+        return Status::Refused.into();
+    }
+    Status::Done.into()
+}
+
+fn run(args: &Args) -> ExitCode {
     // Simulated nodes suffer faults on purpose, so their warnings are shown only on request.
     let quiet = match &args.action {
         Some(Action::Sim(_)) => "off,synod::args=warn,synod::output=error,synod::simulate=error",

@@ -8,6 +8,7 @@ mod names;
 mod operation;
 #[cfg(feature = "slides")]
 mod render;
+pub(crate) mod runner;
 pub(crate) mod shell;
 mod signals;
 mod trace_cache;
@@ -62,6 +63,10 @@ pub(crate) struct ShellArgs {
     #[arg(long)]
     pub(crate) keep_going: bool,
 
+    /// Fail instead of starting a lab if no cluster is selected and no lab is running.
+    #[arg(long)]
+    pub(crate) no_start: bool,
+
     /// Output format.
     #[arg(long, value_enum, value_name = "FORMAT", default_value_t = Output::Text)]
     pub(crate) output: Output,
@@ -90,13 +95,16 @@ pub(crate) fn run(args: &ShellArgs) -> Status {
     status
 }
 
-/// Opens the cluster and runs the commands. The nodes that it has started are stopped when it returns.
+/// Opens the cluster and runs the commands. The nodes that it has started are stopped when it returns, or,
+/// unless the commands come from the prompt, when their last user exits.
 fn run_source(args: &ShellArgs, source: Source, console: Console, interrupted: &Arc<AtomicBool>) -> Status {
     let connection = Connection::find(&args.connection, true);
-    let context = connection.as_ref().ok().and_then(|connection| connection.context.clone());
+    let resolved = connection.as_ref().ok().cloned().unwrap_or_default();
     let cluster = connection.and_then(|connection| match connection.addresses()? {
         Some(addresses) => Cluster::connect(addresses, &connection.calling()?),
-        None if source.needs_nodes(&args.command, args.file.as_deref(), args.keep_going) => Cluster::open(&args.local),
+        None if source.needs_nodes(&args.command, args.file.as_deref(), args.keep_going) => {
+            Cluster::open(&args.local, !args.no_start)
+        }
         None => Ok(Cluster::unstarted(&args.local)),
     });
     let script_on_stdin = matches!(&source, Source::Lines(_, name) if name == Source::STDIN);
@@ -105,9 +113,16 @@ fn run_source(args: &ShellArgs, source: Source, console: Console, interrupted: &
         Err(_) if interrupted.load(Ordering::Relaxed) => return Status::INTERRUPTED,
         Err(status) => return status,
     };
+    lab.connection = resolved;
     if matches!(source, Source::Terminal) {
-        let greeting = greeting(&lab.cluster, context.as_ref().map(|context| &*context.value));
+        let greeting = greeting(&lab.cluster, lab.connection.context.as_ref().map(|context| &*context.value));
         greeting.into_iter().for_each(|line| lab.console.say(line));
+    } else {
+        lab.cluster.share();
+    }
+    if let (Source::Command(_), Some(data)) = (&source, lab.cluster.data()) {
+        let advice = "select a cluster with --connect, or forbid this with --no-start";
+        _ = writeln!(output::stderr(), "note: started a lab in {} for this command; {advice}", data.display());
     }
     shell::run(source, &mut lab, args.keep_going, history_file(), interrupted)
 }
@@ -162,6 +177,7 @@ fn history_file() -> Option<PathBuf> {
 
 impl Executor for Lab {
     fn run(&mut self, command: &Command) -> Status {
+        self.console.yields_stdout = command.runs_program;
         for port in self.cluster.reap() {
             self.record_crash(port, Instant::now());
             self.console.error(&format!("node {port} exited unexpectedly; 'start {port}' starts it again"));

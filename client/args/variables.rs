@@ -88,9 +88,10 @@ fn with_variable(arg: Arg, subcommand: &str) -> Arg {
 
 /// Known variables that belong to no option: the secret, the variables that `lock` and `watch` pass to child programs,
 /// and the variables of the Debian package.
-const NON_OPTION_VARIABLES: [&str; 10] = [
+const NON_OPTION_VARIABLES: [&str; 11] = [
     "SECRET",
     "SECRET_FILE",
+    "INHERITED",
     "LOCK",
     "LOCK_TOKEN",
     "WATCH_KEY",

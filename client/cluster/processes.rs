@@ -187,6 +187,11 @@ impl Process {
         self.state.lock().is_up()
     }
 
+    /// A descriptor of the node's stdin pipe that child processes inherit.
+    pub(super) fn dup_stdin(&self) -> Option<OwnedFd> {
+        rustix::io::dup(self.state.lock().child.as_ref()?.stdin.as_ref()?).ok()
+    }
+
     pub(super) fn is_paused(&self) -> bool {
         self.state.lock().paused
     }

@@ -1,14 +1,12 @@
 //! The context in which commands run: the cluster, the console and the state kept between commands.
 
 use std::collections::BTreeMap;
-use std::io::{self, IsTerminal};
+use std::io::{self, IsTerminal, Read};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use rayon::prelude::*;
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::io::Errno;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -21,15 +19,14 @@ use crate::cluster::caller::{Answered, Caller};
 use crate::cluster::failed::Failed;
 use crate::cluster::wait::Wait;
 use crate::cluster::{Cluster, ClusterError, Member, Refreshed};
+use crate::connection::Connection;
 use crate::console::Console;
+use crate::interrupt::Input;
 use crate::port::{Port, listed};
 use crate::repl::signals::SignalGuard;
 use crate::repl::trace_cache::TraceCache;
 use crate::repl::watches::Watches;
 use crate::status::Status;
-
-/// How often the shell checks for Ctrl-C while it waits for the user to answer a prompt.
-const POLL: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
 
 /// The longest answer, in bytes.
 const MAX_ANSWER: usize = 4096;
@@ -39,6 +36,8 @@ pub(crate) struct Lab {
     /// The background watches. They are dropped before the nodes stop, so that they report no connection errors.
     pub(crate) watches: Watches,
     pub(crate) cluster: Cluster,
+    /// The settings that have selected the cluster, which programs inherit.
+    pub(crate) connection: Connection,
     pub(crate) console: Console,
     pub(crate) trace_cache: TraceCache,
     pub(crate) interrupted: Arc<AtomicBool>,
@@ -48,7 +47,7 @@ pub(crate) struct Lab {
     pub(crate) caller: Caller,
     /// Whether the shell reads its script from stdin. If so, no command may read stdin.
     pub(crate) script_on_stdin: bool,
-    /// Defers fatal signals, so that the shell outlives a program that runs under a lock.
+    /// Defers fatal signals, so that the shell outlives the programs that it runs.
     pub(crate) guard: Option<SignalGuard>,
     /// The fatal signal that was deferred, if any.
     pub(crate) ended_by: Option<u8>,
@@ -78,6 +77,7 @@ impl Lab {
             Ok((cluster, pool, caller)) => Ok(Self {
                 watches: Watches::default(),
                 cluster,
+                connection: Connection::default(),
                 console,
                 trace_cache: TraceCache::default(),
                 interrupted,
@@ -128,7 +128,7 @@ impl Lab {
     /// # Errors
     /// Another cluster has replaced the one that the command was meant for.
     pub(crate) fn follow_members(&mut self) -> Result<(), Failed> {
-        let stopped = match self.cluster.refresh_members() {
+        let stopped = match self.cluster.refresh_members(&self.caller.addresses()) {
             Refreshed::Same { stopped } => stopped,
             Refreshed::Replaced { at } => return self.switch_cluster(at),
         };
@@ -260,12 +260,9 @@ impl Lab {
 
     /// Reads byte by byte, so that the following lines are left for the shell's prompt.
     fn read_line(&self) -> Option<String> {
-        let (stdin, mut line, mut byte) = (io::stdin(), Vec::new(), [0]);
-        while !self.is_interrupted() && line.len() < MAX_ANSWER {
-            if matches!(poll(&mut [PollFd::new(&stdin, PollFlags::IN)], Some(&POLL)), Ok(0) | Err(Errno::INTR)) {
-                continue;
-            }
-            rustix::io::read(&stdin, &mut byte).ok().filter(|count| *count > 0)?;
+        let (mut stdin, mut line, mut byte) = (Input::stdin(), Vec::new(), [0]);
+        while line.len() < MAX_ANSWER {
+            stdin.read_exact(&mut byte).ok()?;
             if byte == *b"\n" {
                 return Some(String::from_utf8_lossy(&line).trim().to_owned());
             }

@@ -1,4 +1,4 @@
-//! Defers the signals that would end the shell while it waits for a lock or runs a program under one.
+//! Defers the signals that would end the shell during a command that runs a program.
 
 use std::io::{self, IsTerminal};
 use std::sync::Arc;
@@ -39,8 +39,7 @@ fn fatal_on_linux() -> impl Iterator<Item = i32> {
     std::iter::empty()
 }
 
-/// Handlers for the fatal signals. They keep the default action, except while the shell waits for a lock or runs a
-/// program under one.
+/// Handlers for the fatal signals. They keep the default action, except during a command that runs a program.
 pub(crate) struct SignalGuard {
     by_default: Arc<AtomicBool>,
     /// The last signal received; 0 for none.
@@ -49,7 +48,8 @@ pub(crate) struct SignalGuard {
 }
 
 impl SignalGuard {
-    pub(crate) fn new() -> io::Result<Self> {
+    /// A deferred signal also sets `cancelled`.
+    pub(crate) fn new(cancelled: &Arc<AtomicBool>) -> io::Result<Self> {
         let guard = Self {
             by_default: Arc::new(AtomicBool::new(true)),
             seen: Arc::default(),
@@ -60,21 +60,22 @@ impl SignalGuard {
         let counts = |signal: &i32| ignored & (1 << (signal - 1)) == 0;
         for signal in FATAL.into_iter().filter(counts) {
             flag::register_conditional_default(signal, guard.by_default.clone())?;
-            guard.record(signal)?;
+            guard.record(signal, cancelled)?;
         }
         for signal in fatal_on_linux().filter(counts) {
             // For these signals, signal-hook does not know the default action or wrongly considers it harmless. So the
             // handler exits with the code that shells report for death by that signal.
             match flag::register_conditional_shutdown(signal, 128 + signal, guard.by_default.clone()) {
-                Ok(_) => guard.record(signal)?,
+                Ok(_) => guard.record(signal, cancelled)?,
                 Err(error) => log::debug!("cannot install a handler for signal {signal}: {error}"),
             }
         }
         Ok(guard)
     }
 
-    fn record(&self, signal: i32) -> io::Result<()> {
-        flag::register_usize(signal, self.seen.clone(), usize::try_from(signal).unwrap_or(0)).map(drop)
+    fn record(&self, signal: i32, cancelled: &Arc<AtomicBool>) -> io::Result<()> {
+        flag::register_usize(signal, self.seen.clone(), usize::try_from(signal).unwrap_or(0))?;
+        flag::register(signal, cancelled.clone()).map(drop)
     }
 
     /// Starts deferring: fatal signals are now only recorded.

@@ -6,6 +6,9 @@ mod exports;
 mod files;
 mod hung_nodes;
 mod input;
+mod labs;
+mod programs;
+mod waits;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};

@@ -186,8 +186,7 @@ fn a_program_runs_only_while_the_lock_is_held() {
     });
     session.send("unlock job me", "Lock 'job' was released");
     let ran = waiting.finish();
-    // The shell prints a notice about waiting only after some time.
-    assert_eq!(ran.success().last(), Some(&"mine"));
+    assert_eq!(ran.assert_exit(0), ["mine"]);
     session.close();
 }
 

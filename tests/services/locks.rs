@@ -131,6 +131,23 @@ fn two_shells_with_one_owner_name_run_one_after_the_other() {
 }
 
 #[test]
+fn a_shell_releases_its_own_grant_and_not_another_with_the_same_owner_name() {
+    let fixture = Fixture::new();
+    fixture.shell(0).commands(["lock shared web1 600 --shared"]).success();
+    let token = fixture.row("shared").unwrap().token;
+    fixture.shell(1).commands(["lock shared web1 600 --shared", "unlock shared web1"]).success();
+    assert_eq!(fixture.row("shared").unwrap().token, token);
+
+    for (name, take, release) in [("a", "lock", "unlock"), ("b", "election campaign", "election resign")] {
+        let mut shell = fixture.shell(0).with(["--output", "json"]).session();
+        shell.send(&format!("{take} {name} web1 600"), "{");
+        let next: LockAnswer = fixture.nodes.call(1, "lock.steal", &(name, "web1", 600_000));
+        shell.send(&format!("{release} {name} web1"), "{");
+        assert_eq!(fixture.row(name).map(|row| row.token), next.token);
+    }
+}
+
+#[test]
 fn a_holder_is_identified_by_token_not_by_name() {
     let fixture = Fixture::new();
     let token = fixture.take("named", "web1");
@@ -345,7 +362,7 @@ fn lock_stays_held_for_a_leftover_child_process_unless_it_is_a_daemon() {
     assert_eq!(fixture.row("job"), None);
 
     fs::write(&script, format!("(setsid sh -c '{}' >/dev/null 2>&1 &)\nexit 0\n", program(&daemon, ""))).unwrap();
-    fixture.shell(0).commands([format!("lock job 600 -- sh {}", script.display())]).success();
+    fixture.shell(0).commands([format!("lock job 600 -- sh {}", script.display())]).assert_exit(0);
     assert_eq!(fixture.row("job"), None);
     assert!(is_alive(read_pid(&daemon)));
     fs::remove_file(&daemon).unwrap();

@@ -350,7 +350,7 @@ fn shells_wait_for_each_other_at_a_barrier() {
         nodes.call::<Vec<LockRow>>(0, "lock.list", &()).first().is_some_and(|lock| lock.token == 0)
     });
     for party in [start(), first] {
-        assert!(party.finish().success().contains(&"go"));
+        assert_eq!(party.finish().assert_exit(0), ["go"]);
     }
 }
 

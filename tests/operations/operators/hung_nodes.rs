@@ -9,7 +9,7 @@ use synod::protocol::values::shown;
 
 use super::Workdir;
 use crate::support::nodes::Nodes;
-use crate::support::{wait_for, wait_for_more};
+use crate::support::wait_for_more;
 
 /// A lab whose first node, which clients try first, is a follower.
 fn lab() -> (Nodes, Workdir) {
@@ -20,12 +20,9 @@ fn lab() -> (Nodes, Workdir) {
 }
 
 #[test]
-fn commands_and_a_lock_survive_a_stopped_follower() {
+fn commands_survive_a_stopped_follower() {
     let (mut nodes, work) = lab();
-    let holder = work.start("exec synod lock job 4 -- sh -c 'echo up > state; until [ -e end ]; do sleep 0.1; done'");
-    work.wait_for("state", "up");
     nodes.process(0).signal("STOP");
-    let _: Wrote = nodes.call(2, "kv.put", &("timer", 1, serde_json::json!({ "ttl_ms": 6000 })));
     // The session would expire if one of its commands waited for the stopped node.
     let id = work.json("session open 10")["id"].clone();
     for command in
@@ -35,21 +32,6 @@ fn commands_and_a_lock_survive_a_stopped_follower() {
     }
     let local = format!("SYNOD_CONNECT= synod --nodes 3 --base-port {} get k", nodes.ports.first());
     assert_eq!(work.last_line(&local), "1");
-    wait_for("more than the lock's TTL to pass", || !nodes.call::<Got>(2, "kv.get", &("timer",)).found);
-    work.write("end", "");
-    holder.finish().success();
-}
-
-#[test]
-fn a_watch_fails_over_from_an_isolated_node_and_fails_without_a_majority() {
-    let (mut nodes, work) = lab();
-    let watch = work.start("exec synod -c 'watch k 600 since 0' > seen");
-    work.wait_for("seen", "is now '0'");
-    work.run(&format!("synod -c 'cut {} <-> all'", nodes.ports.first())).success();
-    let _: Wrote = nodes.call(2, "kv.put", &("k", "changed"));
-    work.wait_for("seen", "is now 'changed'");
-    nodes.kill(1);
-    watch.finish().assert_exit(3);
 }
 
 #[test]

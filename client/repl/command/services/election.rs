@@ -1,11 +1,13 @@
 //! `election`: leader election among clients.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::json;
 use synod::api::{LeaderAnswer, LockAnswer};
 
+use super::Timer;
 use super::unlock::release;
+use crate::cluster::caller::Caller;
 use crate::repl::command::values::decimal_seconds;
 use crate::repl::command::{Arguments, Command, Definition, Ended, Kind, Lab, Status, UsageError, one_line, word_of};
 
@@ -79,6 +81,7 @@ fn campaign(lab: &mut Lab, (name, candidate, ttl): &(String, String, Duration)) 
         lab.console.say_bad(format!("'{}' was not elected.", one_line(candidate)));
         return leader(lab, name).map(|_| Status::Refused);
     };
+    lab.tokens.insert((name.clone(), candidate.clone()), token);
     lab.console.put_all(json!({ "leader": candidate, "token": token }));
     let (candidate, name, ttl) = (one_line(candidate), one_line(name), decimal_seconds(*ttl));
     lab.console.say_good(format!("'{candidate}' leads '{name}' for {ttl} s, with token {token}."));
@@ -99,20 +102,21 @@ fn leader(lab: &mut Lab, name: &String) -> Ended {
 }
 
 fn observe(lab: &mut Lab, (name, time): &(String, Duration)) -> Ended {
-    let (until, mut seen) = (Instant::now() + *time, Vec::<LeaderAnswer>::new());
+    let (timer, mut seen) = (Timer::start(Some(*time)), Vec::<LeaderAnswer>::new());
     let status = loop {
-        let left = until.saturating_duration_since(Instant::now());
+        let left = timer.left();
         // The first call returns the current leader immediately.
         let (token, wait) = seen.last().map_or((None, Duration::ZERO), |last| (last.token, left.min(WAIT)));
         let params = (name, token.unwrap_or(0), wait.as_millis() as u64);
-        lab.caller.find_current_node()?;
-        let answer: LeaderAnswer = lab.caller.ask("election.observe", &params)?.answer;
+        let found = lab.caller.waiting(timer.limit(), Caller::find_current_node);
+        let polled = found.and_then(|()| lab.caller.waiting(timer.limit(), |it| it.ask("election.observe", &params)));
+        if lab.is_interrupted() {
+            break Status::Refused;
+        }
+        let answer: LeaderAnswer = polled?.answer;
         if seen.is_empty() || answer.token != token {
             say_leader(lab, name, &answer);
             seen.push(answer);
-        }
-        if lab.is_interrupted() {
-            break Status::Refused;
         }
         if left.is_zero() || lab.console.is_reader_gone() {
             break Status::Done;

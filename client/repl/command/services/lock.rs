@@ -1,7 +1,6 @@
 //! `lock`: acquires a lock, or runs a program while holding one.
 
 mod options;
-mod process_tree;
 mod program;
 
 use std::fmt;
@@ -13,6 +12,7 @@ use synod::api::{LockAnswer, LockOptions, LockRow, WriteOptions};
 use synod::protocol::faults::NOT_HOLDER;
 
 use crate::cluster::caller::Caller;
+use crate::duration;
 use crate::repl::command::arguments::MAX_TIME;
 use crate::repl::command::values::{and_program, decimal_seconds};
 use crate::repl::command::warnings;
@@ -21,7 +21,6 @@ use crate::repl::command::{
     Answered, Arguments, Command, Definition, Ended, Failed, Kind, Lab, Status, UsageError, and, one_line, shown,
     word_of,
 };
-use crate::{duration, home};
 
 const DEFAULT_TTL: Duration = Duration::from_secs(30);
 /// The minimum TTL: a shorter lease could not be renewed reliably.
@@ -44,7 +43,8 @@ The program gets the token in SYNOD_LOCK_TOKEN and the lock name in SYNOD_LOCK.
 If the lock is lost, or this shell receives a fatal signal, the program and its
 descendants get SIGTERM, then SIGKILL after 5 seconds. The lock stays held
 while any descendant other than a daemon runs. The program is run directly: for
-pipes or variables, use sh -c '...'.
+pipes or variables, use sh -c '...'. It inherits the connection, and has stdout
+to itself. If this shell is killed, so is the program.
 
 Options for a program, before the '--':
   --wait 10        wait at most 10 seconds for the lock; 0 does not wait
@@ -216,7 +216,7 @@ impl Lock {
 fn lock(lab: &mut Lab, lock: &Lock) -> Ended {
     match lock.program.split_first() {
         None => take_lock(lab, lock),
-        Some((program, arguments)) => lab.run_locked(lock, &home::expand(program).to_string_lossy(), arguments),
+        Some((program, arguments)) => lab.run_locked(lock, program, arguments),
     }
 }
 

@@ -1,12 +1,11 @@
 //! `watch`: streams changes to keys. In a script it blocks; at the prompt a background thread prints above the prompt.
 
 mod follow;
-mod program;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use follow::{Follow, PollResult};
 use parking_lot::Mutex;
@@ -14,14 +13,16 @@ use serde_json::json;
 use synod::api::EventRow;
 use synod::protocol::faults::OTHER_CLUSTER;
 
+use super::Timer;
 use crate::console::Printer;
 use crate::duration;
 use crate::repl::command::values::{and_program, decimal_seconds};
 use crate::repl::command::{
     Arguments, Command, Definition, Ended, Failed, Kind, Lab, Notation, Status, UsageError, and, one_line, word_of,
 };
+use crate::repl::runner::{Program, Runner};
 use crate::repl::watches::WatchFlags;
-use crate::value::with_value;
+use crate::value::{to_bytes, with_value};
 
 /// The default duration of a watch in a script.
 const DEFAULT_TIME: Duration = Duration::from_secs(10);
@@ -41,14 +42,15 @@ pub(crate) const COMMAND: Definition = Definition {
 Shows new changes to the keys with the prefix; \"\" matches every key. At the
 prompt, the watch runs in the background until 'unwatch' or the given time. In
 a script it blocks for the given seconds (default 10), or until Ctrl-C. It
-fails if it has missed changes, or if no node can confirm that it has not.
+fails if it has missed changes, or if its time ends during an outage.
 
 With --stream, or as 'synod watch', there is no default time limit, and JSON
 output has one line per event, written as it arrives.
 
 A program runs once per change, in order. It gets the new value on stdin, and
 SYNOD_WATCH_KEY, SYNOD_WATCH_EVENT (put or deleted), SYNOD_WATCH_VERSION and
-SYNOD_WATCH_REVISION. If it fails, the watch ends with its exit code.
+SYNOD_WATCH_REVISION. If it fails, the watch ends with its exit code. A signal
+that ends the watch also ends the program and its descendants, except daemons.
 
 Examples:
   watch color
@@ -93,28 +95,40 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
 
 impl Lab {
     fn watch(&mut self, watch: &Watch) -> Ended {
-        let (caller, Watch { prefix, time, since, program, .. }) = (self.caller.fork(), watch);
-        match self.watches.printer.clone().filter(|_| program.is_empty()) {
-            Some(printer) => Ok(self.watch_in_background(Follow::begin(caller, prefix, *since)?, *time, printer)),
-            None => self.watch_in_foreground(Follow::begin(caller.until(&self.interrupted), prefix, *since)?, watch),
+        let Watch { prefix, time, since, program, .. } = watch;
+        match (program.split_first(), self.watches.printer.clone()) {
+            (Some((name, arguments)), _) => self.with_runner(&Program::new(name, arguments), |lab, runner| {
+                lab.watch_in_foreground(watch, Some(runner))
+            }),
+            (None, Some(printer)) => {
+                let mut follow = Follow::begin(self.caller.fork().until(&self.interrupted), prefix, *since, None)?;
+                // From now on, Ctrl-C is meant for other commands.
+                follow.caller = follow.caller.cancel_on(&Arc::default());
+                Ok(self.watch_in_background(follow, *time, printer))
+            }
+            (None, None) => self.watch_in_foreground(watch, None),
         }
     }
 
-    fn watch_in_foreground(&mut self, mut follow: Follow, watch: &Watch) -> Ended {
-        let time = if watch.streams { watch.time } else { watch.time.or(Some(DEFAULT_TIME)) };
-        let deadline = time.map(|time| Instant::now() + time);
+    fn watch_in_foreground(&mut self, watch: &Watch, mut runner: Option<&mut Runner<'_>>) -> Ended {
+        let timer = Timer::start(if watch.streams { watch.time } else { watch.time.or(Some(DEFAULT_TIME)) });
+        let caller = self.caller.fork().until(&self.interrupted);
+        let mut follow = match Follow::begin(caller, &watch.prefix, watch.since, Some(timer)) {
+            Err(_) if self.is_interrupted() => return Ok(self.cancelled()),
+            begun => begun?,
+        };
         let (mut events, mut is_quiet, mut status) = (Vec::new(), true, Status::Done);
         // The cluster's revision when the deadline passed. The watch prints all changes up to this revision, which may
         // take several polls.
         let mut end = None;
         let ended = loop {
-            let left = deadline.map_or(WAIT, |deadline| deadline.saturating_duration_since(Instant::now()));
+            let left = timer.left();
             let mut is_over = left.is_zero();
             match follow.next(left.min(WAIT)) {
                 Ok(PollResult::Events(new)) => {
                     is_quiet &= new.is_empty();
                     events.extend(new.iter().filter(|_| !watch.streams).map(json_of));
-                    new.iter().try_for_each(|event| self.report_change(event, watch))?;
+                    new.iter().try_for_each(|event| self.report_change(event, watch, runner.as_deref_mut()))?;
                     if let Some(last) = new.last().filter(|_| is_over) {
                         is_over = last.counter >= *end.get_or_insert_with(|| follow.revision().unwrap_or(u64::MAX));
                     }
@@ -128,7 +142,7 @@ impl Lab {
                 Err(failed) => break Err(failed),
             }
             if self.is_interrupted() {
-                break Ok(Status::Refused);
+                break Ok(self.cancelled());
             }
             // The last poll starts after the deadline, so it sees every change that was acknowledged by then.
             if is_over || self.console.is_broken() {
@@ -144,17 +158,34 @@ impl Lab {
         ended
     }
 
-    fn report_change(&mut self, event: &EventRow, watch: &Watch) -> Result<(), Failed> {
-        let is_json = self.console.is_json();
-        if watch.streams && is_json {
+    fn report_change(
+        &mut self,
+        event: &EventRow,
+        watch: &Watch,
+        runner: Option<&mut Runner<'_>>,
+    ) -> Result<(), Failed> {
+        if watch.streams && self.console.is_json() {
             self.console.raw(&format!("{}\n", json!({ "event": json_of(event) })));
         } else if watch.program.is_empty() {
             self.console.say(line_of(event, Notation::Stream));
         }
-        match watch.program.split_first().filter(|_| !self.is_interrupted()) {
-            Some((name, arguments)) => program::run(name, arguments, event, is_json),
-            None => Ok(()),
-        }
+        let Some((runner, name)) = runner.zip(watch.program.first()).filter(|_| !self.is_interrupted()) else {
+            return Ok(());
+        };
+        let variables = [
+            ("SYNOD_WATCH_KEY", event.key.as_str()),
+            ("SYNOD_WATCH_EVENT", &event.what),
+            ("SYNOD_WATCH_VERSION", &event.version.to_string()),
+            ("SYNOD_WATCH_REVISION", &event.counter.to_string()),
+        ];
+        let input = event.value.as_ref().map(to_bytes).unwrap_or_default();
+        let (status, what) = match runner.run(self, &variables, Some(input), &|| None) {
+            Ok(0) => return Ok(()),
+            Ok(code) => (Status::Program(code), format!("'{}' exited with code {code}", one_line(name))),
+            Err(failed) => (failed.status, failed.text),
+        };
+        let before = event.counter.saturating_sub(1);
+        Err(Failed::new(status, format!("{what}; to repeat this change, watch again with 'since {before}'")))
     }
 
     /// Reports lost changes, and returns the status that the watch ends with.
@@ -166,9 +197,9 @@ impl Lab {
     fn watch_in_background(&mut self, follow: Follow, time: Option<Duration>, printer: Arc<Mutex<Printer>>) -> Status {
         let prefix = follow.prefix.clone();
         let running = Arc::new(WatchFlags::default());
-        let (seen, deadline, json) = (running.clone(), time.map(|time| Instant::now() + time), self.console.is_json());
+        let (seen, timer, json) = (running.clone(), Timer::start(time), self.console.is_json());
         let thread = thread::Builder::new().name("watch".to_owned());
-        if let Err(error) = thread.spawn(move || print_above(follow, deadline, &seen, &printer, json)) {
+        if let Err(error) = thread.spawn(move || print_above(follow, timer, &seen, &printer, json)) {
             self.console.error(&format!("cannot start a thread: {error}; the watch was not started"));
             return Status::Unavailable;
         }
@@ -187,16 +218,10 @@ impl Lab {
 
 /// Prints changes until the watch is stopped, or only another cluster responds. Retries while nodes are down, which
 /// loses no changes.
-fn print_above(
-    mut follow: Follow,
-    deadline: Option<Instant>,
-    running: &WatchFlags,
-    printer: &Mutex<Printer>,
-    json: bool,
-) {
+fn print_above(mut follow: Follow, timer: Timer, running: &WatchFlags, printer: &Mutex<Printer>, json: bool) {
     let mut has_reported_failure = false;
     loop {
-        let left = deadline.map_or(WAIT, |deadline| deadline.saturating_duration_since(Instant::now()));
+        let left = timer.left();
         if running.over.load(Ordering::Relaxed) || left.is_zero() {
             return;
         }

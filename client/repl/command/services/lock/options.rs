@@ -8,9 +8,6 @@ use rustix::process::Signal;
 use crate::repl::command::values::decimal_seconds;
 use crate::repl::command::{Arguments, UsageError, shown};
 
-/// The default time between the signal and SIGKILL.
-const GRACE: Duration = Duration::from_secs(5);
-
 /// The signals that `--signal` accepts.
 const SIGNALS: [(&str, Signal); 7] = [
     ("TERM", Signal::TERM),
@@ -30,9 +27,9 @@ pub(super) struct ProgramOptions {
     /// The exit code if that wait times out.
     pub(super) exit_code: Option<u8>,
     /// The first signal that is sent to stop the program.
-    signal: Option<Signal>,
+    pub(super) signal: Option<Signal>,
     /// The time between that signal and SIGKILL.
-    grace: Option<Duration>,
+    pub(super) grace: Option<Duration>,
 }
 
 impl ProgramOptions {
@@ -62,18 +59,10 @@ impl ProgramOptions {
         }
         Ok(true)
     }
-
-    pub(super) fn signal(&self) -> Signal {
-        self.signal.unwrap_or(Signal::TERM)
-    }
-
-    pub(super) fn grace(&self) -> Duration {
-        self.grace.unwrap_or(GRACE)
-    }
 }
 
 /// The name of a signal, without `SIG`.
-pub(super) fn name_of(signal: Signal) -> &'static str {
+fn name_of(signal: Signal) -> &'static str {
     SIGNALS.iter().find(|(_, known)| *known == signal).map_or("TERM", |(name, _)| name)
 }
 

@@ -2,38 +2,26 @@
 //!
 //! A thread renews the lock. When the [`Lease`] is lost, the program gets SIGTERM, and fencing rejects its writes once the
 //! lock has expired in the cluster.
-//!
-//! The lock is released when the program *and all its descendants* have exited, except for daemons (processes in their
-//! own session). If the lock is lost or the shell receives a fatal signal, all of them, including daemons, get SIGTERM,
-//! then SIGKILL after a grace period. [`ProcessTree`] finds them. A SIGINT that did not come from the terminal is
-//! forwarded, and counts as a fatal signal if the program outlives the grace period.
 
-use std::collections::BTreeSet;
-use std::io;
-use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use rustix::process::Signal;
 use serde_json::json;
 use synod::api::{LockAnswer, Wrote};
 use synod::protocol::faults::{NOT_HOLDER, OTHER_CLUSTER};
+use synod_client::failover::DEADLINE;
 use synod_client::lease::{Lease, NotRenewed};
 use synod_client::lock_wait::{self, WAITER_TTL, Waiter};
 
-use super::options::{ProgramOptions, name_of};
-use super::process_tree::ProcessTree;
 use super::{Lock, millis, steal};
-use crate::cluster::caller::{Caller, LOCK, TOKEN};
+use crate::cluster::caller::{ATTEMPT, Caller, LOCK, TOKEN};
 use crate::repl::command::{Answered, Ended, Failed, Lab, Status, one_line};
-use crate::repl::signals::SignalGuard;
-use crate::status::{code_of, not_started};
+use crate::repl::runner::{Program, Runner};
 
-const POLL: Duration = Duration::from_millis(10);
-
-/// The interval between scans for a program's remaining descendants.
-const DESCENDANT_POLL: Duration = Duration::from_millis(100);
+/// How long a cancelled waiter tries to leave the queue. Otherwise its entry expires.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A lock that this process holds for a program.
 struct Held<'a> {
@@ -51,36 +39,35 @@ struct Waiting<'a> {
     owner: &'a str,
     reported_position: Option<u64>,
     has_reported_deadlock: bool,
-    /// Whether Ctrl-C or another signal has ended the wait.
-    is_stopped: bool,
 }
 
 impl Waiter for Waiting<'_> {
     type Error = Failed;
 
-    fn request(&mut self, ttl: Duration, queued: Duration, attempt: Duration) -> Result<LockAnswer, Failed> {
+    fn request(
+        &mut self,
+        ttl: Duration,
+        queued: Duration,
+        attempt: Duration,
+        limit: Duration,
+    ) -> Result<LockAnswer, Failed> {
         let (Lock { name, share, steals, .. }, owner) = (self.lock, self.owner);
-        if *steals {
-            return Ok(steal(self.caller, name, owner, ttl)?.answer);
-        }
         let params = |options| (name, owner, millis(ttl), millis(queued), share.options(options));
-        Ok(self.caller.write_within(attempt, "lock.acquire", params)?.answer)
+        let request = |caller: &mut Caller| {
+            if *steals { steal(caller, name, owner, ttl) } else { caller.write_within(attempt, "lock.acquire", params) }
+        };
+        Ok(self.caller.waiting(limit, request)?.answer)
     }
 
-    fn confirm(&mut self, token: u64, attempt: Duration) -> Result<bool, Failed> {
+    fn confirm(&mut self, token: u64, attempt: Duration, limit: Duration) -> Result<bool, Failed> {
         let held = Held { name: &self.lock.name, owner: self.owner, token, ttl: self.lock.time_to_live() };
-        match held.renew(self.caller, attempt) {
+        match self.caller.waiting(limit, |caller| held.renew(caller, attempt)) {
             Err(failed) if failed.is(NOT_HOLDER) => Ok(false),
             renewed => renewed.map(|()| true),
         }
     }
 
     fn keep_waiting(&mut self, answer: &LockAnswer) -> bool {
-        self.is_stopped = self.lab.is_interrupted() || self.lab.ending_signal().is_some();
-        if self.is_stopped {
-            leave_queue(self.caller, self.lock, self.owner);
-            return false;
-        }
         if let Some(position) = answer.position.filter(|_| answer.position != self.reported_position) {
             self.reported_position = Some(position);
             let (name, holder) = (one_line(&self.lock.name), holder_in(answer));
@@ -95,7 +82,7 @@ impl Waiter for Waiting<'_> {
                 names.join(", ")
             ));
         }
-        true
+        !self.lab.is_interrupted()
     }
 }
 
@@ -108,88 +95,58 @@ fn holder_in(answer: &LockAnswer) -> String {
 
 impl Lab {
     /// Runs a program while the lock is held.
-    pub(super) fn run_locked(&mut self, lock: &Lock, program: &str, arguments: &[String]) -> Ended {
-        self.guard_against_signals()?;
-        let ended = self.run_guarded(lock, program, arguments);
-        if let Some(guard) = &self.guard
-            && let Some(signal) = guard.restore()
-        {
-            self.interrupted.store(true, Ordering::Relaxed);
-            self.ended_by = Some(signal);
-        }
-        ended
+    pub(super) fn run_locked(&mut self, lock: &Lock, name: &str, arguments: &[String]) -> Ended {
+        let (default, options) = (Program::new(name, arguments), &lock.program_options);
+        let (signal, grace) = (options.signal.unwrap_or(default.signal), options.grace.unwrap_or(default.grace));
+        let program = Program { signal, grace, lock: Some(&lock.name), ..default };
+        self.with_runner(&program, |lab, runner| {
+            let caller = lab.caller.fork().cancel_on(&lab.interrupted);
+            let owner = lock.owner.clone().unwrap_or_else(|| caller.name().to_owned());
+            let (token, lease) = lab.wait_for_lock(caller, lock, &owner)?;
+            lab.console.put_all(json!({ "owner": owner, "token": token }));
+            let held = Held { name: &lock.name, owner: &owner, token, ttl: lock.time_to_live() };
+            lab.run_holding(runner, &held, &lease)
+        })
     }
 
-    fn run_guarded(&mut self, lock: &Lock, program: &str, arguments: &[String]) -> Ended {
-        let mut caller = self.caller.fork();
-        let (name, ttl) = (lock.name.as_str(), lock.time_to_live());
-        let owner = lock.owner.clone().unwrap_or_else(|| caller.name().to_owned());
+    fn wait_for_lock(&mut self, mut caller: Caller, lock: &Lock, owner: &str) -> Result<(u64, Lease), Failed> {
         let wait = lock.program_options.wait.unwrap_or(Duration::MAX);
         let mut waiting = Waiting {
             lab: self,
             caller: &mut caller,
             lock,
-            owner: &owner,
+            owner,
             reported_position: None,
             has_reported_deadlock: false,
-            is_stopped: false,
         };
-        let Some((token, lease)) = lock_wait::acquire(&mut waiting, ttl, wait)? else {
-            let name = one_line(name);
-            if waiting.is_stopped {
-                self.console.error(&format!("interrupted while waiting for lock '{name}'; nothing was run"));
-                return Ok(self.ending_signal().map_or(Status::Refused, |signal| Status::Program(128 | signal)));
-            }
-            let seconds = wait.as_secs_f64();
-            self.console.error(&format!("timed out after {seconds} s waiting for lock '{name}'; nothing was run"));
-            return Ok(lock.program_options.exit_code.map_or(Status::Refused, Status::Program));
-        };
-        let held = Held { name, owner: &owner, token, ttl };
-        self.console.put("owner", json!(owner));
-        self.console.put("token", json!(held.token));
-        let mut command = Command::new(program);
-        command.args(arguments).env(TOKEN, held.token.to_string()).env(LOCK, name).stdin(self.stdin_for_programs());
-        if self.console.is_json() {
-            command.stdout(io::stderr());
+        let acquired = lock_wait::acquire(&mut waiting, lock.time_to_live(), wait);
+        let outcome = format!("waiting for lock '{}'; nothing was run", one_line(&lock.name));
+        if self.is_interrupted() {
+            caller.cancel_on(&Arc::default()).waiting(LEAVE_TIMEOUT, |caller| leave_queue(caller, lock, owner));
+            return Err(Failed::new(self.cancelled(), format!("interrupted while {outcome}")));
         }
-        let mut tree = ProcessTree::new(self.cluster.processes.clone());
-        match command.spawn() {
-            Ok(child) => {
-                tree.set_program(Some(child.id()));
-                self.supervise(child, &mut tree, &mut caller, (&held, &lock.program_options), &lease)
-            }
-            Err(error) => {
-                self.console.error(&format!("cannot run '{}': {error}; nothing was run", one_line(program)));
-                self.release(&mut caller, &held);
-                Ok(not_started(&error))
-            }
-        }
+        let acquired =
+            acquired.map_err(|failed| Failed { text: format!("gave up {outcome}: {}", failed.text), ..failed });
+        let status = lock.program_options.exit_code.map_or(Status::Refused, Status::Program);
+        acquired?.ok_or_else(|| Failed::new(status, format!("timed out after {} s {outcome}", wait.as_secs_f64())))
     }
 
-    /// The fatal signal that the guard has deferred, if any.
-    fn ending_signal(&self) -> Option<u8> {
-        self.guard.as_ref().and_then(SignalGuard::seen)
-    }
-
-    /// Waits for the program and its descendants, renewing the lock meanwhile.
-    fn supervise(
-        &mut self,
-        mut child: Child,
-        tree: &mut ProcessTree,
-        caller: &mut Caller,
-        (held, program_options): (&Held<'_>, &ProgramOptions),
-        lease: &Lease,
-    ) -> Ended {
-        let (ended, lost) = thread::scope(|scope| {
-            scope.spawn(|| lease.keep(|attempt| held.renew(caller, attempt).map_err(not_renewed)));
-            let ended = self.wait_for_tree(&mut child, tree, (held, program_options), lease);
+    /// Runs the program while renewing the lock, and releases the lock.
+    fn run_holding(&mut self, runner: &mut Runner<'_>, held: &Held<'_>, lease: &Lease) -> Ended {
+        let (name, token, is_over) = (one_line(held.name), held.token.to_string(), Arc::new(AtomicBool::new(false)));
+        let effect = format!("writes with token {token} will be rejected");
+        let why_stop = || lease.remaining().err().map(|why| format!("lock '{name}' was lost: {why}; {effect}"));
+        let mut caller = self.caller.fork().cancel_on(&is_over);
+        let (ended, is_lost) = thread::scope(|scope| {
+            scope.spawn(|| lease.keep(|attempt| held.renew(&mut caller, attempt).map_err(not_renewed)));
+            let ended = runner.run(self, &[(TOKEN, &token), (LOCK, held.name)], None, &why_stop);
             lease.stop();
-            (ended, lease.remaining().err())
+            is_over.store(true, Ordering::Relaxed);
+            (ended, lease.remaining().is_err())
         });
-        self.console.put("lost", json!(lost.is_some()));
-        let in_time = lost.is_none() && self.release(caller, held);
-        let code =
-            ended.map(code_of).map_err(|error| Failed::refused(format!("cannot wait for the program: {error}")))?;
+        self.console.put("lost", json!(is_lost));
+        let in_time = !is_lost && self.release(caller, held);
+        let code = ended?;
         self.console.put("program_code", json!(code));
         Ok(match code {
             0 if in_time => Status::Done,
@@ -199,85 +156,15 @@ impl Lab {
         })
     }
 
-    fn wait_for_tree(
-        &mut self,
-        child: &mut Child,
-        tree: &mut ProcessTree,
-        (held, program_options): (&Held<'_>, &ProgramOptions),
-        lease: &Lease,
-    ) -> io::Result<ExitStatus> {
-        let (signal, grace) = (program_options.signal(), program_options.grace());
-        let mut ended = None;
-        let (mut lost, mut forwarded) = (false, None);
-        let (mut stopping, mut killing): (Option<Instant>, bool) = (None, false);
-        let (mut signalled, mut killed) = (BTreeSet::new(), BTreeSet::new());
-        let (mut reported, mut next_scan) = (false, Instant::now());
-        loop {
-            if ended.is_none() {
-                tree.track();
-                ended = child.try_wait()?.inspect(|_| tree.set_program(None));
-            }
-            if !lost && let Err(why) = lease.remaining() {
-                lost = true;
-                self.console.error(&format!(
-                    "lock '{}' was lost: {why}; sending SIG{} to the program; writes with token {} will be rejected",
-                    one_line(held.name),
-                    name_of(signal),
-                    held.token
-                ));
-                stopping.get_or_insert_with(Instant::now);
-            }
-            if self.guard.as_mut().is_some_and(SignalGuard::take_sent_interrupt) {
-                tree.signal(Signal::INT, &mut BTreeSet::new());
-                forwarded.get_or_insert_with(Instant::now);
-            }
-            let is_overdue = forwarded.is_some_and(|since| since.elapsed() >= grace);
-            // Ctrl-C reaches the program directly, but may not end its remaining descendants.
-            if self.ending_signal().is_some() || is_overdue || (ended.is_some() && self.is_interrupted()) {
-                stopping.get_or_insert_with(Instant::now);
-            }
-            if let Some(since) = stopping
-                && Instant::now() >= next_scan
-            {
-                next_scan = Instant::now() + DESCENDANT_POLL;
-                // Signal on every iteration, because a signalled process may spawn new processes before it exits.
-                tree.signal(signal, &mut signalled);
-                if since.elapsed() >= grace {
-                    if !killing {
-                        killing = true;
-                        self.console.error(&format!(
-                            "processes under lock '{}' did not exit within {} s of SIG{}; sending SIGKILL",
-                            one_line(held.name),
-                            grace.as_secs_f64(),
-                            name_of(signal)
-                        ));
-                    }
-                    tree.signal(Signal::KILL, &mut killed);
-                }
-            }
-            if let Some(status) = ended {
-                let rest = tree.descendants();
-                let left = rest.iter().filter(|process| stopping.is_some() || !process.is_detached).count();
-                if left == 0 {
-                    return Ok(status);
-                }
-                if !reported && stopping.is_none() {
-                    reported = true;
-                    let name = one_line(held.name);
-                    self.console
-                        .tell(format!("The program exited; holding lock '{name}' for {left} of its descendants."));
-                }
-                thread::sleep(if stopping.is_some() { POLL } else { DESCENDANT_POLL });
-                continue;
-            }
-            thread::sleep(POLL);
-        }
-    }
-
     /// Releases the lock, and returns whether it was held to the end. If the release fails, the lock expires.
-    fn release(&mut self, caller: &mut Caller, held: &Held<'_>) -> bool {
+    fn release(&mut self, caller: Caller, held: &Held<'_>) -> bool {
+        // An earlier signal shortens the release, and a later one cancels it.
+        let (limit, cancel) =
+            if self.is_interrupted() { (ATTEMPT, Arc::default()) } else { (DEADLINE, self.interrupted.clone()) };
         let params = |options| (held.name, held.owner, held.token, options);
-        let Err(failed) = caller.write::<_, Wrote>("lock.release", params) else { return true };
+        let released =
+            caller.cancel_on(&cancel).waiting(limit, |caller| caller.write::<_, Wrote>("lock.release", params));
+        let Err(failed) = released else { return true };
         let name = one_line(held.name);
         if failed.is(NOT_HOLDER) || failed.is(OTHER_CLUSTER) {
             self.console.error(&format!("lock '{name}' was lost before the program exited: {}", failed.text));
@@ -286,23 +173,6 @@ impl Lab {
         let seconds = held.ttl.as_secs_f64();
         self.console.error(&format!("cannot release lock '{name}', which expires within {seconds} s: {}", failed.text));
         true
-    }
-
-    fn guard_against_signals(&mut self) -> Result<(), Failed> {
-        if self.guard.is_none() {
-            let guard = SignalGuard::new()
-                .map_err(|error| Failed::refused(format!("cannot install signal handlers: {error}")))?;
-            self.guard = Some(guard);
-        }
-        if let Some(guard) = &mut self.guard {
-            guard.defer();
-        }
-        Ok(())
-    }
-
-    /// The stdin for a child program. If the shell is reading a script from stdin, the program must not consume it.
-    fn stdin_for_programs(&self) -> Stdio {
-        if self.script_on_stdin { Stdio::null() } else { Stdio::inherit() }
     }
 }
 

@@ -1,4 +1,5 @@
-//! The processes that run under a lock: a program and its descendants, including orphans.
+//! A program and its descendants, including orphans. The shell and its supervisor each keep a tree, so that either can
+//! stop the program if the other is killed; "the shell" below is whichever keeps it.
 //!
 //! On Linux the shell becomes a subreaper, so every orphan becomes its child. Other systems reparent orphans to `init`.
 //! There the shell tracks the descendants it has seen, and scans for new ones every second. If it is the leader of its
@@ -27,6 +28,10 @@ const INIT: i32 = 1;
 pub(super) struct ProcessTree {
     source: Source,
     shell: i32,
+    /// The supervisor, if it adopts the orphans in the shell's place.
+    reaper: Option<i32>,
+    /// Whether daemons do not count as descendants.
+    pub(super) spares_daemons: bool,
     /// The program's process ID; `None` unless the program is running, because the ID may be reused after it exits.
     program: Option<i32>,
     /// The shell's children and orphans from before the program's start.
@@ -56,15 +61,17 @@ pub(super) struct Descendant {
 }
 
 impl ProcessTree {
-    /// Prepares for a program that is about to start.
-    pub(super) fn new(nodes: Processes) -> Self {
+    /// Prepares for a program that is about to start. `leader` is the process that the user has started.
+    pub(super) fn new(nodes: Processes, leader: Pid, supervisor: Option<i32>) -> Self {
         #[cfg(target_os = "linux")]
         if let Err(error) = rustix::process::set_child_subreaper(Some(getpid())) {
             log::debug!("cannot become a subreaper, so orphaned processes are not tracked: {error}");
         }
         let (source, shell) = (Source::NATIVE, getpid().as_raw_pid());
-        let tracking = (!cfg!(target_os = "linux")).then(|| Tracking::new((getpgrp() == getpid()).then_some(shell)));
-        let mut tree = Self { source, shell, program: None, unrelated: BTreeSet::new(), nodes, tracking };
+        let group = || (getpgrp() == leader).then(|| leader.as_raw_pid());
+        let tracking = (!cfg!(target_os = "linux")).then(|| Tracking::new(group()));
+        let (reaper, unrelated) = (supervisor.filter(|_| tracking.is_none()), BTreeSet::new());
+        let mut tree = Self { source, shell, reaper, spares_daemons: false, program: None, unrelated, nodes, tracking };
         tree.unrelated = tree.table().iter().filter(|row| tree.is_root(row)).map(|row| row.id).collect();
         tree
     }
@@ -98,7 +105,8 @@ impl ProcessTree {
         let own_session = table.iter().find(|row| row.id == self.shell).and_then(ProcessInfo::session);
         let is_detached =
             |row: &ProcessInfo| own_session.is_some_and(|own| row.session().is_some_and(|its| its != own));
-        running.iter().map(|row| Descendant { id: row.id, is_detached: is_detached(row) }).collect()
+        let all = running.iter().map(|row| Descendant { id: row.id, is_detached: is_detached(row) });
+        all.filter(|process| !(self.spares_daemons && process.is_detached)).collect()
     }
 
     /// Sends a signal to the program and its descendants, at most once per process. `signalled` records which processes
@@ -119,12 +127,13 @@ impl ProcessTree {
         self.source.processes().inspect_err(|error| log::debug!("cannot list processes: {error}")).unwrap_or_default()
     }
 
-    /// Whether a process is a child of the shell or the program, or an orphan that is tracked.
+    /// Whether a process is a child of the shell, the supervisor or the program, or an orphan that is tracked.
     fn is_root(&self, row: &ProcessInfo) -> bool {
         let is_tracked = |tracking: &Tracking| {
             tracking.seen.contains(&row.id) || (row.parent == INIT && Some(row.group) == tracking.group)
         };
-        row.parent == self.shell || Some(row.parent) == self.program || self.tracking.as_ref().is_some_and(is_tracked)
+        [Some(self.shell), self.reaper, self.program].contains(&Some(row.parent))
+            || self.tracking.as_ref().is_some_and(is_tracked)
     }
 
     /// The program's descendants in a process table, zombies included.
@@ -138,6 +147,14 @@ impl ProcessTree {
             next += 1;
         }
         found
+    }
+}
+
+#[cfg(target_os = "linux")]
+impl Drop for ProcessTree {
+    fn drop(&mut self) {
+        // Nobody would reap later orphans.
+        _ = rustix::process::set_child_subreaper(None);
     }
 }
 
@@ -159,7 +176,16 @@ mod tests {
     /// A tree in which the shell has process ID 10, and its node has ID 11.
     fn tree(program: Option<i32>, tracking: Option<Tracking>) -> ProcessTree {
         let (unrelated, nodes) = (BTreeSet::from([11]), Processes::default());
-        ProcessTree { source: Source::Ps, shell: 10, program, unrelated, nodes, tracking }
+        ProcessTree {
+            source: Source::Ps,
+            shell: 10,
+            reaper: None,
+            spares_daemons: false,
+            program,
+            unrelated,
+            nodes,
+            tracking,
+        }
     }
 
     /// The descendants that `tree` finds in a process table of `(ID, parent, group)` rows.
@@ -206,7 +232,8 @@ mod tests {
         let line = BufReader::new(program.stdout.take().unwrap()).lines().next().unwrap().unwrap();
         let child: i32 = line.parse().unwrap();
         // No process acts as the shell here, because the test process's children belong to other tests.
-        let mut tree = ProcessTree { shell: -1, unrelated: BTreeSet::new(), ..tree(None, Some(Tracking::new(None))) };
+        let mut tree = tree(None, Some(Tracking::new(None)));
+        (tree.shell, tree.unrelated) = (-1, BTreeSet::new());
         tree.set_program(Some(program.id()));
         tree.track();
         // `wait` closes the program's stdin, which makes the program exit.

@@ -1,0 +1,120 @@
+//! Lets concurrent shells share the lab that one of them starts, through two lock files in the data directory.
+//!
+//! `lab-PORT.start` is locked while a shell looks for the lab and starts it. `lab-PORT.users` is locked shared by each
+//! shell that uses the lab, and exclusively while the lab stops. The nodes inherit their shell's descriptor of it, so the
+//! exclusive lock lasts until they have exited.
+//!
+//! A shell cannot wait for the other users of its lab, because they may be waiting for it: `synod get a | synod put b`. So
+//! a *keeper* process also holds the nodes' stdin pipes, until the shell has exited and it gets the exclusive lock.
+
+use std::fs::{File, TryLockError};
+use std::os::fd::AsFd;
+use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::process::CommandExt;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+use std::{io, thread};
+
+use log::{debug, warn};
+use rustix::io::{FdFlags, fcntl_setfd};
+
+use super::args::LocalArgs;
+use super::{Cluster, ClusterError};
+use crate::interrupt;
+use crate::process::this_program;
+
+/// The only argument of a `synod` process that is a keeper.
+pub(crate) const ARGUMENT: &str = "--keep-lab";
+const POLL: Duration = Duration::from_millis(20);
+
+impl Cluster {
+    /// Connects to the nodes on these ports. If nothing listens there, starts them or fails.
+    pub(crate) fn open(local: &LocalArgs, may_start: bool) -> Result<Self, ClusterError> {
+        let creates = may_start && Self::listening(local).is_empty();
+        let start = lock(local, "start", creates, File::try_lock)?;
+        let users = lock(local, "users", creates, File::try_lock_shared)?;
+        let listening = Self::listening(local);
+        let mut cluster = if let Some(&first) = listening.first() {
+            drop(start);
+            Self::join(local, first, &listening)?
+        } else if may_start {
+            let set_flags = |flags| _ = users.as_ref().map(|file| fcntl_setfd(file, flags));
+            set_flags(FdFlags::empty());
+            Self::start_lab(local).inspect(|_| set_flags(FdFlags::CLOEXEC))?
+        } else {
+            return Err(ClusterError::NotOurs(format!(
+                "no lab runs on port {}, and --no-start forbids starting one; select a cluster with --connect or \
+                 --context, or run 'synod up'",
+                local.base_port
+            )));
+        };
+        cluster.users = users;
+        Ok(cluster)
+    }
+
+    /// Lets this shell's nodes outlive it for as long as other shells use them, however it exits.
+    pub(crate) fn share(&mut self) {
+        let Some(users) = self.users.as_ref().filter(|_| self.is_own()) else { return };
+        // The keeper inherits these.
+        let _pipes = Vec::from_iter(self.nodes.values().filter_map(|member| member.process.as_ref()?.dup_stdin()));
+        let keeper = this_program().and_then(|program| {
+            let mut command = Command::new(program);
+            command.arg(ARGUMENT).process_group(0).stdin(Stdio::piped());
+            command.stdout(users.try_clone()?).stderr(Stdio::null()).spawn()
+        });
+        self.keeper = keeper.map_err(|error| warn!("the lab will stop with this shell, even if in use: {error}")).ok();
+    }
+
+    /// Replaces the keeper, if there is one, so that it holds the pipes of exactly the current nodes.
+    pub(super) fn renew_keeper(&mut self) {
+        if let Some(mut former) = self.keeper.take() {
+            if !self.nodes.is_empty() {
+                self.share();
+            }
+            _ = former.kill().and_then(|()| former.wait());
+        }
+    }
+
+    /// Ends this shell's use of its own lab, and returns whether the keeper keeps that running for others.
+    pub(super) fn hand_over(&mut self) -> bool {
+        let Some(users) = self.users.as_ref().filter(|_| self.is_own()) else { return false };
+        _ = users.unlock();
+        let is_kept = matches!(users.try_lock(), Err(TryLockError::WouldBlock)) && self.keeper.is_some();
+        if is_kept {
+            self.renew_keeper();
+        }
+        is_kept
+    }
+}
+
+/// The keeper's main function. Its stdin closes when its shell exits, and its stdout is the users' lock file.
+pub(crate) fn keep() -> io::Result<()> {
+    io::copy(&mut io::stdin(), &mut io::sink())?;
+    let users = File::from(io::stdout().as_fd().try_clone_to_owned()?);
+    users.unlock().and_then(|()| users.lock())
+}
+
+/// Waits for a lock; `None` if the file cannot be locked. Safety does not depend on it: each node locks its directory.
+fn lock(
+    local: &LocalArgs,
+    kind: &str,
+    creates: bool,
+    try_lock: fn(&File) -> Result<(), TryLockError>,
+) -> Result<Option<File>, ClusterError> {
+    let data = local.data_dir();
+    if creates {
+        // Starting a node reports the error.
+        _ = synod::store::create_directory(data.path());
+    }
+    let path = data.path().join(format!("lab-{}.{kind}", local.base_port));
+    let Ok(file) = File::options().read(true).append(true).create(creates).mode(0o600).open(&path) else {
+        return Ok(None);
+    };
+    while !interrupt::has_occurred() {
+        match try_lock(&file) {
+            Err(TryLockError::WouldBlock) => thread::sleep(POLL),
+            locked => return Ok(locked.map_err(|error| debug!("{}: {error}", path.display())).ok().map(|()| file)),
+        }
+    }
+    Err(ClusterError::NotOurs("interrupted while waiting for the lab".to_owned()))
+}

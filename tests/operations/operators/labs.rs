@@ -1,0 +1,66 @@
+//! Subcommands that find no running cluster.
+
+use super::Workdir;
+use crate::support::nodes::is_listening;
+use crate::support::ports::Ports;
+use crate::support::wait_for;
+
+/// A directory, ports, and the `synod` command for a lab on them.
+fn lab() -> (Workdir, Ports, String) {
+    let ports = Ports::take(3);
+    let synod = format!("synod --nodes 3 --base-port {} --data lab", ports.first());
+    (Workdir::new(), ports, synod)
+}
+
+#[test]
+fn starting_a_lab_is_reported_and_can_be_forbidden() {
+    let (work, ports, synod) = lab();
+    work.fails(&format!("SYNOD_NO_START=1 {synod} lock job -- touch ran"), 3, "--no-start forbids");
+    work.fails(&format!("{synod} --no-start -c 'put k v'"), 3, "--no-start forbids");
+    assert!(!work.path("ran").exists() && !work.path("lab").exists());
+    // The program reaches the lab, and gets none of the settings that its wrapper has ignored.
+    let program = format!("sh -c '{synod} --no-start put k v > out; synod get k'");
+    let ran = work.run(&format!("SYNOD_CONTEXT=other SYNOD_TLS_CA=other {synod} lock job -- {program}"));
+    assert_eq!(ran.assert_exit(0), ["v"]);
+    assert_eq!(ran.stderr.matches("note: started a lab in lab").count(), 1, "{ran:?}");
+    assert!(!ports.all().into_iter().any(is_listening));
+}
+
+#[test]
+fn concurrent_subcommands_share_a_lab() {
+    let (work, ports, synod) = lab();
+    let script = format!("echo incr n | {synod}; {synod} incr n; {synod} lock job -- {synod} incr n");
+    for running in [(); 3].map(|()| work.start(&script)) {
+        running.finish().assert_exit(0);
+    }
+    assert_eq!(work.last_line(&format!("{synod} get --raw n | {synod} put m; {synod} get m")), "9");
+    wait_for("the lab to stop", || !ports.all().into_iter().any(is_listening));
+}
+
+#[test]
+fn a_lab_outlives_its_starter_until_its_last_user_exits() {
+    let (work, ports, synod) = lab();
+    work.write("job", "echo up > $1; while [ -s $1 ]; do sleep 0.1; done; synod --no-start incr n");
+    for (signal, count) in [(None, "2"), (Some("TERM"), "3"), (Some("KILL"), "4")] {
+        let users = ["starter", "guest"].map(|name| {
+            let running = work.start(&format!("exec {synod} lock {name} -- sh -e job {name}"));
+            work.wait_for(name, "up");
+            (name, running)
+        });
+        for (name, running) in users {
+            match signal.filter(|_| name == "starter") {
+                Some(signal) => {
+                    running.process.signal(signal);
+                    running.finish();
+                    work.write(name, "");
+                }
+                None => {
+                    work.write(name, "");
+                    running.finish().assert_exit(0);
+                }
+            }
+        }
+        assert_eq!(work.last_line(&format!("{synod} get n")), count);
+    }
+    wait_for("the lab to stop", || !ports.all().into_iter().any(is_listening));
+}
