@@ -4,6 +4,7 @@
 #[allow(dead_code, reason = "the quick tests use the rest")]
 mod support;
 
+mod conformance;
 mod python;
 
 /// Single-decree Paxos: the textbook races, crashes, restarts and cut links.
@@ -62,6 +63,7 @@ mod api {
     mod http_server;
     mod json;
     mod rust_client;
+    mod values;
     mod web;
     mod wire;
 }

@@ -1,0 +1,25 @@
+//! The clients' contract. Each scenario is written once, and runs the Rust client, the Python client and the shell.
+//!
+//! | rule | scenarios |
+//! |---|---|
+//! | A grant belongs to one acquisition, whose holder learns when it is lost. | [`grants`] |
+//! | A wait lasts through outages until the user's deadline, and can be cancelled. | [`waits`] |
+//! | Threads and guards share what is known of the nodes. Every call ends. | [`failover`] |
+//! | The member list stays current, and a node that cannot serve is skipped. | [`members`] |
+//! | A retry keeps its request ID. An error is definite if and only if no node can have executed the call. | [`outcomes`] |
+//! | On connecting, an address that resets or refuses is retried. | [`members`] |
+//! | Errors are as documented. | [`errors`] |
+//!
+//! [`campaign`] checks what programs see under random faults. [`programs`] puts the clients behind one interface, and
+//! [`network`] records and drops their messages.
+
+mod campaign;
+mod errors;
+mod failover;
+mod grants;
+mod members;
+mod network;
+mod outcomes;
+mod programs;
+mod setup;
+mod waits;
