@@ -284,7 +284,7 @@ impl Failover {
             let (mut watchdog, mut better) = (Watchdog::new(&self.endpoints, &current, hedge_delay), None);
             let mut proceed = || {
                 better = watchdog.better_node();
-                better.is_none() && keep_waiting(node)
+                (better.is_none() && keep_waiting(node)).then(|| watchdog.pause())
             };
             let Err(error) = interrupt::within(left, &mut proceed, || send(client, deadline_ms)) else {
                 self.endpoints.on_served(&current, self.failed_attempts > failed_before);

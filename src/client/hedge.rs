@@ -93,6 +93,13 @@ impl<'a> Watchdog<'a> {
         Self { endpoints, node, delay, began: Instant::now(), overtaken_at: None }
     }
 
+    /// How long the watchdog has nothing to do.
+    pub(crate) fn pause(&self) -> Duration {
+        let until_first_probe = self.delay.checked_sub(self.began.elapsed());
+        until_first_probe
+            .unwrap_or_else(|| if self.node.unserved_since().is_some() { Duration::ZERO } else { self.delay })
+    }
+
     /// A node that serves probes while the current one does not. It must lead by a margin, because after an election all
     /// nodes respond at about the same time. Does not block.
     pub(crate) fn better_node(&mut self) -> Option<Arc<Node>> {

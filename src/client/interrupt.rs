@@ -31,8 +31,13 @@ pub(crate) fn poll_interval(waited: Duration) -> Duration {
     (waited / 6).clamp(MIN_INTERVAL, MAX_INTERVAL)
 }
 
-/// Runs an exchange, which fails after `limit` or once `keep_waiting` returns `false`.
-pub(crate) fn within<T>(limit: Duration, keep_waiting: &mut dyn FnMut() -> bool, exchange: impl FnOnce() -> T) -> T {
+/// Runs an exchange, which fails after `limit` or once `check` returns `None`. Otherwise `check` returns the least time
+/// until it is called again.
+pub(crate) fn within<T>(
+    limit: Duration,
+    check: &mut dyn FnMut() -> Option<Duration>,
+    exchange: impl FnOnce() -> T,
+) -> T {
     let (began, mut next_check) = (Instant::now(), MIN_INTERVAL);
     let mut next_wait = || {
         let waited = began.elapsed();
@@ -40,10 +45,8 @@ pub(crate) fn within<T>(limit: Duration, keep_waiting: &mut dyn FnMut() -> bool,
             return Err(Error::Timeout(Timeout::Global));
         }
         if waited >= next_check {
-            if !keep_waiting() {
-                return Err(io::Error::other(GivenUp).into());
-            }
-            next_check = waited + poll_interval(waited);
+            let pause = check().ok_or_else(|| io::Error::other(GivenUp))?;
+            next_check = waited + pause.max(poll_interval(waited));
         }
         Ok(next_check.min(limit) - waited)
     };

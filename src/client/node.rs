@@ -418,7 +418,7 @@ impl Client {
     ) -> Result<T, CallError> {
         let mut body = Vec::new();
         to_call(method, params, &mut body)?;
-        match interrupt::within(Duration::MAX, &mut keep_waiting, || self.post(&body)) {
+        match interrupt::within(Duration::MAX, &mut || keep_waiting().then_some(Duration::ZERO), || self.post(&body)) {
             Err(CallError::Unreachable(cause) | CallError::NoAnswer(cause)) if GivenUp::is(&cause) => {
                 Err(CallError::NoAnswer(Error::Io(io::ErrorKind::Interrupted.into())))
             }

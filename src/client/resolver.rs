@@ -144,7 +144,7 @@ mod tests {
         let silence = SILENCE.lock();
         assert_eq!(cache.addresses().unwrap(), test_addresses());
         let never_resolved = AddressCache::with_lookup("other:1", cache.0.lookup);
-        let error = interrupt::within(Duration::MAX, &mut || false, || never_resolved.addresses()).unwrap_err();
+        let error = interrupt::within(Duration::MAX, &mut || None, || never_resolved.addresses()).unwrap_err();
         assert!(interrupt::GivenUp::is(&error.into()));
         drop(silence);
         cache.0.lookup_ended.wait_while(&mut cache.0.state.lock(), |state| state.is_looking_up);

@@ -12,7 +12,7 @@ use crate::failover::Effect;
 use crate::{Client, ErrorKind, Result, lock_wait};
 
 /// The duration of a long poll, within the response timeout. Meanwhile probes detect a node that is cut off.
-const POLL: Duration = Duration::from_secs(4);
+const POLL: Duration = Duration::from_secs(5);
 
 /// Returns the events after a position, and the next position. Without events it waits for the given time.
 type Poll<E> = dyn FnMut(&mut Caller, &str, Duration) -> Result<(VecDeque<Result<E>>, String)> + Send;
