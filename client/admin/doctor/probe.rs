@@ -109,14 +109,18 @@ pub(crate) fn query_all(addresses: &[String], calling: &Calling) -> Vec<Process>
 }
 
 /// Selects the node whose cluster is examined. It prefers a node with data and a cluster ID, then one of a multi-node
-/// cluster, then the highest revision.
+/// cluster, then one that serves, then one with data in its log. The revision comes last, because a restore or a forced
+/// recovery raises it however little data it keeps.
 pub(super) fn reference(processes: &[Process]) -> Option<&Process> {
+    let yields_to_rival = |problem: &Problem| problem.name == Problem::RIVAL_CLUSTER && problem.refuses;
     processes.iter().rev().max_by_key(|process| {
         process.status.log.as_ref().map(|log| {
             (
                 process.has_data(),
                 process.status.cluster_id.is_some(),
                 log.leader.is_some() && !log.hears.is_empty(),
+                log.leader.is_some() && !process.status.problems.iter().any(yields_to_rival),
+                log.has_data != Some(false),
                 log.applied,
                 log.member,
             )

@@ -69,6 +69,26 @@ fn repair_wipes_only_the_minority_and_ignores_unrelated_clusters() {
     assert_eq!(steps[1].command, "synod recover '/my data' --discard --yes");
 }
 
+#[test]
+fn a_raised_revision_does_not_outrank_a_cluster_that_serves_or_has_the_keys() {
+    for (refuses, has_keys, kept) in [(true, true, 2), (false, false, 2), (false, true, 1)] {
+        let mut observation = healthy();
+        observation.processes.truncate(2);
+        let states = [(1 << 40, has_keys), (20, true)];
+        for (Process { status, .. }, (applied, has_keys)) in observation.processes.iter_mut().zip(states) {
+            status.cluster_id = Some(status.node.to_string());
+            status.counters.insert("instances".into(), 5);
+            let log = status.log.as_mut().unwrap();
+            (log.leader, log.applied, log.has_data) = (Some(status.node), applied, Some(has_keys));
+            log.hears.clear();
+        }
+        if refuses {
+            add_problem(&mut observation, synod::api::Problem::RIVAL_CLUSTER);
+        }
+        assert_eq!(super::probe::reference(&observation.processes).unwrap().status.node, id(kept));
+    }
+}
+
 /// Makes a member lose a part of its state.
 fn lose(observation: &mut Observation, node: usize, part: &str) {
     let memory = &mut report(observation, node).status.memory;
