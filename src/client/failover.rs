@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
-use synod_base::debug;
+use synod_base::{debug, warn};
 use synod_protocol::faults::{
     BAD_OPTION, COMPARE, EXISTS, FENCED, FULL, FaultKind, NO_MEMBER, NOT_FOUND, NOT_HOLDER, OTHER_CLUSTER, PREEMPTED,
     RESTARTED, RESULT_EVICTED, REUSED, STOPPED, TOO_LARGE, UNAVAILABLE, UNKNOWN,
@@ -276,7 +276,7 @@ impl Failover {
             self.retry(PING, Effect::Read, attempt, keep_waiting, &mut ping)?;
         }
         let (mut failures, mut round, mut next) = (Failures::default(), Round::default(), self.first_node());
-        let failed_before = self.failed_attempts;
+        let (failed_before, mut has_warned) = (self.failed_attempts, false);
         while let Some(current) = next {
             let (node, client) = (current.endpoint.node, &current.endpoint.client);
             let left = deadline.saturating_sub(began.elapsed());
@@ -346,6 +346,9 @@ impl Failover {
             }
             if left().is_zero() {
                 break;
+            }
+            if began.elapsed() >= self.deadline.max(DEADLINE) && !std::mem::replace(&mut has_warned, true) {
+                warn!("the cluster is unavailable; still waiting");
             }
         }
         Err(failures.conclude())

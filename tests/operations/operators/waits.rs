@@ -38,6 +38,7 @@ fn check_outage(killed: usize) {
         waits.iter().for_each(|running| running.process.signal(signal));
         assert_eq!(Vec::from_iter(waits.into_iter().map(|running| running.finish().code)), codes, "{signal}");
     }
+    (0..WAITS.len()).for_each(|at| work.wait_for(&format!("patient{at}"), "unavailable; still waiting"));
     nodes.start_stopped_nodes();
     work.run("synod put k after; synod unlock job other; synod election resign boss ann").success();
     WAITS.iter().enumerate().for_each(|(at, wait)| work.wait_for(&format!("patient{at}"), wait.2));
