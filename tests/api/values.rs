@@ -109,7 +109,7 @@ fn a_value_round_trips_or_is_refused() {
     assert_eq!(read_back(&client, &7.038_531e-26_f32), Some(7.038_531e-26), "a double would round it to its neighbour");
     let config = ProptestConfig { cases: 500, failure_persistence: None, ..ProptestConfig::default() };
     let checked = TestRunner::new(config).run(&any_data(), |data| {
-        // `Debug` tells -0.0 from 0.0.
+        // `Debug` distinguishes -0.0 from 0.0.
         let expected = format!("{:?}", data.is_storable().then_some(&data));
         prop_assert_eq!(format!("{:?}", read_back(&client, &data)), expected);
         Ok(())
@@ -138,7 +138,7 @@ fn a_none_field_is_left_out_whatever_its_attributes() {
     assert_eq!(read_back(&connect(&nodes), &Settings::default()), Some(expected));
 }
 
-/// Writes `python`, and checks the values of all three clients. `repr` tells 5.0 from 5, and `True` from 1.
+/// Writes `python`, and checks the values of all three clients. `repr` distinguishes 5.0 from 5, and `True` from 1.
 const PYTHON: &str = r#"
 import sys
 sys.path.insert(0, sys.argv[1])

@@ -28,7 +28,7 @@ const INIT: i32 = 1;
 pub(super) struct ProcessTree {
     source: Source,
     shell: i32,
-    /// The supervisor, if it adopts the orphans in the shell's place.
+    /// The supervisor, if it adopts the orphans instead of the shell.
     reaper: Option<i32>,
     /// Whether daemons do not count as descendants.
     pub(super) spares_daemons: bool,
