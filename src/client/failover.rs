@@ -77,7 +77,7 @@ pub enum Effect {
     Unrepeatable,
 }
 
-/// Whether to keep waiting for this node; called every 50 to 250 ms.
+/// Whether to keep waiting for this node; called every 50 to 500 ms.
 pub type KeepWaiting<'a> = &'a mut dyn FnMut(NodeId) -> bool;
 
 /// A response, and the node that it came from.

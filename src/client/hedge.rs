@@ -17,6 +17,8 @@ use crate::node::{CallError, Client, UNIX};
 
 /// How long a node may take before the next one is also called.
 pub(crate) const DELAY: Duration = Duration::from_millis(200);
+/// The interval between checks of a healthy node during a long poll.
+const MAX_PAUSE: Duration = Duration::from_millis(500);
 
 /// The first successful response to a hedged read.
 pub struct First<T> {
@@ -95,9 +97,12 @@ impl<'a> Watchdog<'a> {
 
     /// How long the watchdog has nothing to do.
     pub(crate) fn pause(&self) -> Duration {
-        let until_first_probe = self.delay.checked_sub(self.began.elapsed());
-        until_first_probe
-            .unwrap_or_else(|| if self.node.unserved_since().is_some() { Duration::ZERO } else { self.delay })
+        let waited = self.began.elapsed();
+        match self.delay.checked_sub(waited) {
+            Some(until_first_probe) => until_first_probe,
+            None if self.node.unserved_since().is_some() => Duration::ZERO,
+            None => (waited / 3).max(self.delay).min(MAX_PAUSE),
+        }
     }
 
     /// A node that serves probes while the current one does not. It must lead by a margin, because after an election all
