@@ -29,6 +29,7 @@ use crate::hedge::{self, Watchdog};
 use crate::interrupt::{self, GivenUp};
 use crate::monitored::PING;
 use crate::node::{CallError, Client, UNIX, decode};
+use crate::node_id;
 
 /// The deadline of one attempt at one node. It covers several elections, so a node without a leader has time to get
 /// one.
@@ -296,6 +297,10 @@ impl Failover {
             // Other nodes may be unable to authenticate a Unix socket caller. The local node's failure is then the cause.
             let is_remote_rejection =
                 self.prefers_first && !is_socket(&current) && matches!(error, CallError::Status(401));
+            if error.misdirected().is_some() {
+                // The next attempt may resend the request for this long, and must not be cut off meanwhile.
+                reserve = RESERVE + node_id::DEADLINE;
+            }
             let failed = Attempt { node, error };
             // Unlike an outage, a rejection or an invalid certificate may be permanent. It ends even an unlimited wait.
             let ordinary_deadline = began.elapsed().saturating_add(self.deadline);

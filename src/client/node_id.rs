@@ -20,7 +20,7 @@ pub const MISDIRECTED: u16 = 421;
 /// request in 130,000 uses them all without success.
 const MAX_ATTEMPTS: usize = 100;
 /// The time after which a misdirected request is no longer resent.
-const DEADLINE: Duration = Duration::from_secs(3);
+pub(crate) const DEADLINE: Duration = Duration::from_secs(3);
 
 /// The error for a request that reached only nodes other than the named one. The request had no effect.
 #[derive(Debug, thiserror::Error)]
