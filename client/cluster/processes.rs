@@ -20,6 +20,7 @@ use log::{debug, info, warn};
 use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use synod::api::Version;
+use synod::lab::links;
 use synod::lab::parent::{self, Request};
 use synod::rpc::client::Client;
 
@@ -58,6 +59,10 @@ struct State {
 impl Processes {
     /// Registers a node that is not running yet, with its directory and a client for it.
     pub(super) fn add(&self, port: Port, dir: PathBuf, client: Client) -> Arc<Process> {
+        // The link faults of an earlier lab have ended with it.
+        if !super::is_listening(port) {
+            _ = std::fs::remove_file(links::file_of(&dir, port.node()));
+        }
         let process = Arc::new(Process { port, dir, client, all: self.clone(), state: Mutex::default() });
         self.0.lock().insert(port, Arc::downgrade(&process));
         process

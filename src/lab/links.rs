@@ -4,14 +4,22 @@
 //! including those carried in responses to the receiver's requests: a lost message is omitted from the response, and a
 //! delayed one is sent immediately with its delay attached, which the receiver applies. A node's messages to itself are
 //! never affected. Every fault expires after a timeout, so that no cut link is left behind by accident.
+//!
+//! Faults belong to the network, so they outlast a crash: the nodes of a shell or of `synod up` keep them in
+//! [files](file_of) beside their data directories. While a node is down, the others change its file on request.
 
 use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
+use std::{fs, io};
 
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
+use serde::{Deserialize, Serialize};
+use synod_base::text::read_up_to;
+use synod_base::warn;
 use synod_protocol::delivery::{Arrival, Outgoing};
 use synod_protocol::types::NodeId;
 
@@ -21,6 +29,14 @@ pub use crate::compat::in_links::*;
 pub const MAX_DELAY: Duration = Duration::from_secs(60);
 /// The most delayed messages per node; further ones are lost, as in a network with full buffers.
 const MAX_DELAYED: usize = 4096;
+const MAX_FILE_BYTES: u64 = 1 << 20;
+
+/// The file of the faulty links from a node. `data` is the data directory of any node of the lab.
+#[doc(hidden)]
+#[must_use]
+pub fn file_of(data: &Path, from: NodeId) -> PathBuf {
+    data.with_file_name(format!("lab-{from}.links"))
+}
 
 /// All links of a node.
 #[derive(Debug)]
@@ -37,14 +53,15 @@ struct State {
     late: BTreeMap<(Instant, u64), Late>,
     next: u64,
     rng: Pcg64Mcg,
+    file: Option<PathBuf>,
 }
 
 /// The faults of the link to one node, each with its expiry time.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 struct Link {
-    cut: Option<Instant>,
-    delay: Option<(Duration, Instant)>,
-    loss: Option<(u8, Instant)>,
+    cut: Option<SystemTime>,
+    delay: Option<(Duration, SystemTime)>,
+    loss: Option<(u8, SystemTime)>,
 }
 
 /// A delayed message.
@@ -88,28 +105,40 @@ impl Links {
     #[must_use]
     pub fn new(seed: u64) -> Self {
         let (links, late) = (BTreeMap::new(), BTreeMap::new());
-        let state = State { links, late, next: 0, rng: Pcg64Mcg::seed_from_u64(seed) };
+        let state = State { links, late, next: 0, rng: Pcg64Mcg::seed_from_u64(seed), file: None };
         Self { any: AtomicBool::new(false), state: Mutex::new(state) }
+    }
+
+    /// Loads the faults from a file, and saves all later changes there. A missing or malformed file has no faults.
+    #[doc(hidden)]
+    pub fn keep_in(&self, file: PathBuf) {
+        let text = read_up_to(&file, MAX_FILE_BYTES).unwrap_or_default();
+        let links: Vec<(NodeId, Link)> = serde_json::from_str(&text).unwrap_or_default();
+        let is_valid = |(_, link): &(NodeId, Link)| link.delay.is_none_or(|(delay, _)| delay <= MAX_DELAY);
+        let mut state = self.state.lock();
+        (state.links, state.file) = (links.into_iter().filter(is_valid).collect(), Some(file));
+        self.any.store(!state.is_empty(), Ordering::Release);
     }
 
     /// Drops all messages to a node, for at most this time.
     pub fn cut(&self, to: NodeId, for_at_most: Duration) {
-        self.set(to, |link| link.cut = Some(Instant::now() + for_at_most));
+        self.set(to, |link| link.cut = Some(SystemTime::now() + for_at_most));
     }
 
     /// Delays all messages to a node, for at most this time; the delay is at most [`MAX_DELAY`].
     pub fn delay(&self, to: NodeId, delay: Duration, for_at_most: Duration) {
-        self.set(to, |link| link.delay = Some((delay.min(MAX_DELAY), Instant::now() + for_at_most)));
+        self.set(to, |link| link.delay = Some((delay.min(MAX_DELAY), SystemTime::now() + for_at_most)));
     }
 
     /// Drops this percentage of the messages to a node, for at most this time.
     pub fn lose(&self, to: NodeId, percent: u8, for_at_most: Duration) {
-        self.set(to, |link| link.loss = Some((percent, Instant::now() + for_at_most)));
+        self.set(to, |link| link.loss = Some((percent, SystemTime::now() + for_at_most)));
     }
 
     fn set(&self, to: NodeId, change: impl FnOnce(&mut Link)) {
         let mut state = self.state.lock();
         change(state.links.entry(to).or_default());
+        state.save();
         self.any.store(true, Ordering::Release);
     }
 
@@ -117,13 +146,14 @@ impl Links {
     /// are already delayed keep their delay.
     pub fn heal(&self, to: Option<NodeId>) -> usize {
         let mut state = self.state.lock();
-        state.expire(Instant::now());
+        state.expire(SystemTime::now());
         let before = state.links.len();
         match to {
             Some(to) => _ = state.links.remove(&to),
             None => state.links.clear(),
         }
         let healed = before - state.links.len();
+        state.save();
         self.any.store(!state.is_empty(), Ordering::Release);
         healed
     }
@@ -134,6 +164,7 @@ impl Links {
         let mut state = self.state.lock();
         state.links.clear();
         state.late.clear();
+        state.save();
         self.any.store(false, Ordering::Release);
     }
 
@@ -144,9 +175,9 @@ impl Links {
             return FaultAction::Passes;
         }
         let mut state = self.state.lock();
-        state.expire(Instant::now());
+        state.expire(SystemTime::now());
         let Some(&link) = state.links.get(&to) else { return FaultAction::Passes };
-        let mut loses = |(percent, _): (u8, Instant)| state.rng.random_range(0..100) < percent;
+        let mut loses = |(percent, _): (u8, SystemTime)| state.rng.random_range(0..100) < percent;
         match link {
             Link { cut: Some(_), .. } => FaultAction::Lost,
             Link { loss: Some(loss), .. } if loses(loss) => FaultAction::Lost,
@@ -158,7 +189,7 @@ impl Links {
     /// The current delay of the link to a node.
     #[doc(hidden)]
     pub fn delay_to(&self, to: NodeId) -> Duration {
-        let delay = || self.state.lock().links.get(&to)?.delay.filter(|(_, until)| *until > Instant::now());
+        let delay = || self.state.lock().links.get(&to)?.delay.filter(|(_, until)| *until > SystemTime::now());
         self.any.load(Ordering::Acquire).then(delay).flatten().map_or(Duration::ZERO, |(delay, _)| delay)
     }
 
@@ -186,7 +217,7 @@ impl Links {
         }
         let mut state = self.state.lock();
         let now = synod_base::clock::now();
-        state.expire(now);
+        state.expire(SystemTime::now());
         let still_late = state.late.split_off(&(now, u64::MAX));
         let due = std::mem::replace(&mut state.late, still_late);
         self.any.store(!state.is_empty(), Ordering::Release);
@@ -197,21 +228,35 @@ impl Links {
     #[must_use]
     pub fn standing(&self) -> Vec<LinkStatus> {
         let mut state = self.state.lock();
-        let now = Instant::now();
+        let now = SystemTime::now();
         state.expire(now);
         let status = |(&to, link): (&NodeId, &Link)| LinkStatus {
             to,
             cut: link.cut.is_some(),
             delay: link.delay.map(|(delay, _)| delay),
             loss_percent: link.loss.map(|(percent, _)| percent),
-            ends_in: link.ends().map_or(Duration::ZERO, |end| end.saturating_duration_since(now)),
+            ends_in: link.ends().and_then(|end| end.duration_since(now).ok()).unwrap_or_default(),
         };
         state.links.iter().map(status).collect()
     }
 }
 
 impl State {
-    fn expire(&mut self, now: Instant) {
+    fn save(&self) {
+        let Some(file) = &self.file else { return };
+        let replace = || -> io::Result<()> {
+            let new = file.with_extension("new");
+            fs::write(&new, serde_json::to_vec(&Vec::from_iter(&self.links))?)?;
+            fs::rename(new, file)
+        };
+        if self.links.is_empty() {
+            _ = fs::remove_file(file);
+        } else if let Err(error) = replace() {
+            warn!("the link faults will not outlast a crash: cannot write {}: {error}", file.display());
+        }
+    }
+
+    fn expire(&mut self, now: SystemTime) {
         self.links.retain(|_, link| {
             link.cut = link.cut.filter(|end| *end > now);
             link.delay = link.delay.filter(|(_, end)| *end > now);
@@ -227,7 +272,7 @@ impl State {
 
 impl Link {
     /// The time at which the link's last fault expires; `None` if the link has no fault.
-    fn ends(&self) -> Option<Instant> {
+    fn ends(&self) -> Option<SystemTime> {
         let ends = [self.cut, self.delay.map(|(_, end)| end), self.loss.map(|(_, end)| end)];
         ends.into_iter().flatten().max()
     }

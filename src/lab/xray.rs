@@ -12,12 +12,15 @@
 //! so the result may be out of date while a ballot is in progress.
 
 mod instance;
+mod progress;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
 pub use self::instance::{Acceptor, Outcome, Verdict};
+#[doc(hidden)]
+pub use self::progress::Progress;
 use super::explain::list;
 
 /// A protocol that needs a quorum.

@@ -3,6 +3,8 @@
 //! Everything goes through the nodes' public methods. It therefore works wherever the nodes are reachable, runs with
 //! the caller's permissions, and behaves the same in the shell and on the page.
 
+#[doc(hidden)]
+pub mod network;
 pub mod race;
 #[doc(hidden)]
 pub mod scenario;
@@ -78,6 +80,8 @@ pub fn restart(nodes: &impl Nodes, scope: Scope) -> Result<Vec<String>, Error> {
     if restarted.is_empty() {
         return Err(Error::Unavailable("unavailable: no node is reachable; nothing was reset".to_owned()));
     }
+    // The nodes that are down did not get the call, and still have their link faults.
+    network::heal(nodes)?;
     agreed_statuses(nodes)?;
     if scope == Scope::Agreement {
         // Wait briefly for a leader. Ignore the result, because the restart has succeeded even if no leader is elected.
@@ -93,10 +97,10 @@ pub fn restart(nodes: &impl Nodes, scope: Scope) -> Result<Vec<String>, Error> {
     Ok(lines)
 }
 
-/// Heals all links and opens all gates of the nodes that are up.
+/// Heals all links and opens all gates.
 pub(crate) fn end_faults(nodes: &impl Nodes) -> Result<(), Error> {
-    let call = |method| call_all::<IgnoredAny>(nodes, method, &()).map(drop);
-    ["lab.link.heal", "lab.gate.clear"].into_iter().try_for_each(call)
+    network::heal(nodes)?;
+    call_all::<IgnoredAny>(nodes, "lab.gate.clear", &()).map(drop)
 }
 
 /// Kills a node through the lab's parent process. Returns a message for the user.

@@ -285,7 +285,7 @@ fn the_page_shows_the_current_members() {
     let mut cluster = bootstrap(6, &initial, &["--lab"]);
     let (first, sixth) = (cluster.port(1), cluster.port(6));
     let (row, side) = (format!("data-key=\"{sixth}\""), format!("name=\"side-{sixth}\""));
-    let five = until_page(first, &["5 of 5 up, can lose 2 more"]);
+    let five = until_page(first, &["5 of 5 nodes are up; 2 more may fail"]);
     assert!(!five.contains(&row) && !five.contains(&side), "{five}");
     cluster.start(&[6], &initial, &["--join", "--lab"]);
     // A non-member keeps no board, and its fault names the remedy.
@@ -298,7 +298,7 @@ fn the_page_shows_the_current_members() {
     cluster.add_member(1, 6);
     // The new member's row and fault button appear on its own page and on another's. It also becomes an acceptor.
     for port in [first, sixth] {
-        until_page(port, &["6 of 6 up, can lose 2 more", &row, &side, "Propose here"]);
+        until_page(port, &["6 of 6 nodes are up; 2 more may fail", &row, &side, "Propose here"]);
         wait_for("the handoff to end", || !page(port).contains("not an acceptor"));
     }
     // The lab's forms work for the new member.
@@ -329,12 +329,12 @@ fn the_page_shows_the_current_members() {
 
     // A node that is down counts as missing until it is removed.
     cluster.kill(&[6]);
-    until_page(first, &["5 of 6 up, can lose 1 more"]);
+    until_page(first, &["5 of 6 nodes are up; 1 more may fail"]);
     assert_eq!(post(first, "/eventual", "entry=after", &[]).status, 201);
     let status = || -> BoardStatus { cluster.call(1, "board.eventual.status", &()).unwrap() };
     wait_for("an entry that waits", || status().pending > 0);
     cluster.remove_member(1, 6);
-    until_page(first, &["5 of 5 up, can lose 2 more"]);
+    until_page(first, &["5 of 5 nodes are up; 2 more may fail"]);
     wait_for("the page to drop the node", || {
         let five = page(first);
         !five.contains(&row) && !five.contains(&side) && !five.contains("not an acceptor")

@@ -121,6 +121,27 @@ fn the_shell_partitions_and_heals_the_cluster() {
 }
 
 #[test]
+fn link_faults_outlast_the_nodes_but_not_the_lab() {
+    let sandbox = Sandbox::new();
+    let ports = [0, 1, 2, 3, 4].map(|node| sandbox.port(node));
+    let [p0, p1, p2, ..] = ports;
+    let [crashes, starts] = ["crash", "start"].map(|verb| ports.map(|port| format!("{verb} {port}\n")).concat());
+    // The faults of a new lab after a script.
+    let faults = |script: &str| {
+        let ran = sandbox.shell().run(&format!("{script}\nfaults\n"));
+        Vec::from_iter(ran.success().iter().filter_map(|line| Some(line.split_once("; heals in")?.0.to_owned())))
+    };
+    let expected = [format!("{p0} → {p2}: 20 ms late"), format!("{p0} → {p1}: cut")];
+    let injection = format!("cut {p0} -> {p1}\ncrash {p0}\ndelay 20ms {p0} -> {p2}");
+    assert_eq!(faults(&injection), expected);
+    assert_eq!(faults(&format!("{injection}\nstart {p0}\n{crashes}{starts}")), expected);
+    assert!(faults("").is_empty());
+    for end in ["heal", "restart"] {
+        assert!(faults(&format!("{injection}\n{end}\nstart {p0}")).is_empty(), "{end}");
+    }
+}
+
+#[test]
 #[cfg(target_os = "linux")]
 fn pause_returns_once_the_node_has_stopped() {
     use synod::api::Version;

@@ -12,20 +12,16 @@ pub(super) mod release;
 pub(super) mod resume;
 pub(super) mod step;
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use rustix::process::Signal;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
+use synod::control::network::{self, Change};
 use synod::rpc::client::CallError;
-use synod::xmlrpc::Value as Wire;
 
 use crate::repl::command::{Arguments, Ended, Failed, Lab, Port, Status, Typed, UsageError};
-
-/// The TTL of link faults and gates, so that they expire if the shell is killed.
-const TTL_MS: u32 = 600_000;
 
 /// A directed link: sender and receiver.
 type Link = (Port, Port);
@@ -86,13 +82,20 @@ fn complete_link_set(typed: &Typed<'_>, before: usize) -> Vec<String> {
 }
 
 impl LinkSet {
-    /// Calls a fault method at the sender of each link, and prints `what` as the links' new state.
-    fn call<T: Serialize>(&self, lab: &mut Lab, what: &str, method: impl Fn(u32) -> (&'static str, T)) -> Ended {
+    /// Changes each link, and prints `what` as the links' new state.
+    fn change(&self, lab: &mut Lab, change: Change, what: &str) -> Ended {
         let links = self.links(&lab.cluster.ports())?;
-        call_links(lab, &links, method)?;
+        refuse_paused(lab, links.iter().map(|(from, _)| *from))?;
+        let nodes = Vec::from_iter(links.iter().map(|(from, to)| (from.node(), to.node())));
+        network::change(&lab.cluster, &nodes, change)?.iter().for_each(|line| lab.console.say_bad(line));
+        Self::report(lab, &links, what)
+    }
+
+    fn report(lab: &mut Lab, links: &[Link], what: &str) -> Ended {
         let named: Vec<String> = links.iter().map(|(from, to)| format!("{from} → {to}")).collect();
         lab.console.put("links", json!(links.iter().map(|(a, b)| [a.number(), b.number()]).collect::<Vec<_>>()));
         lab.console.say(match named.as_slice() {
+            [] => "No link is affected.".to_owned(),
             [one] => format!("{one} {what}."),
             [one, .., last] if named.len() > 4 => format!("{one} to {last} ({} links): each {what}.", named.len()),
             all => format!("{}: each {what}.", all.join(", ")),
@@ -117,47 +120,26 @@ impl LinkSet {
     }
 }
 
-/// Makes one call at the sender of each link; `method` maps the receiver to the method and parameters.
-fn call_links<T: Serialize>(
-    lab: &mut Lab,
-    links: &[Link],
-    method: impl Fn(u32) -> (&'static str, T),
-) -> Result<(), Failed> {
-    for &(from, to) in links {
-        let (method, params) = method(to.number());
-        let _: Option<Wire> = call(lab, from, method, &params)?;
-    }
-    Ok(())
+/// A paused node cannot change its links or gates, so a command would be left half done.
+fn refuse_paused(lab: &Lab, senders: impl IntoIterator<Item = Port>) -> Result<(), Failed> {
+    senders.into_iter().find(|port| lab.cluster.is_paused(*port)).map_or(Ok(()), |port| {
+        let text = format!("unavailable: node {port} is paused; run 'resume {port}' first; nothing was done");
+        Err(Failed::new(Status::Unavailable, text))
+    })
 }
 
-/// Calls a lab method. If the node is down, prints that and returns `None`.
+/// Calls a gate method; `None` if the node is down, and so has no gates.
 fn call<T: DeserializeOwned>(
-    lab: &mut Lab,
+    lab: &Lab,
     port: Port,
     method: &str,
     params: &impl Serialize,
 ) -> Result<Option<T>, Failed> {
     match lab.member(port)?.quick.call(method, params) {
         Ok(answer) => Ok(Some(answer)),
-        Err(CallError::Unreachable(_)) => {
-            let line = format!("Node {port} is down; it will start with no faults on its outgoing links.");
-            if !lab.console.is_last_line(&line) {
-                lab.console.say_bad(line);
-            }
-            Ok(None)
-        }
+        Err(CallError::Unreachable(_)) => Ok(None),
         Err(error) => Err(Failed::of(port, &error)),
     }
-}
-
-/// Calls a method on all nodes, and sums the member `name` of their responses.
-fn count_on_all(lab: &mut Lab, method: &str, name: &str) -> Result<u64, Failed> {
-    let mut sum = 0;
-    for port in lab.cluster.ports() {
-        let answer: Option<BTreeMap<String, u64>> = call(lab, port, method, &())?;
-        sum += answer.and_then(|answer| answer.get(name).copied()).unwrap_or(0);
-    }
-    Ok(sum)
 }
 
 /// Sends a node's process a signal.

@@ -8,7 +8,7 @@ use serde::de::{Deserializer, Error as _};
 use serde::{Deserialize, Serialize};
 use synod_lab::explain::list;
 use synod_lab::gates;
-use synod_lab::links::{LinkStatus, MAX_DELAY};
+use synod_lab::links::{LinkStatus, Links, MAX_DELAY, file_of};
 use synod_lab::trace;
 use synod_lab::trace::ring::Row;
 use synod_protocol::ask::Ask;
@@ -222,64 +222,78 @@ impl Method for GateNext {
 method! {
     /// Cuts the link to another node in one direction: this node's requests and responses are lost until the link is
     /// healed or ttl_ms (default 300000) expires. Returns the same as lab.link.list.
-    lab admin(Node to) "lab.link.cut" as LinkCut(to: NodeId, ttl_ms: Option<u32>) -> Vec<LinkRow>
+    lab admin(Node to) "lab.link.cut" as LinkCut(to: NodeId, ttl_ms: Option<u32>, from: Option<NodeId>) -> Vec<LinkRow>
 }
 
 impl Method for LinkCut {
     type Node = Arc<Handle>;
 
     fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<Vec<LinkRow>>, Fault> {
-        handle.peers.links().cut(self.to, checked_ttl(handle, self.to, self.ttl_ms)?);
-        links(handle)
+        let ttl = checked_ttl(self.ttl_ms)?;
+        change_link(handle, self.from, self.to, |links| links.cut(self.to, ttl))
     }
 }
 
-fn links(handle: &Handle) -> Result<Plan<Vec<LinkRow>>, Fault> {
-    Ok(Plan::Answer(Ok(handle.peers.links().standing().into_iter().map(LinkRow::from).collect())))
+fn change_link(
+    handle: &Handle,
+    from: Option<NodeId>,
+    to: NodeId,
+    change: impl FnOnce(&Links),
+) -> Result<Plan<Vec<LinkRow>>, Fault> {
+    with_links(handle, from, Some(to), |links| {
+        change(links);
+        rows(links)
+    })
+}
+
+fn rows(links: &Links) -> Vec<LinkRow> {
+    links.standing().into_iter().map(LinkRow::from).collect()
 }
 
 method! {
     /// Delays this node's messages to another node by delay_ms, until the link is healed or ttl_ms (default 300000)
     /// expires. Returns the same as lab.link.list.
-    lab admin(Node to) "lab.link.delay" as LinkDelay(to: NodeId, delay_ms: u32, ttl_ms: Option<u32>) -> Vec<LinkRow>
+    lab admin(Node to) "lab.link.delay" as LinkDelay(
+        to: NodeId, delay_ms: u32, ttl_ms: Option<u32>, from: Option<NodeId>
+    ) -> Vec<LinkRow>
 }
 
 impl Method for LinkDelay {
     type Node = Arc<Handle>;
 
     fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<Vec<LinkRow>>, Fault> {
-        let (ttl, delay) = (checked_ttl(handle, self.to, self.ttl_ms)?, Duration::from_millis(self.delay_ms.into()));
+        let (ttl, delay) = (checked_ttl(self.ttl_ms)?, Duration::from_millis(self.delay_ms.into()));
         if delay > MAX_DELAY {
             return Err(
                 BAD_OPTION.fault(format!("delay_ms must be at most {}; nothing was done", MAX_DELAY.as_millis()))
             );
         }
-        handle.peers.links().delay(self.to, delay, ttl);
-        links(handle)
+        change_link(handle, self.from, self.to, |links| links.delay(self.to, delay, ttl))
     }
 }
 
 method! {
     /// Drops a random percentage of this node's messages to another node, until the link is healed or ttl_ms (default
     /// 300000) expires. Returns the same as lab.link.list.
-    lab admin(Node to) "lab.link.drop" as LinkDrop(to: NodeId, percent: u32, ttl_ms: Option<u32>) -> Vec<LinkRow>
+    lab admin(Node to) "lab.link.drop" as LinkDrop(
+        to: NodeId, percent: u32, ttl_ms: Option<u32>, from: Option<NodeId>
+    ) -> Vec<LinkRow>
 }
 
 impl Method for LinkDrop {
     type Node = Arc<Handle>;
 
     fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<Vec<LinkRow>>, Fault> {
-        let ttl = checked_ttl(handle, self.to, self.ttl_ms)?;
+        let ttl = checked_ttl(self.ttl_ms)?;
         let percent = u8::try_from(self.percent).ok().filter(|percent| *percent <= 100);
         let percent = percent.ok_or_else(|| BAD_OPTION.fault("percent must be at most 100; nothing was done"))?;
-        handle.peers.links().lose(self.to, percent, ttl);
-        links(handle)
+        change_link(handle, self.from, self.to, |links| links.lose(self.to, percent, ttl))
     }
 }
 
 method! {
     /// Heals the link to one node, or all links of this node. Returns healed (int).
-    lab admin "lab.link.heal" as LinkHeal(to: Option<NodeId>) -> Healed
+    lab admin "lab.link.heal" as LinkHeal(to: Option<NodeId>, from: Option<NodeId>) -> Healed
 }
 
 /// The result of `lab.link.heal`.
@@ -293,15 +307,15 @@ impl Method for LinkHeal {
     type Node = Arc<Handle>;
 
     fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<Healed>, Fault> {
-        self.to.map_or(Ok(()), |to| check_is_peer(handle, to))?;
-        Ok(Plan::Answer(Ok(Healed { healed: handle.peers.links().heal(self.to) as u64 })))
+        with_links(handle, self.from, self.to, |links| Healed { healed: links.heal(self.to) as u64 })
     }
 }
 
 method! {
     /// Lists this node's faulty links: an array of structs of to, cut (boolean), delay_ms (int, if set), drop_percent
-    /// (int, if set) and ttl_ms (int).
-    lab admin reads "lab.link.list" as LinkList() -> [LinkRow]
+    /// (int, if set) and ttl_ms (int). In a lab that a shell or 'synod up' has started, faults outlast a crash. There,
+    /// every lab.link method takes from (int), a node that is down, and then concerns the links that it will start with.
+    lab admin reads "lab.link.list" as LinkList(from: Option<NodeId>) -> [LinkRow]
 }
 
 /// A row of `lab.link.list`.
@@ -392,12 +406,11 @@ impl Method for LinkList {
     type Node = Arc<Handle>;
 
     fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<Vec<LinkRow>>, Fault> {
-        links(handle)
+        with_links(handle, self.from, None, rows)
     }
 }
 
-fn checked_ttl(handle: &Handle, to: NodeId, ttl_ms: Option<u32>) -> Result<Duration, Fault> {
-    check_is_peer(handle, to)?;
+fn checked_ttl(ttl_ms: Option<u32>) -> Result<Duration, Fault> {
     let ttl = Duration::from_millis(ttl_ms.unwrap_or(DEFAULT_TTL_MS).into());
     if ttl > MAX_TTL {
         return Err(BAD_OPTION.fault(format!("ttl_ms must be at most {}; nothing was done", MAX_TTL.as_millis())));
@@ -405,14 +418,29 @@ fn checked_ttl(handle: &Handle, to: NodeId, ttl_ms: Option<u32>) -> Result<Durat
     Ok(ttl)
 }
 
-fn check_is_peer(handle: &Handle, to: NodeId) -> Result<(), Fault> {
-    if to == handle.node_info.id {
-        return Err(NO_LINK.fault(format!("{to} is this node, which has no link to itself; nothing was done")));
+/// Checks a link's ends, and runs `action` on the links of `from`, which defaults to this node.
+fn with_links<T>(
+    handle: &Handle,
+    from: Option<NodeId>,
+    to: Option<NodeId>,
+    action: impl FnOnce(&Links) -> T,
+) -> Result<Plan<T>, Fault> {
+    let from = from.unwrap_or(handle.node_info.id);
+    if to == Some(from) {
+        return Err(NO_LINK.fault(format!("{from} has no link to itself; nothing was done")));
     }
-    if !handle.peers.knows(to) {
-        return Err(NO_LINK.fault(format!("{to} is not a member of this cluster; nothing was done")));
+    if let Some(node) = to.into_iter().chain([from]).find(|node| !handle.peers.knows(*node)) {
+        return Err(NO_LINK.fault(format!("{node} is not a member of this cluster; nothing was done")));
     }
-    Ok(())
+    if from == handle.node_info.id {
+        return Ok(Plan::Answer(Ok(action(handle.peers.links()))));
+    }
+    if handle.parent.is_none() {
+        return Err(NO_LINK.fault("a node that was started by hand has only its own links; nothing was done"));
+    }
+    let links = Links::new(0);
+    links.keep_in(file_of(&handle.data, from));
+    Ok(Plan::Answer(Ok(action(&links))))
 }
 
 method! {

@@ -9,6 +9,7 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 use synod_base::{debug, warn};
+use synod_lab::links;
 use synod_lab::trace::ring::Ring;
 use synod_protocol::durable::Durable;
 use synod_protocol::host::{self, Host};
@@ -117,6 +118,9 @@ pub(super) fn assemble(
     let ring = Arc::new(Ring::new(trace));
     let peers = Peers::start(id, &members, &calling, inputs.clone(), (random()?, ring.clone()), platform.has_sockets);
     let peers = Arc::new(peers.map_err(io("starting the peer connection threads"))?);
+    if parent.is_some() {
+        peers.links().keep_in(links::file_of(&data, id));
+    }
     let helpers = (file_writer, SnapshotWriter::new(platform.spawn, inputs.clone()));
     let batch_queues = Arc::new(BatchQueues::default());
     let channels = (batch_queues.clone(), (platform.transport)(peers.clone()));

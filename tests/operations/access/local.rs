@@ -105,7 +105,7 @@ fn each_command_takes_the_socket_as_an_address() {
         "{}",
         status.stdout
     );
-    assert!(status.stdout.contains("3 of 3 nodes are up; 1 more may fail."), "{}", status.stdout);
+    wait_for("all peers to connect", || run(&["status"]).stdout.contains("3 of 3 nodes are up; 1 more may fail."));
     let doctor = run(&["doctor"]).stdout;
     assert!(doctor.matches(" was not examined: ").count() == 2 && !doctor.contains("is unreachable"), "{doctor}");
     assert!(run(&["-c", "leader"]).success()[0].contains(" is the leader in epoch "));

@@ -1,6 +1,6 @@
 //! `cut`: cuts links.
 
-use super::{TTL_MS, complete_link_set, link_set};
+use super::{Change, complete_link_set, link_set};
 use crate::repl::command::{Command, Definition};
 
 pub(crate) const COMMAND: Definition = Definition {
@@ -21,7 +21,7 @@ Examples:
     parse: |words| {
         let link_set = link_set(words)?;
         let cut = Command::new(format!("cut {link_set}"), link_set, |lab, link_set| {
-            link_set.call(lab, "is cut", |to| ("lab.link.cut", (to, TTL_MS)))
+            link_set.change(lab, Change::Cut, "is cut")
         });
         Ok(cut.beginning_a_run())
     },

@@ -2,7 +2,7 @@
 
 use synod::lab::links::MAX_DELAY;
 
-use super::{TTL_MS, complete_link_set, link_set};
+use super::{Change, complete_link_set, link_set};
 use crate::repl::command::{Command, Definition};
 
 pub(crate) const COMMAND: Definition = Definition {
@@ -17,7 +17,7 @@ Examples:
     parse: |words| {
         let (ms, link_set) = (words.milliseconds("delay", MAX_DELAY)?, link_set(words)?);
         Ok(Command::new(format!("delay {ms}ms {link_set}"), (ms, link_set), |lab, (ms, link_set)| {
-            link_set.call(lab, &format!("is delayed by {ms} ms"), |to| ("lab.link.delay", (to, *ms, TTL_MS)))
+            link_set.change(lab, Change::Delay { ms: *ms }, &format!("is delayed by {ms} ms"))
         }))
     },
     complete: |typed| complete_link_set(typed, 2),

@@ -1,6 +1,6 @@
 //! `drop`: makes links lose messages at random.
 
-use super::{TTL_MS, complete_link_set, link_set};
+use super::{Change, complete_link_set, link_set};
 use crate::address::to_number;
 use crate::repl::command::{Arguments, Command, Definition, UsageError, shown};
 
@@ -16,8 +16,7 @@ Examples:
     parse: |words| {
         let (percent, link_set) = (percent(words)?, link_set(words)?);
         Ok(Command::new(format!("drop {percent}% {link_set}"), (percent, link_set), |lab, (percent, link_set)| {
-            let what = format!("loses {percent}% of messages");
-            link_set.call(lab, &what, |to| ("lab.link.drop", (to, *percent, TTL_MS)))
+            link_set.change(lab, Change::Drop { percent: *percent }, &format!("loses {percent}% of messages"))
         }))
     },
     complete: |typed| complete_link_set(typed, 2),

@@ -2,6 +2,7 @@
 
 use serde_json::{Value as Json, json};
 use synod::api::{GateRow, LinkGroup, LinkRow};
+use synod::control::network;
 use synod::rpc::client::CallError;
 
 use crate::repl::command::{Command, Definition, Ended, Failed, Lab, Status};
@@ -36,10 +37,13 @@ fn faults(lab: &mut Lab, (): &()) -> Ended {
             (Err(CallError::Fault(fault)), _) | (_, Err(CallError::Fault(fault))) => {
                 return Err(Failed::of(port, &CallError::Fault(fault)));
             }
-            _ => {
+            (links, _) => {
                 rows.push(json!({ "node": port.number(), "state": "down" }));
                 lines.push(format!("{port} is down: 'start {port}' starts it."));
-                continue;
+                // A node that hangs would be asked again.
+                let is_down = matches!(links, Err(CallError::Unreachable(_)));
+                let links = is_down.then(|| network::faults_of(&lab.cluster, port.node()).ok());
+                (links.flatten().unwrap_or_default(), Vec::new())
             }
         };
         for link in links {

@@ -1,8 +1,9 @@
 //! `heal`: heals all links.
 
 use serde_json::json;
+use synod::control::network;
 
-use super::count_on_all;
+use super::refuse_paused;
 use crate::repl::command::{Command, Definition, Ended, Lab, Status};
 
 pub(crate) const COMMAND: Definition = Definition {
@@ -19,7 +20,8 @@ Example:
 };
 
 fn heal(lab: &mut Lab, (): &()) -> Ended {
-    let healed = count_on_all(lab, "lab.link.heal", "healed")?;
+    refuse_paused(lab, lab.cluster.ports())?;
+    let healed = network::heal(&lab.cluster)?;
     lab.console.put("healed", json!(healed));
     lab.console.say_good(match healed {
         0 => "No links to heal.".to_owned(),

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use synod::xmlrpc::Value as Wire;
+use synod::control::network;
 
-use super::{TTL_MS, call, call_links, comma_separated, ports};
+use super::{comma_separated, ports, refuse_paused};
+use crate::repl::command::lab::status::progress;
 use crate::repl::command::{Arguments, Command, Definition, Ended, Failed, Lab, Port, Status, UsageError};
 
 pub(crate) const COMMAND: Definition = Definition {
@@ -18,7 +19,7 @@ every node.
 Watch for: only a group with a majority can choose a value; the others report
 that they are unavailable. After 'heal' they learn what they missed.
 
-The partition also heals on 'restart', or after ten minutes.
+It outlasts 'crash' and 'start', and heals on 'restart' or after ten minutes.
 
 Example:
   partition 8000,8001 | 8002,8003,8004",
@@ -56,19 +57,17 @@ fn partition(lab: &mut Lab, parts: &[Vec<Port>]) -> Ended {
             "node {left} is not listed; every node must be in a group; nothing was done"
         )));
     }
-    let mut links = Vec::new();
-    for (at, part) in parts.iter().enumerate() {
-        let others = parts.iter().enumerate().filter(|(other, _)| *other != at).flat_map(|(_, part)| part);
-        let others: Vec<Port> = others.copied().collect();
-        links.extend(part.iter().flat_map(|&from| others.iter().map(move |&to| (from, to))));
-    }
-    for &port in &ports {
-        let _: Option<Wire> = call(lab, port, "lab.link.heal", &())?;
-    }
-    call_links(lab, &links, |to| ("lab.link.cut", (to, TTL_MS)))?;
+    refuse_paused(lab, ports.clone())?;
+    let groups = Vec::from_iter(parts.iter().map(|part| part.iter().map(|port| port.node()).collect()));
+    network::partition(&lab.cluster, &groups)?.iter().for_each(|line| lab.console.say_bad(line));
+    let able = progress(lab, &lab.statuses()).able;
     for part in parts {
         let names: Vec<String> = part.iter().map(Port::to_string).collect();
-        let majority = if part.len() * 2 > ports.len() { " (a majority)" } else { "" };
+        let majority = match part.iter().any(|port| able.contains(&port.number())) {
+            true => " (a majority)",
+            false if part.len() * 2 > ports.len() => " (too few of them are up)",
+            false => "",
+        };
         lab.console.say(format!("Isolated group: {}{majority}.", names.join(", ")));
     }
     Ok(Status::Done)

@@ -1,8 +1,9 @@
 //! `release`: delivers all held messages and stops holding.
 
 use serde_json::json;
+use synod::api::Released;
 
-use super::count_on_all;
+use super::{call, refuse_paused};
 use crate::repl::command::{Command, Definition, Ended, Lab, Status};
 
 pub(crate) const COMMAND: Definition = Definition {
@@ -18,7 +19,11 @@ Example:
 };
 
 fn release(lab: &mut Lab, (): &()) -> Ended {
-    let released = count_on_all(lab, "lab.gate.clear", "released")?;
+    refuse_paused(lab, lab.cluster.ports())?;
+    let mut released = 0;
+    for port in lab.cluster.ports() {
+        released += call(lab, port, "lab.gate.clear", &())?.map_or(0, |node: Released| node.released);
+    }
     lab.console.put("released", json!(released));
     let messages = if released == 1 { "message was" } else { "messages were" };
     lab.console.say_good(format!("All holds are released; {released} {messages} sent."));

@@ -21,7 +21,7 @@ Example:
 
 fn step(lab: &mut Lab, (): &()) -> Ended {
     let mut oldest: Option<(u64, Port, NextRow)> = None;
-    for port in lab.cluster.ports() {
+    for port in lab.cluster.ports().into_iter().filter(|port| !lab.cluster.is_paused(*port)) {
         let next: Option<NextRow> = call(lab, port, "lab.gate.next", &())?;
         if let Some(next) = next.filter(|next| next.held) {
             let waiting = next.waiting_ms.unwrap_or(0);

@@ -1,10 +1,12 @@
 //! `status`: shows each node's state in the default Paxos instance and in the replicated log.
 
 use serde_json::{Value as Json, json};
-use synod::api::{InstanceRow, Status as NodeStatus, StrongStatus};
+use synod::api::{InstanceRow, LinkRow, Status as NodeStatus, StrongStatus};
+use synod::lab::xray::{Node, Progress};
 use synod::protocol::types::{Ballot, Instance, Value};
 use synod::protocol::values::shown;
 use synod::rpc::client::CallError;
+use synod::rpc::xray::{Report, observe};
 
 use crate::cluster::diagnosis::{is_closed, state_of};
 use crate::console::Console;
@@ -93,8 +95,10 @@ fn status(lab: &mut Lab, with_log: &bool) -> Ended {
     if more > 1 {
         lab.console.tell(format!("Showing Paxos instance 'default', one of {more}."));
     }
-    let (is_enough, text) = summary(&statuses);
-    if is_enough {
+    let progress = progress(lab, &statuses);
+    lab.console.put("progress", json!(progress));
+    let text = format!("{}.", progress.text);
+    if progress.spare.is_some() && progress.unable.is_empty() {
         lab.console.tell(text);
     } else {
         lab.console.say_bad(text);
@@ -141,19 +145,19 @@ fn warn_about_nodes(lab: &mut Lab, statuses: &[Answer]) {
     }
 }
 
-/// How many nodes are up and how many more may fail, and whether there are enough for a decision.
-fn summary(statuses: &[Answer]) -> (bool, String) {
+/// Which members can make progress, according to their statuses and a lab's link faults.
+pub(crate) fn progress(lab: &Lab, statuses: &[Answer]) -> Progress {
+    let up = || statuses.iter().filter_map(|(port, status)| Some((*port, status.as_ref().ok()?)));
+    let in_lab = Vec::from_iter(up().filter(|(_, status)| status.mode == "lab").map(|(port, _)| port));
+    let links = lab.ask_each(&in_lab, |member| member.quick.call::<_, Vec<LinkRow>>("lab.link.list", &()).ok());
+    let links_of = |port| links.iter().find(|(from, _)| *from == port).and_then(|(_, links)| links.as_deref());
+    let reports = Vec::from_iter(up().map(|(port, status)| Report { status, links: links_of(port) }));
+    let mut cluster = observe(&reports, &Instance::default());
+    cluster.members = statuses.iter().map(|(port, _)| port.number()).collect();
     // An inaccessible node is assumed to vote.
-    let count = |predicate: fn(&NodeStatus) -> bool| {
-        statuses.iter().filter(|(_, status)| status.as_ref().map_or_else(is_closed, predicate)).count()
-    };
-    let (up, voting) = (count(|_| true), count(NodeStatus::has_state));
-    let (total, majority) = (statuses.len(), statuses.len() / 2 + 1);
-    let without = if voting == up { String::new() } else { format!(", {} of them not voting", up - voting) };
-    match voting.checked_sub(majority) {
-        Some(spare) => (true, format!("{up} of {total} nodes are up{without}; {spare} more may fail.")),
-        None => (false, format!("{up} of {total} nodes are up{without}; a quorum needs {majority}.")),
-    }
+    let closed = statuses.iter().filter(|(_, status)| status.as_ref().is_err_and(is_closed));
+    cluster.up.extend(closed.map(|(port, _)| (port.number(), Node::default())));
+    cluster.progress()
 }
 
 fn or_dash(part: Option<impl ToString>) -> String {
@@ -224,11 +228,10 @@ fn show_logs(console: &mut Console, statuses: &[Answer], is_requested: bool) {
             let [epoch, election, committed, applied, votes] = [const { String::new() }; 5];
             return [port.to_string(), "-".to_owned(), epoch, election, committed, applied, votes];
         };
-        let leadership = leadership_of(log);
         [
             port.to_string(),
-            or_dash(leadership.map(|(leader, _)| leader)),
-            or_dash(leadership.map(|(_, epoch)| epoch)),
+            or_dash(log.leader),
+            or_dash(log.epoch),
             log.state.clone(),
             log.committed.to_string(),
             log.applied.to_string(),
@@ -267,18 +270,18 @@ fn show_logs(console: &mut Console, statuses: &[Answer], is_requested: bool) {
 mod tests {
     use super::*;
 
-    /// The status of a running node, voting or not.
-    fn up(votes: bool) -> Result<NodeStatus, CallError> {
+    /// The status of a running node.
+    fn up() -> NodeStatus {
         let status = json!({
             "node": 1, "address": "a:1", "members": [], "mode": "service", "generation": 1, "uptime_ms": 1,
             "instances": [], "counters": {}, "clock": {},
             "log": {
-                "state": "following", "eligible": true, "hears": [], "member": true, "learner": false, "votes": votes,
+                "state": "following", "eligible": true, "hears": [], "member": true, "learner": false, "votes": true,
                 "length": 1, "committed": 1, "applied": 1, "snapshot": 0, "state_hash": "", "waiting": 0,
                 "kv": synod::api::KvUsage::default(),
             },
         });
-        Ok(serde_json::from_value(status).unwrap())
+        serde_json::from_value(status).unwrap()
     }
 
     #[test]
@@ -287,35 +290,11 @@ mod tests {
             let mut row: InstanceRow =
                 serde_json::from_value(json!({ "instance": "default", "decided": true })).unwrap();
             row.value = Some(Value::new(value));
-            let mut status = up(true).unwrap();
+            let mut status = up();
             (status.restarts, status.instances) = (restarts, vec![row]);
             (Port::new(port).unwrap(), Ok(status))
         };
         assert_eq!(disagreement(&[learned(1, 0, "red"), learned(2, 1, "blue"), learned(3, 1, "blue")]), None);
         assert!(disagreement(&[learned(1, 0, "red"), learned(2, 1, "blue"), learned(3, 1, "red")]).is_some());
-    }
-
-    #[test]
-    fn only_voting_nodes_count_towards_fault_tolerance() {
-        let closed = || Err(CallError::Status(401));
-        let down = || Err(CallError::Unreachable(ureq::Error::ConnectionFailed));
-        for (nodes, expected) in [
-            (vec![up(true), up(true), up(true)], (true, "3 of 3 nodes are up; 1 more may fail.")),
-            (vec![up(true), closed(), closed()], (true, "3 of 3 nodes are up; 1 more may fail.")),
-            (vec![up(true), up(true), down()], (true, "2 of 3 nodes are up; 0 more may fail.")),
-            (
-                vec![up(true), up(true), up(false)],
-                (true, "3 of 3 nodes are up, 1 of them not voting; 0 more may fail."),
-            ),
-            (
-                vec![up(true), up(false), up(false)],
-                (false, "3 of 3 nodes are up, 2 of them not voting; a quorum needs 2."),
-            ),
-            (vec![up(true), down(), down()], (false, "1 of 3 nodes are up; a quorum needs 2.")),
-        ] {
-            let nodes: Vec<Answer> = (1..).filter_map(Port::new).zip(nodes).collect();
-            let (is_enough, text) = summary(&nodes);
-            assert_eq!((is_enough, &*text), expected);
-        }
     }
 }

@@ -10,6 +10,7 @@ use synod::rpc::client::CallError;
 
 use super::elect::textbook::Election;
 use crate::cluster::diagnosis::is_closed;
+use crate::repl::command::lab::status::progress;
 use crate::repl::command::{Arguments, Command, Definition, Ended, Failed, Lab, Port, Status, UsageError};
 
 /// How long to wait for an election.
@@ -58,7 +59,7 @@ fn transfer(lab: &mut Lab, &port: &Port) -> Ended {
     let status: StrongStatus = client.call("cluster.transfer", &params).map_err(|error| Failed::of(port, &error))?;
     let epoch = status.epoch.map_or(0, |epoch| epoch.round);
     lab.console.put_all(json!({ "leader": port.number(), "epoch": epoch }));
-    lab.console.say_good(format!("{port} is the leader in epoch {epoch}."));
+    lab.console.say_good(format!("{port} is the leader in epoch {epoch}.{port}."));
     if status.coordinator.is_some_and(|coordinator| Some(coordinator) != status.leader) {
         lab.console.say("The textbook election is on, so the highest running ID will take over again.");
     }
@@ -68,10 +69,9 @@ fn transfer(lab: &mut Lab, &port: &Port) -> Ended {
 fn leader(lab: &mut Lab, (): &()) -> Ended {
     let total = lab.cluster.ports().len();
     let deadline = Instant::now() + ELECTION_TIMEOUT;
-    let up = |leader_views: &LeaderViews| leader_views.values().filter(|view| **view != LeaderView::Down).count();
     // Nodes that have just been started, or have just lost their leader, are about to elect one.
     let mut election = None;
-    let leader_views = loop {
+    let (leader_views, progress, leader) = loop {
         let statuses = statuses(lab);
         if election.is_none() && statuses.iter().flat_map(|(_, status)| status).any(|status| status.textbook.is_some())
         {
@@ -80,10 +80,17 @@ fn leader(lab: &mut Lab, (): &()) -> Ended {
         }
         let leader_views = views_of(statuses);
         let closed = leader_views.values().filter(|view| **view == LeaderView::Closed).count();
-        let lacks_majority = up(&leader_views) <= total / 2;
-        let known = plurality(&leader_views).is_some_and(|(.., count)| count > (total - closed) / 2);
+        let statuses = lab.statuses();
+        let progress = progress(lab, &statuses);
+        // A lab's link faults are known. In production, links may only seem cut because the nodes have just started.
+        let is_lab = statuses.iter().flat_map(|(_, status)| status).all(|status| status.mode == "lab");
+        let up = leader_views.values().filter(|view| **view != LeaderView::Down).count();
+        let lacks_majority = up <= total / 2 || is_lab && progress.able.is_empty() && progress.unable.len() == up;
+        // A leader that has just lost its majority does not know that yet.
+        let leader = plurality(&leader_views).filter(|(leader, ..)| !progress.unable.contains(leader));
+        let known = leader.is_some_and(|(.., count)| count > (total - closed) / 2);
         if known || lacks_majority || Instant::now() > deadline || lab.is_interrupted() {
-            break leader_views;
+            break (leader_views, progress, leader);
         }
         thread::sleep(POLL);
     };
@@ -102,24 +109,22 @@ fn leader(lab: &mut Lab, (): &()) -> Ended {
             row
         })
         .collect();
-    lab.console.put("nodes", json!(rows));
-    let Some((leader, epoch, count)) = plurality(&leader_views) else {
+    lab.console.put_all(json!({ "nodes": rows, "progress": progress }));
+    let Some((leader, epoch, count)) = leader else {
         if let Some(election) = &election {
             election.report_coordinators(&mut lab.console);
         }
-        let up = up(&leader_views);
-        let advice = if up > total / 2 { "'heal' any partition" } else { "start the nodes that are down" };
-        return Err(Failed::new(
-            Status::Unavailable,
-            format!(
-                "unavailable: no leader is known ({up} of {total} nodes are up, and a leader needs {}); {advice}, or \
-                 retry shortly",
-                total / 2 + 1
-            ),
-        ));
+        let advice = match progress.spare {
+            Some(_) => "an election is under way: retry shortly",
+            None if progress.unable.len() > total / 2 => "'heal' any partition",
+            None => "start the nodes that are down",
+        };
+        let text = format!("unavailable: no leader is known ({}); {advice}", progress.text);
+        return Err(Failed::new(Status::Unavailable, text));
     };
     lab.console.put_all(json!({ "leader": leader, "epoch": epoch }));
-    lab.console.say_good(format!("{leader} is the leader in epoch {epoch}, according to {count} of {total} nodes."));
+    lab.console
+        .say_good(format!("{leader} is the leader in epoch {epoch}.{leader}, according to {count} of {total} nodes."));
     for (port, view) in &leader_views {
         match view {
             LeaderView::Down => lab.console.say_bad(format!("Node {port} is down.")),
@@ -129,10 +134,13 @@ fn leader(lab: &mut Lab, (): &()) -> Ended {
             LeaderView::NoLeader if coordinator_of(port).is_some_and(|coordinator| coordinator != leader) => {}
             LeaderView::NoLeader => lab.console.say_bad(format!("Node {port} has no leader.")),
             LeaderView::Leader(other) if *other != (leader, epoch) => {
-                lab.console.say_bad(format!("Node {port} reports leader {} in epoch {}.", other.0, other.1));
+                lab.console.say_bad(format!("Node {port} reports leader {0} in epoch {1}.{0}.", other.0, other.1));
             }
             LeaderView::Leader(_) => {}
         }
+    }
+    if !progress.unable.is_empty() {
+        lab.console.say_bad(format!("{}.", progress.text));
     }
     if let Some(election) = &election {
         election.report_coordinators(&mut lab.console);

@@ -76,30 +76,19 @@ fn coarse_duration(seconds: u64) -> String {
 
 /// The leader, and how many more nodes may fail.
 fn summary(view: &View) -> Markup {
-    let (all, up, majority) = (view.here.members.len(), view.up().len(), view.majority());
-    let log = view.here.log.as_ref();
-    let leader = log.and_then(|log| log.leader.zip(log.epoch));
-    let connected = connected_count(view, leader.map(|(leader, _)| leader));
+    let (log, progress) = (view.here.log.as_ref(), view.xray_input().progress());
+    // A leader that has just crashed or lost its majority is still followed for a moment.
+    let epoch = log
+        .and_then(|log| log.epoch)
+        .filter(|epoch| view.status(epoch.node).is_some() && !progress.unable.contains(&epoch.node.number()));
     html! {
-        p class={ "verdict " (if up >= majority && leader.is_some() { "good" } else { "bad" }) } {
-            @match leader {
-                Some((leader, epoch)) => { strong { (icon("★")) " " (leader) " leads" } " in epoch " (epoch.round) },
+        p class={ "verdict " (if epoch.is_some() { "good" } else { "bad" }) } {
+            @match epoch {
+                Some(epoch) => { strong { (icon("★")) " " (epoch.node) " leads" } " in epoch " (epoch) },
                 None => { strong { (icon("✕")) " No leader" } " is known here" },
             }
             " "
-            span class="count" {
-                (up) " of " (all) " up, "
-                @if log.is_some_and(|log| !log.eligible) {
-                    "this node reaches " (connected) ", no majority"
-                } @else {
-                    @if connected < up { (connected) " connected to the leader, " }
-                    @match connected.min(up).checked_sub(majority) {
-                        Some(0) => "tolerates no more failures",
-                        Some(more) => { "can lose " (more) " more" },
-                        None => { (majority - connected.min(up)) " too few for a majority" },
-                    }
-                }
-            }
+            span class="count" { (progress.text) }
         }
         @for problem in view.nodes().filter_map(|(_, status)| status).flat_map(|status| &status.problems) {
             p class="verdict bad" { strong { (icon("▲")) " Needs repair:" } " " (problem.what) }
@@ -108,15 +97,6 @@ fn summary(view: &View) -> Markup {
             p class="verdict bad" { strong { (icon("▲")) " Nearly full:" } " " (alarm) }
         }
     }
-}
-
-/// The number of nodes that the leader reaches, including itself. If no leader is known, the number that this node
-/// reaches.
-fn connected_count(view: &View, leader: Option<NodeId>) -> usize {
-    let center = leader.unwrap_or(view.here.node);
-    let log_of = |status: Option<&Status>| status.and_then(|status| status.log.as_ref()).map(|log| log.hears.len() + 1);
-    let reported = view.nodes().find(|(node, _)| *node == center).and_then(|(_, status)| log_of(status));
-    reported.unwrap_or_else(|| view.up().len())
 }
 
 fn row(view: &View, node: NodeId, address: &str) -> Markup {
@@ -155,7 +135,7 @@ fn log_cells(view: &View, node: NodeId, log: &StrongStatus) -> Markup {
     html! {
         td class={ "state " (class) } { (icon(symbol)) " " (state) @if !log.votes { ", cannot vote" } }
         @match log.leader.zip(log.epoch) {
-            Some((leader, epoch)) => { td { (leader) } td { (epoch.round) } },
+            Some((leader, epoch)) => { td { (leader) } td { (epoch) } },
             None => { td { "none" } td { "none" } },
         }
         td class="number" { (log.applied) }
