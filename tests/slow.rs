@@ -49,6 +49,7 @@ mod services {
 mod shell {
     mod input;
     mod output;
+    mod proposer;
     mod sessions;
     mod startup;
     mod terminal;
@@ -93,6 +94,7 @@ mod teaching {
     mod pictures;
     pub(crate) mod scenarios;
     mod simulate;
+    mod student;
     pub(crate) mod trace_commands;
     mod xray;
 }

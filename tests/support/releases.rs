@@ -14,17 +14,17 @@ pub(crate) fn releases() -> impl Iterator<Item = &'static str> {
 
 /// The binary to upgrade from: `SYNOD_TEST_EARLIER`, or else the newest release, which is built unless it is cached.
 pub(crate) fn earlier_binary() -> PathBuf {
-    let binary = env::var_os("SYNOD_TEST_EARLIER").map_or_else(build_newest, PathBuf::from);
+    let binary = env::var_os("SYNOD_TEST_EARLIER").map_or_else(|| binary_of(releases().last().unwrap()), PathBuf::from);
     assert_ne!(version(&binary), version(Path::new(SYNOD)), "{} is not an earlier release", binary.display());
     binary
 }
 
-fn build_newest() -> PathBuf {
-    let newest = releases().last().unwrap();
+/// The binary of a release, which is built unless it is cached.
+pub(crate) fn binary_of(commit: &str) -> PathBuf {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/upgrade/build");
     // A build can exceed the timeout of `Ran`.
-    let output = Command::new(script).arg(newest).stderr(Stdio::inherit()).output().unwrap();
-    assert!(output.status.success(), "cannot build {newest}; set SYNOD_TEST_EARLIER to its binary");
+    let output = Command::new(script).arg(commit).stderr(Stdio::inherit()).output().unwrap();
+    assert!(output.status.success(), "cannot build {commit}; set SYNOD_TEST_EARLIER to its binary");
     String::from_utf8(output.stdout).unwrap().trim_end().into()
 }
 

@@ -1,0 +1,39 @@
+//! Compares the page's views of the present with the student's notes and the nodes' state.
+
+use std::collections::BTreeSet;
+
+use super::lab::{Epoch, learned_by, posts_of};
+use super::notes::Notes;
+use crate::support::http::get;
+
+/// The first false claim of a node's page. A page shows the other nodes with a short delay, so callers poll.
+pub(super) fn check(page: u16, notes: &Notes, leader: Option<Epoch>) -> Result<(), String> {
+    let panel = |name: &str| get(page, &format!("/panel/{name}"), &[]).body;
+    let sides = BTreeSet::from_iter(notes.up().into_iter().map(|node| notes.side(node))).len();
+    for view in ["stage", "stage-bully", "stage-board", "stage-eventual"] {
+        let html = panel(view);
+        let require = |holds: bool, what: &str| if holds { Ok(()) } else { Err(format!("{view} on {page}: {what}")) };
+        let claim = if sides > 1 { format!("partitioned into {sides} sides") } else { "partitioned into".to_owned() };
+        require(html.contains(&claim) == (sides > 1), "wrong sides")?;
+        let cards = Vec::from_iter(html.split("<li class=\"node ").skip(1));
+        require(cards.len() == notes.nodes.len(), "a node is missing")?;
+        for (card, &node) in cards.iter().zip(&notes.nodes) {
+            let is_down = notes.down.contains(&node);
+            require(card.split('>').next().unwrap().contains("is-down") == is_down, "wrong nodes are down")?;
+            if is_down {
+                continue;
+            }
+            let leads = leader.is_some_and(|(_, leader)| leader == node);
+            require(view == "stage-eventual" || card.contains("★ leader") == leads, "wrong leader")?;
+            let shown = match view {
+                "stage" => learned_by(node),
+                "stage-board" => posts_of(node, "strong").pop(),
+                "stage-eventual" => posts_of(node, "eventual").pop(),
+                _ => None,
+            };
+            require(shown.is_none_or(|text| card.contains(&text)), "a value or post is missing")?;
+            require(!notes.refused.iter().any(|text| card.contains(text)), "a refused value or post is shown")?;
+        }
+    }
+    Ok(())
+}
