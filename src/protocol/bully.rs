@@ -40,6 +40,8 @@
 //! These timeouts apply on loopback. They grow with the measured latency, and after elections that time out.
 //!
 //! A lab can switch to the unmodified algorithm in `textbook.rs`. It replaces steps 4 to 7; heartbeats and epochs stay.
+//! In both modes a node reports each change of its role with the cause (`transition.rs`), and a lab's scenario can fire
+//! the timeouts itself (`hold.rs`).
 //!
 //! # Who takes part
 //!
@@ -87,15 +89,19 @@
 //! - With `preempt`, a node starts an election against a coordinator of lower rank. Under write load the coordinator
 //!   usually has the most up-to-date log, and keeps its leadership until writes pause.
 
+mod hold;
 mod message;
 mod peer;
 mod phase;
 mod rules;
 mod textbook;
 mod trace;
+#[doc(hidden)]
+mod transition;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hold::Hold;
 pub use message::{Announcement, Answer, Election, Heartbeat, LogTime, Message, MessageCounts, Rank};
 #[doc(hidden)]
 pub use message::{TextbookKind, TextbookMessage};
@@ -106,6 +112,9 @@ use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 use synod_base::debug;
 use textbook::{Role, Textbook};
+#[doc(hidden)]
+pub use transition::{Cause, Change, Transition};
+use transition::{Reports, report};
 
 use super::Out;
 use super::quorum::Members;
@@ -202,6 +211,8 @@ pub struct Bully {
     next_forced: u64,
     /// The state of the textbook Bully algorithm, which replaces the default election in textbook mode.
     textbook: Textbook,
+    reports: Reports,
+    hold: Hold,
 }
 
 /// The maximum number of non-members accepted as peers (see `Bully::callers`); it equals the maximum cluster size.
@@ -239,6 +250,8 @@ impl Bully {
             time: None,
             next_forced: 0,
             textbook: Textbook::new(id),
+            reports: Reports::default(),
+            hold: Hold::default(),
         }
     }
 
@@ -285,6 +298,7 @@ impl Bully {
     /// Advances time by one tick (10 ms).
     pub fn on_tick(&mut self, out: &mut Out) {
         self.now += 1;
+        self.discount_tick();
         self.expire_callers(out);
         self.textbook.on_tick(&self.members, self.textbook_timeout_ticks(), out);
         match self.phase {
@@ -318,6 +332,16 @@ impl Bully {
         };
     }
 
+    /// Ranks a node as number 0, below all IDs.
+    pub(crate) const fn set_zero(&mut self, zero: Option<NodeId>) {
+        self.textbook.zero = zero;
+    }
+
+    /// The node that ranks as number 0.
+    pub(crate) const fn zero(&self) -> Option<NodeId> {
+        self.textbook.zero
+    }
+
     /// Sets the log time that heartbeats carry.
     pub(crate) const fn set_time(&mut self, time: Option<LogTime>) {
         self.time = time;
@@ -334,6 +358,11 @@ impl Bully {
         std::mem::take(&mut self.victory)
     }
 
+    /// Called when the log campaigns because leadership is being transferred to this node.
+    pub(crate) const fn mark_successor(&mut self) {
+        self.reports.is_successor = true;
+    }
+
     /// Called when a majority has promised this node's epoch. The node becomes coordinator, unless it has lost its
     /// connection to a majority meanwhile.
     pub fn established(&mut self, epoch: Ballot, out: &mut Out) {
@@ -345,6 +374,7 @@ impl Bully {
         if self.own_epoch() == Some(epoch) {
             return;
         }
+        report(Change::Coordinates, Some(epoch), self.reports.is_successor.then_some(Cause::Transferred), out);
         self.enter(Phase::Coordinating { epoch, alone_since: None });
         self.known = Some(epoch);
         // In textbook mode no Coordinator message is sent: the peers have received *I won*, and the next heartbeat
@@ -364,6 +394,7 @@ impl Bully {
         }
         let Options { answer_ticks, silence_ticks, .. } = self.options;
         let pause = self.rng.random_range(answer_ticks..=silence_ticks.max(answer_ticks));
+        self.report_step_down(Cause::Superseded, out);
         self.start_looking(true, pause + self.successor_grace_ticks(epoch), out);
         self.reevaluate(out);
     }
@@ -372,6 +403,9 @@ impl Bully {
     /// coordinator, this node suspects it at once. Before starting an election, the node polls all peers, and keeps the
     /// coordinator if any peer vouches for it.
     pub fn disconnected(&mut self, peer: NodeId, out: &mut Out) {
+        if self.is_trusted(peer) {
+            return;
+        }
         let Some(dead) = self.peers.get_mut(&peer) else { return };
         dead.record_exit(self.now);
         self.textbook.disconnected(peer, &self.members, out);
@@ -390,9 +424,9 @@ impl Bully {
     /// except in textbook mode.
     pub fn elect(&mut self, out: &mut Out) {
         if self.is_textbook() {
-            self.textbook.elect(&self.members, out);
+            self.textbook.elect(Cause::Requested, &self.members, out);
         } else if self.is_eligible() {
-            self.start_election(true, out);
+            self.start_election(true, Cause::Requested, out);
             self.reevaluate(out);
         }
     }
@@ -412,7 +446,7 @@ impl Bully {
         self.peers = stays.iter().map(|&peer| (peer, before.remove(&peer).unwrap_or_default())).collect();
         self.stop_relying_on(|node| !stays.contains(&node), out);
         if let Some(epoch) = self.own_epoch().filter(|_| !self.may_coordinate()) {
-            self.resign(epoch, out);
+            self.resign(epoch, Cause::Removed, out);
         }
         self.reevaluate(out);
     }
@@ -490,7 +524,9 @@ impl Bully {
             Phase::Won { .. } | Phase::Coordinating { .. } => {
                 self.next_forced = self.now.saturating_add(self.textbook_timeout_ticks());
             }
-            Phase::Following { epoch } if epoch.node > self.id => {}
+            Phase::Following { epoch } if self.textbook.is_higher(epoch.node) => {}
+            // After a partition, the lower coordinator would race with the higher one's first heartbeat.
+            _ if self.is_held() && self.connected_peers().any(|peer| self.textbook.is_higher(peer)) => {}
             Phase::Looking { .. } | Phase::Following { .. } => {
                 if self.textbook.role == Role::Coordinator && self.now >= self.next_forced && self.is_eligible() {
                     self.next_forced = self.now.saturating_add(self.textbook_timeout_ticks());
@@ -585,6 +621,8 @@ impl Bully {
     /// Changes the phase. This cancels a victory that [`Bully::take_victory`] has not returned yet.
     fn enter(&mut self, phase: Phase) {
         self.victory = matches!(phase, Phase::Won { .. });
+        self.reports.is_successor &= !self.victory;
+        self.reports.follows = false;
         self.phase = phase;
         if self.coordinator().is_some() && std::mem::take(&mut self.backoff_ticks) > 0 {
             self.set_latency(self.latency_ticks);
@@ -592,6 +630,7 @@ impl Bully {
     }
 
     fn start_looking(&mut self, evidence: bool, pause: u64, out: &mut Out) {
+        self.report_loss(out);
         self.known = None;
         self.enter(Phase::Looking { since: self.now, evidence, not_before: self.now + pause });
         self.poll_peers(out);
@@ -615,6 +654,7 @@ impl Bully {
     fn reevaluate(&mut self, out: &mut Out) {
         self.follow_live_coordinator(out);
         self.textbook.join_or_leave(self.may_lead, &self.members, out);
+        self.report_following(out);
         if self.is_textbook() {
             self.request_textbook_epoch(out);
         }
@@ -626,6 +666,7 @@ impl Bully {
     fn follow_live_coordinator(&mut self, out: &mut Out) {
         match self.live_epoch() {
             Some(epoch) if self.should_follow(epoch) => {
+                self.report_step_down(Cause::Superseded, out);
                 self.known = Some(epoch);
                 self.enter(Phase::Following { epoch });
             }
@@ -644,11 +685,12 @@ impl Bully {
         };
         self.phase = Phase::Coordinating { epoch, alone_since };
         if alone_since.is_some_and(|since| self.now - since >= 2 * self.options.heartbeat_ticks) {
-            self.resign(epoch, out);
+            self.resign(epoch, if self.may_lead { Cause::NoMajority } else { Cause::Unfit }, out);
         }
     }
 
-    fn resign(&mut self, epoch: Ballot, out: &mut Out) {
+    fn resign(&mut self, epoch: Ballot, cause: Cause, out: &mut Out) {
+        self.report_step_down(cause, out);
         self.broadcast(&Message::Resign(Announcement { epoch }), out);
         self.start_looking(false, 0, out);
     }
@@ -658,7 +700,7 @@ impl Bully {
     /// Becomes a candidate when due, or advances the running election.
     fn run_election(&mut self, out: &mut Out) {
         match self.phase {
-            Phase::Looking { .. } if !self.is_textbook() => self.start_election_if_due(out),
+            Phase::Looking { .. } if !self.is_textbook() && !self.is_held() => self.start_election_if_due(out),
             Phase::Electing { .. } => self.check_election_result(out),
             Phase::Yielding { since, to, .. } if self.now - since >= self.options.coordinator_ticks => {
                 self.stop_yielding(to, out);
@@ -685,7 +727,7 @@ impl Bully {
         let (waited, evidence, not_before) = (now - *since, *evidence, *not_before);
         let due = if evidence { self.no_peer_vouches() } else { self.all_peers_eligible() };
         if now >= not_before && (due || waited >= self.options.silence_ticks) {
-            self.start_election(false, out);
+            self.start_election(false, Cause::NoLeader, out);
         }
     }
 
@@ -699,7 +741,9 @@ impl Bully {
     ///
     /// A `forced` election proceeds although a coordinator is alive: a client has requested it, or a node of higher
     /// rank pre-empts the coordinator. An ordinary election ends as soon as any peer names a live coordinator.
-    fn start_election(&mut self, forced: bool, out: &mut Out) {
+    fn start_election(&mut self, forced: bool, cause: Cause, out: &mut Out) {
+        self.report_step_down(cause, out);
+        report(Change::Stands, None, Some(cause), out);
         self.number += 1;
         if forced {
             self.next_forced = self.next_forced.max(self.now + self.options.silence_ticks);
@@ -785,7 +829,7 @@ impl Bully {
         out.send(from, Message::Answer(Answer { number, ok, coordinator }));
         let stands = matches!(self.phase, Phase::Looking { .. }) || (forced && self.own_epoch().is_none());
         if outranked && stands && !self.is_candidate() && coordinator.is_none() && settled.is_none() {
-            self.start_election(forced, out);
+            self.start_election(forced, Cause::Challenged(from), out);
         }
     }
 
@@ -809,7 +853,7 @@ impl Bully {
         match self.phase {
             _ if self.defends_victory() => Some(self.id),
             Phase::Yielding { to, since, candidate } if to != from => {
-                let better = self.rank_of(to, candidate).is_none_or(|before| rank > before);
+                let better = self.rank_of(to, candidate).is_none_or(|before| self.is_above(rank, before));
                 if !better || !self.are_connected(from, to) {
                     // This node has already yielded to another candidate, and the two may be unaware of each other. It
                     // switches to the higher-ranked candidate only if there is still time to stop the first from
@@ -857,7 +901,7 @@ impl Bully {
     fn preempt(&mut self, out: &mut Out) {
         let silence = self.options.silence_ticks;
         self.next_forced = self.now + silence + self.rng.random_range(0..=silence);
-        self.start_election(true, out);
+        self.start_election(true, Cause::Outranks, out);
     }
 
     // Heartbeats.

@@ -371,6 +371,14 @@ impl Host {
         self.recovery.set_progress(batches);
     }
 
+    /// Names the node that stands for server 0 of a server list, because the ID 0 is reserved. Elections rank it lowest.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_zero(mut self, zero: Option<NodeId>) -> Self {
+        self.strong.iter_mut().for_each(|strong| strong.set_zero(zero));
+        self
+    }
+
     /// Switches a lab node between the textbook election and the default one; its peers follow. A production node ignores
     /// this.
     #[doc(hidden)]

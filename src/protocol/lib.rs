@@ -262,6 +262,9 @@ pub enum Event {
         /// The reason.
         reason: &'static str,
     },
+    /// This node's role in the election changed.
+    #[doc(hidden)]
+    Election(bully::Transition),
 }
 
 /// A change of persistent state. Replaying all records on an empty [`durable::Durable`] restores the node's state.

@@ -300,6 +300,10 @@ impl Strong {
         self.settle(out);
     }
 
+    pub(super) const fn set_zero(&mut self, zero: Option<NodeId>) {
+        self.bully.set_zero(zero);
+    }
+
     /// Sets whether the disk is nearly full.
     pub(super) fn set_disk_low(&mut self, disk_low: bool) {
         self.disk.set_low(disk_low, &self.log, self.now_ticks);
@@ -477,7 +481,10 @@ impl Strong {
                 self.add_learner();
             }
             LogNotice::Succeeds if self.declines_to_lead() => {}
-            LogNotice::Succeeds => self.campaign(out),
+            LogNotice::Succeeds => {
+                self.bully.mark_successor();
+                self.campaign(out);
+            }
             LogNotice::NotJoined { why } => {
                 if let Some(origin) = self.joining.take() {
                     self.refuse_change(origin, why, out);

@@ -1,6 +1,7 @@
 //! Describes messages, records and events for traces. Each protocol's own `trace` describes its part.
 
 use super::ask::Done;
+use super::description::notes::{CLIENT, OVERRULED};
 use super::description::{Description, shortened};
 use super::paxos::proposal::Outcome;
 use super::restart_count::RestartCount;
@@ -107,6 +108,7 @@ impl Event {
             // A reset is traced under the name `Restarted`, because programs that read a trace start a new run at that
             // name.
             Self::Reset { instance } => Description::named("Restarted", format!("has reset the instance {instance}")),
+            Self::Election(transition) => transition.about(),
             Self::Ignored { from, reason } => Description::named("Ignored", format!("from {from}: {reason}")),
         }
     }
@@ -122,13 +124,13 @@ fn about_done(request: u64, done: &Done) -> Description {
         Done::Readable(result) => ("Readable", if result.is_ok() { "may read" } else { "may not read" }.to_owned()),
         Done::Registered(done) => done.about(),
     };
-    Description::named(name, format!("client {request}: {what}"))
+    Description::named(name, format!("{CLIENT}{request}: {what}"))
 }
 
 fn about_outcome(request: u64, outcome: &Outcome) -> Description {
     let (ballot, value, word) = match outcome {
         Outcome::Chosen { ballot, value, yours, .. } => {
-            (Some(*ballot), Some(value), if *yours { "yours" } else { "another's" })
+            (Some(*ballot), Some(value), if *yours { "yours" } else { OVERRULED })
         }
         Outcome::Preempted { ballot, .. } => (Some(*ballot), None, "preempted"),
         Outcome::Unavailable { .. } => (None, None, "unavailable"),
@@ -140,6 +142,6 @@ fn about_outcome(request: u64, outcome: &Outcome) -> Description {
         Outcome::Full | Outcome::OverByteLimit => (None, None, "full"),
         Outcome::NoRoom => (None, None, "the disk is full"),
     };
-    let about = Description::new("Answered", ballot).with_note(format!("client {request}: {word}"));
+    let about = Description::new("Answered", ballot).with_note(format!("{CLIENT}{request}: {word}"));
     Description { value: value.map(shortened), ..about }
 }

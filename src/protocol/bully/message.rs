@@ -20,6 +20,11 @@ pub struct Rank {
     pub id: NodeId,
 }
 
+/// The number by which elections order a node: its ID, or 0 for `zero`, the server 0 of a server list.
+pub(super) fn number_of(id: NodeId, zero: Option<NodeId>) -> u32 {
+    if zero == Some(id) { 0 } else { id.number() }
+}
+
 impl Rank {
     /// The epoch and index of the last log entry.
     pub(super) const fn log_end(&self) -> (Option<Ballot>, u64) {

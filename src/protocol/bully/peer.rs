@@ -76,6 +76,12 @@ impl Peer {
         self.beat = Some(now);
     }
 
+    /// Keeps the peer's last messages from ageing by the tick that has just passed.
+    pub(super) fn discount_tick(&mut self) {
+        let times = [self.last_message_at.as_mut(), self.beat.as_mut(), self.claim.as_mut().map(|(_, at)| at)];
+        times.into_iter().flatten().for_each(|at| *at += 1);
+    }
+
     /// Resets the state after the peer's process has exited.
     pub(super) fn record_exit(&mut self, now: u64) {
         *self = Self { dead: true, dropped_until: now + IN_FLIGHT_TICKS, resigned: self.resigned, ..Self::default() };
@@ -89,6 +95,11 @@ impl Peer {
     /// Whether the peer has sent a message within the silence timeout.
     pub(super) fn is_alive(&self, now: u64, silence: u64) -> bool {
         self.last_message_at.is_some_and(|last_message_at| now - last_message_at < silence)
+    }
+
+    /// Whether the peer has sent a heartbeat after its last claim to `epoch`.
+    pub(super) fn has_dropped_claim(&self, epoch: Ballot) -> bool {
+        self.claim.is_some_and(|(claimed, at)| claimed == epoch && self.beat > Some(at))
     }
 
     /// The epoch that the peer recently claimed to coordinate.

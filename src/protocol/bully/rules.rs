@@ -147,8 +147,13 @@ impl Bully {
 
     /// The more up-to-date log wins, and the ID only breaks ties.
     fn outranks(&self, rank: Rank) -> bool {
-        let is_higher = (self.rank > rank) != mutant!(LowerRankWins);
+        let is_higher = self.is_above(self.rank, rank) != mutant!(LowerRankWins);
         if mutant!(IdBeforeKnowledge) { self.id > rank.id } else { is_higher }
+    }
+
+    pub(super) fn is_above(&self, one: Rank, other: Rank) -> bool {
+        let key = |rank: Rank| (rank.log_end(), super::message::number_of(rank.id, self.zero()));
+        key(one) > key(other)
     }
 
     /// A winner yields to no candidate: it has sent its Prepare, and another Prepare would only conflict with it.
@@ -161,7 +166,7 @@ impl Bully {
     /// again. Otherwise, if all n nodes forced elections at once, the number of messages would exceed O(n²).
     pub(super) fn stronger_coordinator(&self, candidate: Rank) -> Option<NodeId> {
         let Phase::Following { epoch } = self.phase else { return None };
-        let outranks = self.rank_of(epoch.node, None).is_some_and(|rank| rank > candidate);
+        let outranks = self.rank_of(epoch.node, None).is_some_and(|rank| self.is_above(rank, candidate));
         (self.now < self.next_forced && outranks && self.has_fresh_claim(epoch) && !mutant!(StandsForEach))
             .then_some(epoch.node)
     }
@@ -175,7 +180,7 @@ impl Bully {
     pub(super) fn may_preempt(&self, epoch: Ballot) -> bool {
         // Uses the coordinator's rank only if it is from the current epoch. A heartbeat sent before the epoch began
         // shows an outdated rank.
-        let is_lower = |rank: Rank| rank.epoch == self.rank.epoch && rank < self.rank;
+        let is_lower = |rank: Rank| rank.epoch == self.rank.epoch && self.is_above(self.rank, rank);
         let is_beatable =
             |peer: &Peer| peer.is_connected(self.now, self.options.silence_ticks) && peer.rank.is_some_and(is_lower);
         let is_due = (self.options.preempt || mutant!(PreemptsUnasked)) && self.now >= self.next_forced;

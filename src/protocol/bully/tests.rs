@@ -9,3 +9,4 @@ mod modes;
 pub(crate) mod non_members;
 pub(crate) mod properties;
 pub(crate) mod scripts;
+mod transitions;

@@ -23,7 +23,8 @@
 //! - Even the highest ID waits for the timeout. If it won at once, each *election* still in flight would start another
 //!   election, and the message count would depend on the order of delivery.
 
-use super::message::{Message, MessageCounts, TextbookKind as Kind, TextbookMessage};
+use super::message::{Message, MessageCounts, TextbookKind as Kind, TextbookMessage, number_of};
+use super::transition::{Cause, Change, report_textbook};
 use crate::Out;
 use crate::quorum::Members;
 use crate::types::NodeId;
@@ -49,6 +50,8 @@ pub(super) enum Role {
 #[derive(Debug, Clone)]
 pub(super) struct Textbook {
     id: NodeId,
+    /// The node that ranks lowest in both elections, whatever its ID.
+    pub(super) zero: Option<NodeId>,
     /// How often the lab's mode was switched; odd while this mode is on.
     switches: u64,
     pub(super) role: Role,
@@ -56,24 +59,45 @@ pub(super) struct Textbook {
     waited_ticks: u64,
     /// The messages that this node sent in the last election.
     pub(super) sent: MessageCounts,
+    /// Whether a scenario fires the timeouts; see [`super::hold`].
+    is_held: bool,
+    /// The cause of an election that waits for the scenario.
+    deferred: Option<Cause>,
 }
 
 impl Textbook {
     pub(super) fn new(id: NodeId) -> Self {
-        Self { id, switches: 0, role: Role::Idle, waited_ticks: 0, sent: MessageCounts::default() }
-    }
-
-    /// Starts an election (step 1), unless this node is idle or already in one.
-    pub(super) fn elect(&mut self, members: &Members, out: &mut Out) {
-        if matches!(self.role, Role::Follower(_) | Role::Coordinator) {
-            self.sent = MessageCounts::default();
-            self.send_election(members, out);
+        Self {
+            id,
+            zero: None,
+            switches: 0,
+            role: Role::Idle,
+            waited_ticks: 0,
+            sent: MessageCounts::default(),
+            is_held: false,
+            deferred: None,
         }
     }
 
-    fn send_election(&mut self, members: &Members, out: &mut Out) {
+    /// Starts an election (step 1), unless this node is idle or already in one.
+    pub(super) fn elect(&mut self, cause: Cause, members: &Members, out: &mut Out) {
+        if !matches!(self.role, Role::Follower(_) | Role::Coordinator) {
+            return;
+        }
+        if self.deferred.is_none() {
+            self.sent = MessageCounts::default();
+        }
+        if self.is_held && cause != Cause::Requested {
+            self.deferred.get_or_insert(cause);
+        } else {
+            self.send_election(cause, members, out);
+        }
+    }
+
+    fn send_election(&mut self, cause: Cause, members: &Members, out: &mut Out) {
+        report_textbook(Change::Stands, Some(cause), out);
         self.enter(Role::Candidate);
-        self.sent.election += self.send(Kind::Election, members.iter().filter(|&node| node > self.id), out);
+        self.sent.election += self.send(Kind::Election, members.iter().filter(|&node| self.is_higher(node)), out);
     }
 
     pub(super) fn on_message(
@@ -89,12 +113,12 @@ impl Textbook {
         }
         match (message.kind, self.role) {
             // Step 2 of the textbook algorithm: an *election* message arrives from a lower ID.
-            (Kind::Election, _) if from < self.id => {
-                self.elect(members, out);
+            (Kind::Election, _) if self.is_lower(from) => {
+                self.elect(Cause::Challenged(from), members, out);
                 self.sent.ok += self.send(Kind::Ok, [from], out);
             }
-            (Kind::Ok, Role::Candidate) if from > self.id => self.enter(Role::DroppedOut),
-            (Kind::Won, role) if from > self.id => {
+            (Kind::Ok, Role::Candidate) if self.is_higher(from) => self.enter(Role::DroppedOut),
+            (Kind::Won, role) if self.is_higher(from) => {
                 if !matches!(role, Role::Candidate | Role::DroppedOut) {
                     self.sent = MessageCounts::default();
                 }
@@ -105,33 +129,60 @@ impl Textbook {
             }
             // A conflicting *alive* counts only after the timeout, because this node's *I won* may still be in flight
             // until then.
-            (Kind::Alive, Role::Coordinator)
-                if self.waited_ticks >= timeout_ticks && message.choice.is_some_and(|choice| choice < self.id) =>
-            {
-                self.elect(members, out);
+            (Kind::Alive, Role::Coordinator) if self.waited_ticks >= timeout_ticks => {
+                if let Some(rival) = message.choice.filter(|&choice| self.is_lower(choice)) {
+                    self.sent = MessageCounts::default();
+                    self.send_election(Cause::Rival(rival), members, out);
+                }
             }
             _ => {}
         }
     }
 
     pub(super) fn on_tick(&mut self, members: &Members, timeout_ticks: u64, out: &mut Out) {
-        self.waited_ticks += 1;
+        if self.is_held {
+            return;
+        }
+        self.waited_ticks = self.waited_ticks.saturating_add(1);
+        let timeouts = if self.role == Role::DroppedOut { 3 } else { 1 };
+        if self.deferred.is_some() || self.role != Role::Coordinator && self.waited_ticks / timeouts >= timeout_ticks {
+            self.fire_timeout(members, out);
+        }
+    }
+
+    pub(super) fn fire_timeout(&mut self, members: &Members, out: &mut Out) {
+        if let Some(cause) = self.deferred {
+            return self.send_election(cause, members, out);
+        }
         match self.role {
             // Step 3 of the textbook algorithm: no *ok* has arrived in time, so the candidate wins.
-            Role::Candidate if self.waited_ticks >= timeout_ticks => {
+            Role::Candidate => {
+                report_textbook(Change::Wins, None, out);
                 self.enter(Role::Coordinator);
-                self.sent.won += self.send(Kind::Won, members.iter().filter(|&node| node < self.id), out);
+                self.sent.won += self.send(Kind::Won, members.iter().filter(|&node| self.is_lower(node)), out);
             }
-            Role::DroppedOut if self.waited_ticks / 3 >= timeout_ticks => self.send_election(members, out),
-            Role::Follower(_) if self.waited_ticks >= timeout_ticks => self.elect(members, out),
-            _ => {}
+            Role::DroppedOut => self.send_election(Cause::NoWinner, members, out),
+            Role::Follower(coordinator) => {
+                self.sent = MessageCounts::default();
+                self.send_election(Cause::Silent(coordinator), members, out);
+            }
+            // The next conflicting *alive* counts.
+            Role::Coordinator => self.waited_ticks = u64::MAX,
+            Role::Idle => {}
+        }
+    }
+
+    /// Stops or resumes the timer. Either change resets it.
+    pub(super) const fn set_held(&mut self, is_held: bool) {
+        if self.is_held != is_held {
+            (self.is_held, self.waited_ticks) = (is_held, 0);
         }
     }
 
     /// Starts an election if the exited peer was the coordinator.
     pub(super) fn disconnected(&mut self, peer: NodeId, members: &Members, out: &mut Out) {
         if self.role == Role::Follower(peer) {
-            self.elect(members, out);
+            self.elect(Cause::Exited(peer), members, out);
         }
     }
 
@@ -139,9 +190,13 @@ impl Textbook {
     /// election, like a node that has just recovered.
     pub(super) fn join_or_leave(&mut self, may_lead: bool, members: &Members, out: &mut Out) {
         if !(self.is_on() && may_lead && members.contains(self.id)) {
-            (self.role, self.sent) = (Role::Idle, MessageCounts::default());
+            if self.role != Role::Idle {
+                report_textbook(Change::Withdraws, None, out);
+                self.enter(Role::Idle);
+                self.sent = MessageCounts::default();
+            }
         } else if self.role == Role::Idle {
-            self.send_election(members, out);
+            self.send_election(Cause::Joined, members, out);
         }
     }
 
@@ -150,6 +205,14 @@ impl Textbook {
         if self.switches > 0 {
             self.send(Kind::Alive, members.others(self.id), out);
         }
+    }
+
+    pub(super) fn is_higher(&self, node: NodeId) -> bool {
+        number_of(node, self.zero) > number_of(self.id, self.zero)
+    }
+
+    fn is_lower(&self, node: NodeId) -> bool {
+        node != self.id && !self.is_higher(node)
     }
 
     pub(super) const fn is_on(&self) -> bool {
@@ -168,7 +231,7 @@ impl Textbook {
     }
 
     const fn enter(&mut self, role: Role) {
-        (self.role, self.waited_ticks) = (role, 0);
+        (self.role, self.waited_ticks, self.deferred) = (role, 0, None);
     }
 
     /// Sends a message of this kind to each receiver, and returns the number of messages sent.

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use super::{Answer, Heartbeat, Message, TextbookKind};
 use crate::description::Description;
+use crate::description::notes::TAKES_OVER;
 use crate::log::trace::format_epoch;
 
 impl Message {
@@ -18,7 +19,7 @@ impl Message {
             Self::Answer(answer) => {
                 let note = match (answer.coordinator, answer.ok) {
                     (Some(_), _) => Cow::Borrowed("a coordinator exists"),
-                    (None, Some(node)) => format!("ok, {node} takes over").into(),
+                    (None, Some(node)) => format!("{TAKES_OVER}, {node} takes over").into(),
                     (None, None) => Cow::Borrowed("yields"),
                 };
                 Description::new(name, answer.coordinator).with_note(note)

@@ -121,7 +121,9 @@ impl Host {
             // A restart discards the log, but keeps `proven`: a node that had lost state must still recover.
             let log = DurableState { proven: strong.log().durable().proven, ..DurableState::default() };
             let initial = self.cluster_identity.initial_members().clone();
+            let zero = strong.bully().zero();
             *strong = Strong::new(self.id, initial, options, log, fork_rng(&mut self.rng));
+            strong.set_zero(zero);
         }
         self.update_disk();
         self.registered.each_mut().for_each(|protocol| protocol.abandon(out));

@@ -30,7 +30,7 @@ pub struct Survivor {
 impl Survivor {
     /// Describes [`Survivor::rank`].
     pub const RANKING: &str = "The best survivor is an intact acceptor with instances or registers, or else has the \
-                               most instances. Then the epoch decides, then the entry. 'synod doctor' also passes \
+                               most instances. Then the round decides, then the entry. 'synod doctor' also passes \
                                over nodes that have diverged or have no log.";
 
     /// The best survivor has the highest rank. Running acceptors learn each other's decisions even without a majority,
@@ -84,7 +84,7 @@ impl fmt::Display for Survivor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { intact_acceptor, epoch, entry, instances, registers } = self;
         let role = if *intact_acceptor { "an intact acceptor" } else { "not an intact acceptor" };
-        write!(f, "has the log up to entry {entry} of epoch {epoch}, {instances} Paxos instances and ")?;
+        write!(f, "has the log up to entry {entry} from round {epoch}, {instances} Paxos instances and ")?;
         write!(f, "{registers} registers, and is {role}")
     }
 }

@@ -7,6 +7,7 @@ use synod_xmlrpc::flattened::flattened;
 use synod_xmlrpc::{Bytes, Fault};
 
 use super::backup::BackupChunk;
+use super::clock::TICK_MS;
 use super::status::StrongStatus;
 use super::{Failure, Strong};
 use crate::ask::{Ask, Done};
@@ -403,17 +404,23 @@ impl Method for Leader {
 }
 
 method! {
-    /// Starts an election at this node, even if a coordinator is alive. Returns the same as bully.status.
-    lab admin "bully.elect" as Elect() -> StrongStatus
+    /// Starts an election at this node, even if a coordinator is alive. With timeout true, fires the node's pending
+    /// election timeout instead (see bully.mode). Returns the same as bully.status.
+    lab admin "bully.elect" as Elect(timeout: Option<bool>) -> StrongStatus
 }
 
 impl Method for Elect {
     type Node = NodeInfo;
 
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<StrongStatus>, Fault> {
-        Ok(Plan::act(node_info.id, |host, out| match host.strong_mut() {
+        Ok(Plan::act(node_info.id, move |host, out| match host.strong_mut() {
             Some(strong) => {
-                strong.elect(out);
+                if self.timeout == Some(true) {
+                    strong.bully.fire_timeout(out);
+                    strong.settle(out);
+                } else {
+                    strong.elect(out);
+                }
                 Ok(StrongStatus::of(strong))
             }
             None => Err(UNAVAILABLE.fault("this node does not run leader election")),
@@ -423,8 +430,10 @@ impl Method for Elect {
 
 method! {
     /// Switches the lab's leader election to "textbook" (the highest running ID wins) or "default". The other nodes
-    /// follow, also after a restart; the mode is not stored on disk. Returns the same as bully.status.
-    lab admin "bully.mode" as Mode(mode: String) -> StrongStatus
+    /// follow, also after a restart; the mode is not stored on disk. For hold_ms (at most 60000; 0 ends it), this
+    /// node's election timeouts wait for bully.elect, and it detects only the failures of the nodes in suspects.
+    /// Returns the same as bully.status.
+    lab admin "bully.mode" as Mode(mode: String, hold_ms: Option<u32>, suspects: Option<Vec<NodeId>>) -> StrongStatus
 }
 
 impl Method for Mode {
@@ -436,7 +445,13 @@ impl Method for Mode {
             "default" => false,
             _ => return Err(BAD_OPTION.fault("the mode must be 'textbook' or 'default'; nothing was changed")),
         };
+        if self.hold_ms > Some(60_000) {
+            return Err(BAD_OPTION.fault("hold_ms must be at most 60000; nothing was changed"));
+        }
         Ok(Plan::act(node_info.id, move |host, out| {
+            if let (Some(hold_ms), Some(strong)) = (self.hold_ms, host.strong_mut()) {
+                strong.bully.hold_timeouts(u64::from(hold_ms) / TICK_MS, self.suspects.unwrap_or_default());
+            }
             host.set_textbook(is_textbook, out);
             log_of(Some(host)).map(StrongStatus::of)
         }))

@@ -339,16 +339,8 @@ impl World {
         (0..self.ids.len()).for_each(|at| self.tick_node(self.ids[at]));
     }
 
-    /// Gives a node an input, and records if it begins or ceases to lead, as the driver does.
     fn feed(&mut self, node: NodeId, input: Input) {
-        let before = self.host(node).and_then(leads);
         let verdict = self.input(index(node), input);
         self.keep(verdict);
-        let after = self.host(node).and_then(leads);
-        if after != before {
-            let name = Some(if after.is_some() { "Coordinates" } else { "StepsDown" }.into());
-            let details = Details { name, ballot: after.or(before), ..Details::default() };
-            self.note(Some(index(node)), Kind::Tell, || About::of(details));
-        }
     }
 }

@@ -5,13 +5,14 @@ use std::hash::Hash;
 use std::sync::Arc;
 
 use rand::RngExt;
+use synod_protocol::bully::Change;
 use synod_protocol::durable::InstanceState;
 use synod_protocol::eventual::Eventual;
 use synod_protocol::host::{Host, Sender};
 use synod_protocol::recovery::Identity;
 use synod_protocol::tpc::Tpc;
 use synod_protocol::types::{Instance, NodeId};
-use synod_protocol::{Effect, Out};
+use synod_protocol::{Effect, Event as Notice, Out};
 
 use super::{Event, Input, Pending, Replicated, TICK_MS, TRANSFER_TICKS, World};
 use crate::check::{BoardCall, BrokenInvariant, Call, NodeIdentity, Verdict};
@@ -102,6 +103,14 @@ impl World {
             let origin = self.origin(at);
             let who = origin.who;
             for effect in out.drain() {
+                // A transition is only traced. As a pending effect it would shift the faults of recorded seeds.
+                if let Effect::Notify(event @ Notice::Election(transition)) = &effect {
+                    // The explorer shows the other roles in its table of nodes.
+                    if self.manual.is_none() || matches!(transition.change, Change::Coordinates | Change::StepsDown) {
+                        self.note(Some(at), Kind::Tell, || About::of(event.about()));
+                    }
+                    continue;
+                }
                 effects += 1;
                 effect.hash(&mut self.hasher);
                 self.nodes[at]

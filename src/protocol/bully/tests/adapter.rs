@@ -12,7 +12,7 @@ use std::mem::discriminant;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 
-use super::super::{Bully, Message, Options, Phase};
+use super::super::{Bully, Message, Options, Phase, Transition};
 use super::format;
 use crate::durable::Durable;
 use crate::host::Sender;
@@ -47,6 +47,7 @@ pub(super) struct BullyAdapter {
     pub(super) sent: BTreeMap<&'static str, u64>,
     /// The number of each node's last election, and of the one before.
     pub(super) numbers: BTreeMap<NodeId, (u64, u64)>,
+    pub(super) transitions: Vec<(NodeId, Transition)>,
 }
 
 impl Node for Bully {
@@ -123,7 +124,8 @@ impl Adapter for BullyAdapter {
         for effect in &effects {
             let is_expected = matches!(
                 effect,
-                Effect::Send { message: AnyMessage::Bully(_), .. } | Effect::Notify(Event::Ignored { .. })
+                Effect::Send { message: AnyMessage::Bully(_), .. }
+                    | Effect::Notify(Event::Ignored { .. } | Event::Election(_))
             );
             assert!(is_expected, "{id}: an election has no such effect: {effect:?}");
         }
@@ -173,6 +175,11 @@ impl Adapter for BullyAdapter {
     fn notify(cluster: &mut BullyCluster, id: NodeId, event: Event) {
         if let Event::Ignored { from, reason } = event {
             cluster.trace(id, &format!("ignores {from}: {reason}"));
+        } else if let Event::Election(transition) = event {
+            let about = transition.about();
+            let decoded = Transition::decode(&about.name.unwrap(), about.ballot, &about.note.unwrap_or_default());
+            assert_eq!(decoded, Some(transition));
+            cluster.adapter.transitions.push((id, transition));
         }
     }
 
@@ -215,6 +222,7 @@ impl BullyCluster {
             epochs: Vec::new(),
             sent: BTreeMap::new(),
             numbers: BTreeMap::new(),
+            transitions: Vec::new(),
         };
         Self::new(adapter, members(count).iter(), seed)
     }

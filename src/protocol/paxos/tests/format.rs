@@ -115,7 +115,7 @@ pub(super) fn event(id: NodeId, event: &Event) -> String {
         Event::Done { request, done: Done::Chosen(outcome) } => {
             format!("{id} answers #{}: {}\n", request.0, outcome_text(outcome))
         }
-        Event::Done { .. } | Event::Correspondents { .. } => String::new(),
+        Event::Done { .. } | Event::Correspondents { .. } | Event::Election(_) => String::new(),
         Event::Ignored { from, reason } => {
             let from = if *from == NodeId::GUEST { "the guest".to_owned() } else { from.to_string() };
             format!("{id} ignores {from}: {reason}\n")
