@@ -8,7 +8,7 @@ use synod::lab::diagram::svg;
 use synod::sim::Protocol;
 use synod::sim::manual::{Choice, Found, Goal, Session, Setup, View};
 use synod::sim::museum::{self, Exhibit};
-use synod_server::drawing::{divide_ballots, prose};
+use synod_server::drawing::prose;
 
 use super::picture;
 
@@ -139,8 +139,7 @@ impl Explorer {
     }
 
     pub(super) fn json(&mut self) -> String {
-        let (view, mut picture) = (self.session.view(), self.session.picture());
-        divide_ballots(&mut picture);
+        let (view, picture) = (self.session.view(), self.session.picture());
         let markup = |text: &str| prose(text, &picture.nodes).into_string();
         let now = view.steps.iter().find(|step| step.position == view.position);
         let path = self.path.iter().flat_map(|path| &path.choices);

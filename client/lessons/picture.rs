@@ -3,6 +3,9 @@
 use std::collections::BTreeSet;
 
 use maud::{Markup, Render as _, html};
+use synod::lab::diagram::svg;
+use synod::lab::trace::Name;
+use synod::lab::words;
 use synod::sim::Protocol;
 use synod::sim::manual::{FlightView, NodeView, View};
 use synod_server::drawing::{Card, Field, Scene, Wire, acceptor_fields, prose};
@@ -56,14 +59,7 @@ pub(super) fn cuts(view: &View) -> BTreeSet<Wire> {
 
 /// The colour of a message with this text, as in the diagram.
 pub(super) fn tone(text: &str) -> &'static str {
-    const TONES: [(&str, &[&str]); 4] = [
-        ("reject", &["reject", "abort"]),
-        ("accept", &["accept", "store", "spread"]),
-        ("commit", &["commit"]),
-        ("election", &["bully"]),
-    ];
-    let kind = text.split('(').next().unwrap_or_default().to_lowercase();
-    TONES.iter().find(|(_, words)| words.iter().any(|word| kind.contains(word))).map_or("prepare", |(tone, _)| tone)
+    svg::class_of(words::tone(Name::of(text.split('(').next().unwrap_or_default())))
 }
 
 /// The explorer's picture. Each message in flight is a button in front of its receiver, the oldest nearest.

@@ -6,6 +6,7 @@ mod bully;
 pub(super) mod page;
 mod paxos;
 
+use synod::lab::trace::Name;
 use synod::sim::manual::{Choice, FlightView, Handling, Session, Setup, View};
 use synod::sim::{Protocol, museum};
 use synod_server::drawing::Wire;
@@ -206,16 +207,16 @@ fn kind(flight: &FlightView) -> &str {
 
 /// The name of a message in the captions.
 fn label(flight: &FlightView) -> String {
-    let name = match (kind(flight), flight.text.split('\'').nth(1)) {
-        (name @ ("Accept" | "Commit"), Some(value)) => return format!("{name} {value}"),
-        ("log.forward", _) => "Forward",
-        ("log.accept", _) => "Accept",
-        ("log.accepted", _) => "Accepted",
-        ("eventual.spread", _) => "Update",
-        ("textbook.election", _) => "Election",
-        ("textbook.ok", _) => "OK",
-        ("textbook.won", _) => "I won",
-        (name, _) => name,
+    let name = match (Name::of(kind(flight)), flight.text.split('\'').nth(1)) {
+        (Name::Accept | Name::Commit, Some(value)) => return format!("{} {value}", kind(flight)),
+        (Name::LogForward, _) => "Forward",
+        (Name::LogAccept, _) => "Accept",
+        (Name::LogAccepted, _) => "Accepted",
+        (Name::EventualSpread, _) => "Update",
+        (Name::TextbookElection, _) => "Election",
+        (Name::TextbookOk, _) => "OK",
+        (Name::TextbookWon, _) => "I won",
+        _ => kind(flight),
     };
     name.to_owned()
 }
@@ -245,7 +246,7 @@ mod tests {
         let (red, blue) = ("red|red|red", "blue|blue|blue");
         assert_eq!(paxos, [red, blue, "red||blue", red, "||blue", "red||blue", "red||red", "|red|red", blue, "||"]);
         assert_eq!(bully, ["8001|8001|", "8002|8002|8002", "8001 red #1|8001 red #1|8002"]);
-        let posts = ["red #1", "blue #1 red #2", "blue #1", "red (1, 8000)", "red (1, 8000) blue (1, 8002)", ""];
+        let posts = ["red #1", "blue #1 red #2", "blue #1", "red 1.8000", "red 1.8000 blue 1.8002", ""];
         assert_eq!(boards, posts.map(|board| [board; 3].join("|")));
     }
 

@@ -9,7 +9,6 @@
 //! the input formats of those tools.
 
 pub mod html;
-mod label;
 mod layout;
 mod legend;
 pub mod mermaid;
@@ -97,6 +96,11 @@ pub struct Arrow {
     pub title: String,
     /// The indexes of its send and receive events in the trace.
     pub(super) ends: (usize, usize),
+    /// Its own label. The responses in one row may differ.
+    pub(super) label: String,
+    /// The index of the sender's last receipt or change of role before the send. The messages of a broadcast share it.
+    pub(super) origin: Option<usize>,
+    is_single_decree: bool,
 }
 
 /// The delivery outcome of a message.
@@ -179,11 +183,14 @@ impl Picture {
         Self { nodes: trace.header.nodes.clone(), rows, cut, later: 0, names, earlier }
     }
 
-    /// Removes the rows after the last response to a client, provided that those rows show only late messages and their
-    /// effects.
+    /// Removes the rows after the last response to a client, provided that those rows show only late messages of
+    /// single-decree Paxos and their effects.
     #[must_use]
     pub fn until_answered(mut self) -> Self {
-        let is_late = |row: &&Row| matches!(row.shape, Shape::Arrows(_) | Shape::Marks(Mark::Knows, _));
+        let is_late = |row: &&Row| match &row.shape {
+            Shape::Arrows(arrows) => arrows.iter().all(|arrow| arrow.is_single_decree),
+            Shape::Marks(mark, _) => (*mark, row.tone) == (Mark::Knows, Tone::Commit),
+        };
         let late = self.rows.iter().rev().take_while(is_late).count();
         let count = |wanted: Mark| -> usize { self.rows.iter().map(|row| row.lanes_with(wanted).len()).sum() };
         let end = self.rows.len() - late;
@@ -218,13 +225,18 @@ impl Picture {
 }
 
 impl Row {
-    /// The row's messages, which all have the same delivery outcome; empty for a local event.
+    /// The row's messages, those that arrive first; empty for a local event.
     #[must_use]
     pub fn arrows(&self) -> &[Arrow] {
         match &self.shape {
             Shape::Arrows(arrows) => arrows,
             Shape::Marks(..) => &[],
         }
+    }
+
+    /// The row's messages, grouped by delivery outcome and label.
+    pub(super) fn parts(&self) -> impl Iterator<Item = &[Arrow]> {
+        self.arrows().chunk_by(|one, next| (one.fate, &one.label) == (next.fate, &next.label))
     }
 
     /// The lanes at which this row shows the mark `wanted`.
@@ -248,15 +260,22 @@ impl Row {
         self.quorum.as_ref().is_some_and(|quorum| !quorum.lanes.contains(&arrow.from))
     }
 
-    /// The delivery note for messages that do not arrive: `held`, `lost ×10`.
+    /// The delivery note for messages that do not arrive: `held`, `lost ×10`, or `1 lost` if the others arrive.
     fn delivery_note(&self) -> Option<String> {
-        let arrow = self.arrows().iter().max_by_key(|arrow| arrow.times)?;
-        let word = match arrow.fate {
+        let part = self.parts().last()?;
+        let note = part.iter().max_by_key(|arrow| arrow.times)?.delivery_note()?;
+        Some(if part.len() < self.arrows().len() { format!("{} lost", part.len()) } else { note })
+    }
+}
+
+impl Arrow {
+    fn delivery_note(&self) -> Option<String> {
+        let word = match self.fate {
             Delivery::Arrives => return None,
             Delivery::Lost => "lost",
             Delivery::Held => "held",
             Delivery::Open => "sent",
         };
-        Some(if arrow.times > 1 { format!("{word} ×{}", arrow.times) } else { word.to_owned() })
+        Some(if self.times > 1 { format!("{word} ×{}", self.times) } else { word.to_owned() })
     }
 }

@@ -13,4 +13,6 @@ pub mod steps;
 #[doc(hidden)]
 pub mod topics;
 pub mod trace;
+#[doc(hidden)]
+pub mod words;
 pub mod xray;

@@ -48,6 +48,12 @@ impl Names {
         parse_ballot(ballot).map_or_else(|| ballot.to_owned(), |ballot| self.ballot(ballot))
     }
 
+    /// Replaces the node IDs among the words of a clause.
+    pub(super) fn rename(&self, clause: &str) -> String {
+        let rename = |word: &str| word.parse().map_or_else(|_| word.to_owned(), |node| self.node(node));
+        Vec::from_iter(clause.split(' ').map(rename)).join(" ")
+    }
+
     /// Formats the nodes' names as a sorted list without duplicates: `8000, 8001 and 8002`. An empty list becomes `no
     /// node`.
     #[must_use]

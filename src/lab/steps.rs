@@ -3,7 +3,6 @@
 //!
 //! The rows' events are replayed into the same [`Story`] that `explain` uses, so the two are consistent.
 
-mod captions;
 mod quiz;
 mod sentences;
 
@@ -14,7 +13,7 @@ use serde::Serialize;
 use super::diagram::{Arrow, Delivery, Picture, Row, Shape, Tone};
 use super::explain::story::{Acceptor, Ballot, Replay, Story, has_production_rules};
 use super::names::Names;
-use super::trace::{Event, Kind, Trace};
+use super::trace::{Event, Kind, Name, Trace};
 
 /// The seven steps of Paxos, as a lecture numbers them from 1, and as [`synod_protocol::paxos`] does.
 pub const LECTURE: [&str; 7] = [
@@ -61,7 +60,7 @@ pub struct Message {
     pub from: u32,
     /// The receiver.
     pub to: u32,
-    /// The label of its row: `Accept 1.8000 red`.
+    /// Its label: `Accept 1.8000 red`.
     pub label: String,
     /// The message kind.
     pub tone: Tone,
@@ -142,6 +141,7 @@ struct StepBuilder<'a> {
 
 /// The inputs for a row's sentences and quiz question.
 struct Context<'a> {
+    events: &'a [Event],
     picture: &'a Picture,
     names: &'a Names,
     row: &'a Row,
@@ -153,8 +153,7 @@ struct Context<'a> {
     ballot: Option<&'a Ballot>,
     /// The acceptors' states before the row.
     before: BTreeMap<u32, Acceptor>,
-    /// `from` lists the senders. `to` lists the receivers, or the nodes at which a local event happens.
-    from: Vec<u32>,
+    /// The receivers, or the nodes at which a local event happens.
     to: Vec<u32>,
     /// Whether the row's messages were held until now.
     was_held: bool,
@@ -180,11 +179,9 @@ impl<'a> StepBuilder<'a> {
         };
         self.advance(row, event, &at);
         let story = self.replay.story(self.instance).unwrap_or(&empty);
-        let ends = |end: fn(&Arrow) -> usize| {
-            Vec::from_iter(row.arrows().iter().map(|arrow| picture.nodes[end(arrow)]).collect::<BTreeSet<_>>())
-        };
         let ballot = event.ballot().filter(|_| event.about.instance.is_some()).and_then(|number| story.ballot(number));
         let context = Context {
+            events: &self.trace.events,
             picture,
             names: &picture.names,
             row,
@@ -192,10 +189,12 @@ impl<'a> StepBuilder<'a> {
             story,
             ballot,
             before,
-            from: ends(|arrow| arrow.from),
-            to: if row.arrows().is_empty() { at.clone() } else { ends(|arrow| arrow.to) },
+            to: if row.arrows().is_empty() { at.clone() } else { ends(picture, row.arrows()).1 },
             was_held,
-            shows_value: ballot.is_some() && row.tone == Tone::Accept && self.offered.insert(&row.label),
+            shows_value: ballot.is_some()
+                && row.tone == Tone::Accept
+                && !row.arrows().is_empty()
+                && self.offered.insert(&row.label),
             chooses: was_open && story.chosen.is_some(),
         };
         let (what, why, lecture) = context.sentences();
@@ -231,18 +230,23 @@ impl<'a> StepBuilder<'a> {
                 _ => self.held.remove(&arrow.ends.0),
             };
         }
-        if event.is(Kind::Tell, "Coordinates") {
+        if event.is_a(Kind::Tell, Name::Coordinates) {
             self.leader = event.node;
         }
         // The diagram of a write does not show the election. Only a leader sends entries, so the sender of this Accept
         // must be the leader.
-        if event.is(Kind::Receive, "log.accept") && row.arrows().iter().all(|arrow| !row.down.contains(&arrow.from)) {
+        if event.is_a(Kind::Receive, Name::LogAccept)
+            && row.arrows().iter().all(|arrow| !row.down.contains(&arrow.from))
+        {
             self.leader = self.leader.or(event.peer);
         }
-        if event.is(Kind::Tell, "Restarted") {
+        if event.is_a(Kind::Tell, Name::StepsDown) {
+            self.leader.take_if(|leader| nodes.contains(leader));
+        }
+        if event.is_a(Kind::Tell, Name::Restarted) {
             self.offered.clear();
         }
-        if event.kind == Kind::Crash || event.is(Kind::Tell, "Restarted") {
+        if event.kind == Kind::Crash || event.is_a(Kind::Tell, Name::Restarted) {
             // Held messages are lost with their sender's process.
             self.held.retain(|_, message| !nodes.contains(&message.from));
             self.leader.take_if(|leader| nodes.contains(leader));
@@ -251,7 +255,7 @@ impl<'a> StepBuilder<'a> {
 
     fn message(&self, row: &Row, arrow: &Arrow) -> Message {
         let (from, to) = (self.picture.nodes[arrow.from], self.picture.nodes[arrow.to]);
-        Message { from, to, label: row.label.clone(), tone: row.tone, fate: arrow.fate }
+        Message { from, to, label: arrow.label.clone(), tone: row.tone, fate: arrow.fate }
     }
 
     fn cells(&self, story: &Story, row: &Row, lane: usize) -> Cells {
@@ -269,4 +273,11 @@ impl<'a> StepBuilder<'a> {
             leads,
         }
     }
+}
+
+/// The senders and the receivers of messages, each in ascending order.
+fn ends(picture: &Picture, arrows: &[Arrow]) -> (Vec<u32>, Vec<u32>) {
+    let (from, to): (BTreeSet<u32>, BTreeSet<u32>) =
+        arrows.iter().map(|arrow| (picture.nodes[arrow.from], picture.nodes[arrow.to])).unzip();
+    (Vec::from_iter(from), Vec::from_iter(to))
 }

@@ -19,8 +19,13 @@
 //! the clock of the send.
 
 mod buffer;
+pub(crate) mod call;
+#[doc(hidden)]
+mod decode;
 pub mod description;
 pub mod merge;
+#[doc(hidden)]
+mod name;
 pub mod ring;
 
 use std::collections::BTreeSet;
@@ -31,6 +36,11 @@ use synod_protocol::clock::{Relation, Stamp};
 pub use synod_protocol::description::Facts;
 use synod_protocol::types::NodeId;
 
+#[doc(hidden)]
+pub use self::{
+    decode::{Detail, Stance, Update},
+    name::{Family, Name},
+};
 pub use crate::compat::in_trace::*;
 
 /// Identifies a message by its sender and the sender's event count at the send.

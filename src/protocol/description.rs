@@ -14,6 +14,23 @@ use super::values;
 /// Longer values are truncated, so that a trace does not retain megabytes.
 const MAX_VALUE_BYTES: usize = 200;
 
+/// The parts of a note that the lab decodes. They belong to the trace format, so they cannot change.
+#[doc(hidden)]
+pub mod notes {
+    /// Begins a response: `client 7: yours`.
+    pub const CLIENT: &str = "client ";
+    /// The outcome of a proposal if another value was chosen.
+    pub const OVERRULED: &str = "another's";
+    /// Precedes the ID of a forwarded call.
+    pub const CALL: &str = "call ";
+    /// Begins the response that a higher rank takes over an election.
+    pub const TAKES_OVER: &str = "ok";
+    /// Separates the timestamp of a delete on the eventual board from its entry.
+    pub const DELETES: &str = " deletes ";
+    /// Precedes a participant's reason in two-phase commit.
+    pub const VOTES_NO: &str = "no, ";
+}
+
 /// The description of a trace event. Fields that do not apply are `None`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Description {
@@ -214,7 +231,11 @@ impl From<&Description> for Facts {
             committed: about.committed,
             entry: about.entry.map(|entry| entry.to_string()),
             stamp: about.stamp.map(|stamp| stamp.to_string()),
-            note: about.note.as_ref().map(ToString::to_string).or_else(|| about.call.map(|id| format!("call {id}"))),
+            note: about
+                .note
+                .as_ref()
+                .map(ToString::to_string)
+                .or_else(|| about.call.map(|id| format!("{}{id}", notes::CALL))),
         }
     }
 }

@@ -37,6 +37,7 @@ mod view;
 pub use choice::{Choice, Handling, MessageName, Request};
 pub use search::{Found, Goal};
 use state::State;
+use synod_lab::trace::Name;
 use synod_protocol::mutants::Mutant;
 pub use view::{FlightView, NodeView, StepView, View, ViolationView};
 
@@ -163,7 +164,7 @@ impl Session {
         let mut events = state.apply(&choice)?;
         events.drain(..events.len().saturating_sub(MAX_EVENTS));
         narration::name_clients(&choice, &mut events);
-        if events.iter().any(|event| event.is(Kind::Tell, "Answered")) {
+        if events.iter().any(|event| event.is_a(Kind::Tell, Name::Answered)) {
             state.world.check_history();
         }
         let is_broken = state.world.broken().is_some();

@@ -106,6 +106,32 @@ fn the_servers_modules_form_no_cycle() {
     assert!(looked_at > 50, "only {looked_at} files were looked at");
 }
 
+/// Only the decoders may read the name and the note of a trace event.
+#[test]
+fn narrators_use_typed_events() {
+    const UNTYPED: [&str; 5] = [
+        r"\.is\((\w*Kind::|kind)",
+        r"(name\(\)\.as_str|title)\(\) [=!{]",
+        r"(event|sent|it)\.name\.as_",
+        r"(about|facts)\.note(\.| ==)",
+        r"(remark\(\)|title\(\)|event\.text)\.(r?split|strip_|starts_with|ends_with|contains)",
+    ];
+    let untyped = regex::Regex::new(&UNTYPED.join("|")).unwrap();
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let narrators =
+        ["src/lab", "src/server/web", "src/server/control", "src/sim/manual", "client/repl", "client/lessons"];
+    let mut files = Vec::from_iter(narrators.iter().flat_map(|directory| rust_files(&root.join(directory))));
+    files.retain(|file| !file.starts_with(root.join("src/lab/trace")));
+    assert!(files.len() > 100, "{files:?}");
+    let mut found = Vec::new();
+    for file in files {
+        let text = fs::read_to_string(&file).unwrap();
+        let lines = without_tests(&text).lines().filter(|line| untyped.is_match(line));
+        found.extend(lines.map(|line| format!("{}: {}", file.display(), line.trim())));
+    }
+    assert!(found.is_empty(), "use `Event::name` and `Event::detail`:\n{}", found.join("\n"));
+}
+
 /// The source text before its inline test module.
 fn without_tests(text: &str) -> &str {
     ["mod tests {", "pub(super) mod tests {", "pub(crate) mod tests {"]

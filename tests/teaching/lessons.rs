@@ -89,7 +89,7 @@ fn the_tutorial_plays_a_chapter_and_names_where_to_resume() {
         assert!(bully.contains(text), "{text}: {bully}");
     }
     let boards = play("tutorial blackboard 4", "1\n\nq\n").success().join("\n");
-    assert!(boards.contains("red (1, 8000)") && boards.contains("'tutorial blackboard 5' resumes"), "{boards}");
+    assert!(boards.contains("red 1.8000") && boards.contains("'tutorial blackboard 5' resumes"), "{boards}");
     play("tutorial bully 4", "").assert_stderr(&["from 1 to 3"]);
     play("tutorial raft", "").assert_stderr(&["'blackboard'"]);
 }

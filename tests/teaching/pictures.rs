@@ -1,6 +1,7 @@
 //! Golden pictures of recorded traces: `UPDATE_GOLDENFILES=1 cargo test --test slow pictures` writes them again; review the diff.
 
 mod claims;
+mod decoding;
 mod elections;
 mod evidence;
 mod explanations;
@@ -134,6 +135,64 @@ fn related_messages_share_a_row_and_keep_causal_order() {
             "    │◀──────┼───────●    Commit 1.1",
         ]
     );
+}
+
+/// The labels and sentences of a trace outside single-decree Paxos. `1 Stands` is a change of role, and a note follows
+/// the name after a colon.
+fn slides(words: &[&str]) -> Vec<String> {
+    let mut trace = trace(words);
+    for event in &mut trace.events {
+        let (name, note) = event.text.split_once(": ").unwrap_or((&event.text, ""));
+        (event.name, event.about) = (Some(name.to_owned()), Facts { note: Some(note.to_owned()), ..Facts::default() });
+        event.kind = if event.kind == Kind::Start { Kind::Tell } else { event.kind };
+    }
+    let picture = Picture::of(&trace, Scope::Fitting, 100).until_answered();
+    let steps = steps::of(&trace, &picture).into_iter().zip(&picture.rows);
+    steps.map(|(step, row)| format!("{} | {} | {}", row.label, step.what, step.why)).collect()
+}
+
+#[test]
+fn a_broadcast_is_one_step_with_its_cause_and_its_lost_messages() {
+    assert_eq!(
+        slides(&["1 Stands: textbook, 3 resigned", "1x3 textbook.election", "1>2 textbook.election"]),
+        ["Election | 1 sends Election to 2. It does not reach 3. | 1 starts an election, because 3 resigned. A \
+          candidate challenges only the higher IDs."]
+    );
+    assert_eq!(slides(&["2 Wins: textbook", "2>1 textbook.won"]).len(), 1);
+    assert!(slides(&["1 Wins: textbook"])[0].starts_with("wins | 1 wins the election."));
+    assert_eq!(slides(&["1>2 log.accept", "3 crash", "1x3 log.accept"]).len(), 3, "a loss stays below its cause");
+}
+
+#[test]
+fn different_responses_are_one_step_and_the_default_election_has_its_own_labels() {
+    let election = ["2>1 bully.election", "1>2 bully.answer: yields", "+2>3 bully.election", "3>2 bully.answer: ok"];
+    let slides = slides(&[&election[..], &["3>1 bully.coordinator"]].concat());
+    let labels = Vec::from_iter(slides.iter().map(|slide| slide.split(" | ").next().unwrap()));
+    assert_eq!(labels, ["Candidacy", "1: No objection; 3: Outranked", "New leader"]);
+    assert!(slides[1].contains("| 1 sends no objection to 2. 3 reports a higher rank to 2. |"), "{slides:?}");
+}
+
+#[test]
+fn updates_that_spread_after_the_response_are_drawn() {
+    assert_eq!(slides(&["1 Answered: client 1: posted", "1>2 eventual.spread"]).len(), 2);
+    assert_eq!(slides(&["1>2 eventual.spread", "1 Answered: client 1: posted", "+1>3 eventual.spread"]).len(), 2);
+}
+
+#[test]
+fn a_clients_ballot_chooses_only_a_value_that_a_majority_accepted() {
+    let mut trace = trace(&["1 Accept", "2 Accept", "3 Accept"]);
+    for (event, value) in trace.events.iter_mut().zip(["red", "blue", "blue"]) {
+        (event.kind, event.about.ballot, event.about.value) = (Kind::Save, Some("1.0".into()), Some(value.into()));
+    }
+    let last = |trace: &Trace| steps::of(trace, &Picture::of(trace, Scope::Fitting, 10)).pop().unwrap();
+    assert_eq!(last(&trace).why, "A majority has now accepted 1.0, so 'blue' is chosen.");
+    trace.events.pop();
+    assert_eq!(last(&trace).chosen, None);
+}
+
+#[test]
+fn unknown_messages_keep_their_names() {
+    assert_eq!(slides(&["1>2 areYouThere"]), ["areYouThere | 1 sends \"areYouThere\" to 2. | "]);
 }
 
 #[test]

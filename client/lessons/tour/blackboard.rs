@@ -77,7 +77,7 @@ static SCENES: [Scene; 6] = [
         title: "A post on the eventual board",
         subject: Subject::EventualBoard,
         mistake: None,
-        text: "The eventual board has no leader. A node stamps each post with (clock, node). Its logical clock is \
+        text: "The eventual board has no leader. A node stamps each post with clock.node. Its logical clock is \
                one above the highest that it has seen.",
         question: "A client posts red at 8000. When does it appear there?",
         choices: &["At once", "When a majority has stored it", "When every node has stored it"],

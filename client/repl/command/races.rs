@@ -13,6 +13,7 @@ use std::time::Duration;
 use playback::Playback;
 use serde_json::json;
 use synod::control::race::{Case, MAX_ROUNDS, Observer, Played, Race, Rounds};
+use synod::lab::trace::Name;
 use synod::protocol::paxos::methods::committed;
 use synod::protocol::types::Instance;
 use synod::store::decided_files::Line;
@@ -191,7 +192,7 @@ fn print_responses(console: &mut Console, played: &Played) {
             "typed_value": typed(&played.chosen), "ballot": answer.ballot, "message": message,
         }));
     }
-    let undecided = played.trace.events.iter().take_while(|event| event.name.as_deref() != Some("Decided"));
+    let undecided = played.trace.events.iter().take_while(|event| event.name() != Name::Decided);
     let refusals = undecided.map(|event| &event.about).filter(|about| about.promised.is_some());
     let mut rounds: Vec<_> = refusals.map(|about| json!({ "refused": about.ballot, "by": about.promised })).collect();
     rounds.dedup();

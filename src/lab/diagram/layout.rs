@@ -3,13 +3,18 @@
 //! Each event of a node belongs to one row: the row that draws it, or else the row of the node's last drawn
 //! event. So a promise belongs to the row in which its Prepare arrives. Read row by row, each node's events keep their
 //! order, which lets [`crate::steps`] replay them.
+//!
+//! Outside single-decree Paxos, where each vote matters, rows are as coarse as a lecture's slides: a broadcast includes
+//! its lost messages and the change of role that it announces, and its responses share a row even if they differ.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::label::{Description, describe};
-use super::{Arrow, Delivery, Mark, Quorum, Row, Scope, Shape};
+use synod_protocol::bully::Cause;
+
+use super::{Arrow, Delivery, Mark, Quorum, Row, Scope, Shape, Tone};
 use crate::names::Names;
-use crate::trace::{Event, Kind, Trace};
+use crate::trace::{Detail, Event, Family, Kind, Name, Trace};
+use crate::words::Words;
 
 /// An arrow may share a row with earlier arrows. This many recent rows are searched for a suitable one.
 const LOOKBACK: usize = 12;
@@ -21,23 +26,35 @@ pub(super) fn rows(trace: &Trace, scope: Scope, names: &Names) -> Vec<Row> {
     let mut layout = Layout {
         events: &trace.events,
         nodes: &trace.header.nodes,
-        is_single_decree: scope == Scope::Fitting && instances > 0,
-        all: scope == Scope::All,
+        origins: origins(&trace.events),
         settled: trace.events.iter().filter(ends).filter_map(|event| event.message.as_deref()).collect(),
         unsynced: trace.unsynced(),
         ..Layout::default()
     };
-    let writes = |event: &Event| event.is(Kind::Send, "log.accept") && event.about.entries > Some(0);
-    let is_about_log = trace.events.iter().any(|event| event.is(Kind::Tell, "Stands") || writes(event));
+    let writes = |event: &Event| event.is_a(Kind::Send, Name::LogAccept) && event.about.entries > Some(0);
+    let is_about_log = trace.events.iter().any(|event| event.is_a(Kind::Tell, Name::Stands) || writes(event));
+    let announces =
+        |(&send, &origin): (&usize, &usize)| trace.events[send].announces(&trace.events[origin]).then_some(origin);
+    let announced = BTreeSet::from_iter(layout.origins.iter().filter_map(announces));
     for (at, event) in trace.events.iter().enumerate() {
-        let mut description = describe(event, names);
-        // The distributed hash table repairs its ring after every start and crash. Those messages would clutter a
-        // diagram of the election, so they count as noise.
-        description.is_noise |= is_about_log && event.name.as_ref().is_some_and(|name| name.starts_with("dht."));
-        if let Some(instance) = event.about.instance.as_ref().filter(|_| instances > 1) {
-            description.label.push_str(&format!(" [{instance}]"));
+        // No result depends on these messages. The hash table repairs its ring after every start and crash.
+        let is_noise = matches!(event.name(), Name::Committed | Name::Learn | Name::Learned)
+            || is_about_log && event.family() == Family::Dht;
+        if scope == Scope::Fitting && (is_noise || instances > 0 && !is_single_decree(event)) {
+            continue;
         }
-        layout.add_event(at, &description);
+        let mut words = Words::of(event, names);
+        if let Some(lane) = layout.lane(event.node).filter(|_| announced.contains(&at)) {
+            words.mark = None;
+            // A challenged node becomes a candidate in the row of the challenge.
+            if !matches!(event.transition().and_then(|it| it.cause), Some(Cause::Challenged(_))) {
+                layout.deferred.entry(lane).or_default();
+            }
+        }
+        if let Some(instance) = event.about.instance.as_ref().filter(|_| instances > 1) {
+            words.label.push_str(&format!(" [{instance}]"));
+        }
+        layout.add_event(at, &words);
     }
     let mut down = BTreeSet::new();
     for row in &mut layout.rows {
@@ -47,6 +64,14 @@ pub(super) fn rows(trace: &Trace, scope: Scope, names: &Names) -> Vec<Row> {
             _ => {}
         }
         row.down.clone_from(&down);
+        if let Shape::Arrows(arrows) = &mut row.shape {
+            arrows.sort_by(|one, other| (one.fate, &one.label).cmp(&(other.fate, &other.label)));
+            row.first = arrows.first().map_or(row.first, |arrow| arrow.ends.1);
+        }
+        if row.arrows().iter().any(|arrow| arrow.label != row.label) {
+            let senders = |part: &[Arrow]| names.list(&Vec::from_iter(part.iter().map(|it| layout.nodes[it.from])));
+            row.label = Vec::from_iter(row.parts().map(|it| format!("{}: {}", senders(it), it[0].label))).join("; ");
+        }
     }
     layout.rows
 }
@@ -55,10 +80,8 @@ pub(super) fn rows(trace: &Trace, scope: Scope, names: &Names) -> Vec<Row> {
 struct Layout<'a> {
     events: &'a [Event],
     nodes: &'a [u32],
-    /// Whether to draw only single-decree Paxos.
-    is_single_decree: bool,
-    /// Whether to draw everything.
-    all: bool,
+    /// See [`Arrow::origin`], by the index of the send.
+    origins: BTreeMap<usize, usize>,
     rows: Vec<Row>,
     /// The index of each message's send event.
     sends: BTreeMap<&'a str, usize>,
@@ -75,6 +98,8 @@ struct Layout<'a> {
     /// For each lane, the event in which a proposer saved its own promise. The proposer saves the promise just before
     /// it reports the new ballot, so the event waits here until the ballot's row exists.
     own_promises: BTreeMap<usize, usize>,
+    /// For each lane, a change of role and the events after it, which wait for the row of the broadcast.
+    deferred: BTreeMap<usize, Vec<usize>>,
     /// For each link: the rows of the undelivered messages since its last delivery.
     undelivered: BTreeMap<(usize, usize), BTreeMap<(String, Delivery), usize>>,
 }
@@ -84,10 +109,7 @@ impl<'a> Layout<'a> {
         self.nodes.iter().position(|&known| Some(known) == node)
     }
 
-    fn add_event(&mut self, at: usize, description: &Description<'a>) {
-        if (self.is_single_decree && !description.is_single_decree) || (description.is_noise && !self.all) {
-            return;
-        }
+    fn add_event(&mut self, at: usize, words: &Words) {
         let events = self.events;
         let event = &events[at];
         let sent = event.message.as_deref().and_then(|id| self.sends.get(id)).copied();
@@ -97,25 +119,25 @@ impl<'a> Layout<'a> {
                 let Some(id) = event.message.as_deref() else { return };
                 self.sends.insert(id, at);
                 if !self.settled.contains(id) {
-                    self.add_arrow((event.node, event.peer), Delivery::Open, (at, at), description);
+                    self.add_arrow((event.node, event.peer), Delivery::Open, (at, at), words);
                 }
                 None
             }
             Kind::Lose | Kind::Hold => {
                 let fate = if event.kind == Kind::Lose { Delivery::Lost } else { Delivery::Held };
                 // Whichever node recorded the loss, the arrow goes from the sender to the receiver.
-                if let Some(row) = self.add_arrow((events[ends.0].node, events[ends.0].peer), fate, ends, description) {
+                if let Some(row) = self.add_arrow((events[ends.0].node, events[ends.0].peer), fate, ends, words) {
                     self.rows[row].events.push(at);
                 }
                 return;
             }
             Kind::Receive => {
-                let row = self.add_arrow((event.peer, event.node), Delivery::Arrives, ends, description);
+                let row = self.add_arrow((event.peer, event.node), Delivery::Arrives, ends, words);
                 self.received.extend(row.map(|_| (event.node, at)));
                 row
             }
-            Kind::Save | Kind::Note => return self.add_record(at, description),
-            _ => description.mark.map(|mark| self.add_mark(at, mark, description)),
+            Kind::Save | Kind::Note => return self.add_record(at, words),
+            _ => words.mark.map(|mark| self.add_mark(at, mark, words)),
         };
         self.assign(at, drawn_row);
     }
@@ -123,62 +145,81 @@ impl<'a> Layout<'a> {
     /// Assigns an event to the row that draws it. An event that is not drawn goes to its node's most recent row.
     fn assign(&mut self, at: usize, drawn_row: Option<usize>) -> Option<usize> {
         let lane = self.lane(self.events[at].node);
+        if drawn_row.is_none()
+            && let Some(deferred) = self.deferred.get_mut(&lane?)
+        {
+            deferred.push(at);
+            return None;
+        }
         let row = drawn_row.or_else(|| self.current.get(&lane?).copied())?;
         if let Some(lane) = lane {
-            self.current.insert(lane, row);
-            self.rows[row].events.extend(self.own_promises.remove(&lane));
+            self.enter(lane, row);
         }
         self.rows[row].events.push(at);
         Some(row)
     }
 
+    /// Makes a row the most recent one of a lane.
+    fn enter(&mut self, lane: usize, row: usize) {
+        self.current.insert(lane, row);
+        self.rows[row].events.extend(self.own_promises.remove(&lane));
+        self.rows[row].events.extend(self.deferred.remove(&lane).unwrap_or_default());
+    }
+
     /// Assigns a disk record to a row. The proposer's own promise and acceptance need no message, but count as votes.
-    fn add_record(&mut self, at: usize, description: &Description<'a>) {
+    fn add_record(&mut self, at: usize, words: &Words) {
         let event = &self.events[at];
         let Some(lane) = self.lane(event.node) else { return };
         let is_own = event.ballot().map(|(_, node)| node) == event.node;
-        if is_own && event.is(Kind::Save, "Promise") {
+        if is_own && event.is_a(Kind::Save, Name::Promise) {
             self.own_promises.insert(lane, at);
-            self.count(description, lane);
+            self.count(event, lane);
             return;
         }
         let request = self.received.get(&event.node).map(|&at| &self.events[at].about);
         let is_drawn =
             request.is_some_and(|it| (&it.instance, &it.ballot) == (&event.about.instance, &event.about.ballot));
-        let drawn_row = match description.mark {
-            Some(_) if is_own => self.add_arrow((event.node, event.node), Delivery::Arrives, (at, at), description),
+        let drawn_row = match words.mark {
+            Some(_) if is_own => self.add_arrow((event.node, event.node), Delivery::Arrives, (at, at), words),
             Some(_) if is_drawn => None,
             // The request came from outside the cluster, so no arrow shows it.
-            mark => mark.map(|mark| self.add_mark(at, mark, description)),
+            mark => mark.map(|mark| self.add_mark(at, mark, words)),
         };
         let row = self.assign(at, drawn_row);
         if is_own
             && !self.unsynced.contains(&at)
-            && let (Some(quorum), Some(row)) = (self.count(description, lane), row)
+            && let (Some(quorum), Some(row)) = (self.count(event, lane), row)
         {
             self.rows[row].quorum = Some(quorum);
         }
     }
 
     /// Counts a vote; returns the majority if this vote completes one.
-    fn count(&mut self, description: &Description<'a>, lane: usize) -> Option<Quorum> {
-        let vote = description.vote?;
+    fn count(&mut self, event: &'a Event, lane: usize) -> Option<Quorum> {
+        let what = match (event.kind, event.name(), event.detail()) {
+            (_, Name::Promise, _) | (.., Detail::LogPromise { votes: true }) => "promised",
+            (_, Name::Accepted, _) | (Kind::Save | Kind::Note, Name::Accept, _) => "accepted",
+            _ => return None,
+        };
+        let vote = (what, event.about.instance.as_deref().unwrap_or("the log"), event.about.ballot.as_deref()?);
         let voters = self.votes.entry(vote).or_default();
         let completes = voters.insert(lane) && voters.len() == self.nodes.len() / 2 + 1;
-        completes.then(|| Quorum { lanes: voters.iter().copied().collect(), what: vote.0 })
+        completes.then(|| Quorum { lanes: voters.iter().copied().collect(), what })
     }
 
     /// Draws a local event, and returns its row.
-    fn add_mark(&mut self, at: usize, mark: Mark, description: &Description<'_>) -> usize {
+    fn add_mark(&mut self, at: usize, mark: Mark, words: &Words) -> usize {
         let lane = self.lane(self.events[at].node);
-        if self.events[at].is(Kind::Tell, "Restarted") {
+        if self.events[at].is_a(Kind::Tell, Name::Restarted) {
             // After a restart the ballots begin at round 1 again, so discard the node's earlier votes.
             self.votes.values_mut().for_each(|voters| voters.retain(|&voter| Some(voter) != lane));
         }
         for (index, row) in self.rows.iter_mut().enumerate().rev().take(LOOKBACK) {
             let Some(lane) = lane else { break };
-            let same =
-                row.label == description.label && self.events[row.first].about.value == self.events[at].about.value;
+            let facts = |event: &'a Event| {
+                (&event.about.value, event.transition(), (event.kind == Kind::Call).then(|| event.remark()))
+            };
+            let same = row.label == words.label && facts(&self.events[row.first]) == facts(&self.events[at]);
             match &mut row.shape {
                 Shape::Marks(kind, lanes) if same && *kind == mark && !lanes.contains(&lane) => {
                     lanes.push(lane);
@@ -189,11 +230,16 @@ impl<'a> Layout<'a> {
                 _ => {}
             }
         }
-        self.push(Shape::Marks(mark, lane.into_iter().collect()), description, at)
+        self.push(Shape::Marks(mark, lane.into_iter().collect()), words, at)
     }
 
-    fn push(&mut self, shape: Shape, description: &Description<'_>, first: usize) -> usize {
-        let (label, tone, is_key) = (description.label.clone(), description.tone, description.is_key);
+    fn push(&mut self, shape: Shape, words: &Words, first: usize) -> usize {
+        let (label, tone, event) = (words.label.clone(), words.tone, &self.events[first]);
+        let is_key = match event.name() {
+            Name::Promise => event.about.accepted.is_some(),
+            Name::Coordinates | Name::LockGrant => true,
+            _ => matches!(words.mark, Some(Mark::Asked | Mark::Answers)),
+        };
         self.rows.push(Row {
             shape,
             label,
@@ -213,7 +259,7 @@ impl<'a> Layout<'a> {
         (from, to): (Option<u32>, Option<u32>),
         fate: Delivery,
         ends: (usize, usize),
-        description: &Description<'a>,
+        words: &Words,
     ) -> Option<usize> {
         let (from, to, event) = (self.lane(from)?, self.lane(to)?, &self.events[ends.1]);
         // Skip a node's message to itself, because its own acceptor may refuse it. If the acceptor votes, the saved
@@ -221,19 +267,28 @@ impl<'a> Layout<'a> {
         if from == to && event.kind != Kind::Save {
             return None;
         }
-        let attempt = (description.label.clone(), fate);
+        let attempt = (words.label.clone(), fate);
+        let origin = self.origins.get(&ends.0).copied();
+        let is_announcement = origin.is_some() && self.deferred.get(&from).and_then(|it| it.first()) == origin.as_ref();
+        if is_announcement {
+            // A new election is not a retry.
+            self.undelivered.retain(|link, _| link.0 != from);
+        }
         if let Some(&row) = self.undelivered.get(&(from, to)).and_then(|rows| rows.get(&attempt))
             && let Shape::Arrows(arrows) = &mut self.rows[row].shape
         {
             arrows.iter_mut().filter(|arrow| (arrow.from, arrow.to) == (from, to)).for_each(|arrow| arrow.times += 1);
             return Some(row);
         }
-        let arrow = Arrow { from, to, fate, times: 1, title: event.text.clone(), ends };
-        let row = self
-            .find_row_to_join(&arrow, description)
-            .unwrap_or_else(|| self.push(Shape::Arrows(Vec::new()), description, ends.1));
+        let (title, label, is_single_decree) = (event.text.clone(), words.label.clone(), is_single_decree(event));
+        let arrow = Arrow { from, to, fate, times: 1, title, ends, label, origin, is_single_decree };
+        let row =
+            self.find_row_to_join(&arrow, words).unwrap_or_else(|| self.push(Shape::Arrows(Vec::new()), words, ends.1));
         if let Shape::Arrows(arrows) = &mut self.rows[row].shape {
             arrows.push(arrow);
+        }
+        if is_announcement {
+            self.enter(from, row);
         }
         match fate {
             Delivery::Lost | Delivery::Open => _ = self.undelivered.entry((from, to)).or_default().insert(attempt, row),
@@ -241,40 +296,90 @@ impl<'a> Layout<'a> {
         }
         if fate == Delivery::Arrives
             && from != to
-            && let Some(quorum) = self.count(description, from)
+            && let Some(quorum) = self.count(event, from)
         {
             self.rows[row].quorum = Some(quorum);
         }
         Some(row)
     }
 
-    /// Finds an existing row that the arrow can share. The row must have the same label, and the same sender or
-    /// receiver. No later row may contain an event that has to be drawn before the arrow.
-    fn find_row_to_join(&self, arrow: &Arrow, description: &Description<'_>) -> Option<usize> {
+    /// Finds an existing row that the arrow can share. No later
+    /// row may contain an event that has to be drawn before the arrow.
+    fn find_row_to_join(&self, arrow: &Arrow, words: &Words) -> Option<usize> {
         for at in (0..self.rows.len()).rev().take(LOOKBACK) {
             let row = &self.rows[at];
             if let Shape::Arrows(arrows) = &row.shape
-                && row.label == description.label
-                && arrows.iter().all(|other| other.fate == arrow.fate)
+                && self.fits(arrows, arrow, words.tone)
             {
-                let fan_out = arrows.iter().all(|other| other.from == arrow.from && other.to != arrow.to);
-                let fan_in = arrows.iter().all(|other| other.to == arrow.to && other.from != arrow.from);
-                if fan_out || fan_in {
-                    return Some(at);
-                }
+                return Some(at);
             }
             // The arrow may move above a held or lost message of the same broadcast, because an undelivered message has
             // no effects.
             let is_sibling =
                 |other: &Arrow| other.fate != Delivery::Arrives && other.from == arrow.from && other.to != arrow.to;
             let is_same_broadcast =
-                row.label == description.label && !row.arrows().is_empty() && row.arrows().iter().all(is_sibling);
-            if !is_same_broadcast && must_precede(row, arrow) {
+                row.label == words.label && !row.arrows().is_empty() && row.arrows().iter().all(is_sibling);
+            // Nor does it matter when a loss was noticed, or that
+            // the sender changed its role or responded after the send.
+            let is_role = || self.events[row.first].family() == Family::Role;
+            let is_independent = !arrow.is_single_decree
+                && row.first > arrow.ends.0
+                && match &row.shape {
+                    Shape::Marks(mark, lanes) => (*mark == Mark::Answers || is_role()) && !lanes.contains(&arrow.to),
+                    Shape::Arrows(_) => arrow.fate == Delivery::Lost,
+                };
+            if !is_same_broadcast && !is_independent && must_precede(row, arrow) {
                 return None;
             }
         }
         None
     }
+
+    /// Whether an arrow belongs to the broadcast that a row shows, or to its responses.
+    fn fits(&self, arrows: &[Arrow], arrow: &Arrow, tone: Tone) -> bool {
+        let name = self.events[arrow.ends.1].name();
+        let is_free =
+            arrow.is_single_decree || matches!(tone, Tone::Plain | Tone::Reject) || name == Name::EventualTell;
+        let may_differ = matches!(name, Name::BullyAnswer | Name::RegisterHeld | Name::TpcVote);
+        let is_response = may_differ || name == Name::TextbookOk || matches!(tone, Tone::Promise | Tone::Accepted);
+        let fans_out = |other: &Arrow| {
+            let is_settled = [arrow, other].iter().all(|it| matches!(it.fate, Delivery::Arrives | Delivery::Lost));
+            let may_mix = !arrow.is_single_decree && is_settled && other.origin == arrow.origin;
+            other.from == arrow.from
+                && other.to != arrow.to
+                && other.label == arrow.label
+                && (other.fate == arrow.fate || may_mix)
+        };
+        let fans_in = |other: &Arrow| {
+            let may_mix = may_differ && arrow.fate == Delivery::Arrives && self.events[other.ends.1].name() == name;
+            other.to == arrow.to
+                && other.from != arrow.from
+                && other.fate == arrow.fate
+                && (other.label == arrow.label || may_mix)
+        };
+        (is_free || !is_response) && arrows.iter().all(fans_out)
+            || (is_free || is_response) && arrows.iter().all(fans_in)
+    }
+}
+
+/// Whether a diagram of single-decree Paxos shows the event: one of an instance, or a fault.
+fn is_single_decree(event: &Event) -> bool {
+    use Kind::*;
+    event.about.instance.is_some()
+        || matches!(event.name(), Name::Answered | Name::Restarted)
+        || matches!(event.kind, Start | Crash | Quarantine | Pause | Resume | Cut | Mend | Phase | Violation)
+}
+
+fn origins(events: &[Event]) -> BTreeMap<usize, usize> {
+    let (mut last, mut origins) = (BTreeMap::new(), BTreeMap::new());
+    for (at, event) in events.iter().enumerate() {
+        if event.kind == Kind::Send {
+            origins.extend(last.get(&event.node).map(|&origin| (at, origin)));
+        } else if matches!(event.kind, Kind::Receive | Kind::Start) || event.family() == Family::Role {
+            last.insert(event.node, at);
+        }
+    }
+    origins
 }
 
 /// Whether a row must stay above an arrow: it touches the arrow's receiver, or contains an event of the arrow's sender

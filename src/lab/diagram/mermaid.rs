@@ -33,7 +33,8 @@ pub fn draw(picture: &Picture) -> String {
                         Delivery::Lost => "-x",
                         Delivery::Held | Delivery::Open => "--)",
                     };
-                    let more = row.delivery_note().map(|delivery| format!(" ({delivery})")).unwrap_or_default();
+                    let label = escape(&arrow.label);
+                    let more = arrow.delivery_note().map(|delivery| format!(" ({delivery})")).unwrap_or_default();
                     _ = writeln!(out, "    {}{line}{}: {label}{more}", name(arrow.from), name(arrow.to));
                 }
                 if let Some(quorum) = &row.quorum

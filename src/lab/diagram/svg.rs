@@ -10,7 +10,7 @@ use std::ops::Range;
 
 use column::{Column, HEADER};
 pub(super) use style::theme_css;
-pub use style::{Theme, stylesheet};
+pub use style::{Theme, class_of, stylesheet};
 
 use super::{Picture, legend};
 

@@ -49,7 +49,7 @@ pub fn answer(question: Question, story: Option<&Story>) -> Vec<String> {
             Question::Majority => majority_example(story),
             Question::Livelock => livelock_example(story),
         },
-        None => vec!["No value has been proposed since this shell started; run 'B_wins' and try again.".to_owned()],
+        None => vec!["The trace shows no proposal by a node; run 'B_wins' and try again.".to_owned()],
     };
     std::iter::once(general_rule(question).to_owned()).chain(own).collect()
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::trace::{Event, Kind, Trace, parse_ballot};
+use crate::trace::{Event, Kind, Name, Trace};
 
 /// A ballot number as round and node, in comparable order.
 pub type Number = (u64, u32);
@@ -151,7 +151,7 @@ impl Story {
     /// ballots or batches.
     #[must_use]
     pub fn of(trace: &Trace) -> Option<Self> {
-        let began = |event: &&Event| event.is(Kind::Tell, "Proposing") || event.is(Kind::Send, "Prepare");
+        let began = |event: &&Event| event.is_a(Kind::Tell, Name::Proposing) || event.is_a(Kind::Send, Name::Prepare);
         let instance = trace.events.iter().rev().find(began)?.about.instance.as_deref()?;
         let mut replay = Replay::new(trace);
         (0..trace.events.len()).for_each(|at| replay.event(at));
@@ -226,8 +226,8 @@ impl Story {
 
     /// Applies an event of this instance.
     fn event(&mut self, at: usize, node: u32, event: &Event, is_unsynced: bool) {
-        let (name, value) = (event.name.as_deref().unwrap_or_default(), event.about.value.clone());
-        if event.is(Kind::Call, "propose") {
+        let (name, value) = (event.name(), event.about.value.clone());
+        if event.is_a(Kind::Call, Name::Propose) {
             // A running ballot that has no value yet may propose this client's value, because the client that started
             // the ballot may give up.
             let running = self.ballots.iter_mut().rfind(|ballot| ballot.proposer() == node);
@@ -239,48 +239,48 @@ impl Story {
             return self.requested.entry(node).or_default().extend(value);
         }
         let Some(number) = event.ballot() else { return };
-        let reported = event.about.accepted.as_deref().and_then(parse_ballot).zip(value.clone());
+        let reported = event.accepted().zip(value.clone());
         let peer = event.peer.unwrap_or(node);
         match (event.kind, name) {
-            (Kind::Save, "Promise" | "Accept" | "Inherit") if is_unsynced => {
+            (Kind::Save, Name::Promise | Name::Accept | Name::Inherit) if is_unsynced => {
                 self.change(at, node, |state| state.is_uncertain = true);
-                if name == "Accept" {
+                if name == Name::Accept {
                     self.ballot_mut(at, number).interrupted.push(node);
                 }
             }
-            (Kind::Save, "Promise") => self.record_promise(at, node, number),
-            (Kind::Save, "Accept") => {
+            (Kind::Save, Name::Promise) => self.record_promise(at, node, number),
+            (Kind::Save, Name::Accept) => {
                 let accepted = Some((number, value.clone().unwrap_or_default()));
                 self.change(at, node, |state| (state.promised, state.accepted) = (Some(number), accepted));
                 self.ballot_mut(at, number).value = value;
                 self.record_acceptance(at, node, number);
             }
-            (Kind::Save, "Inherit") => self.change(at, node, |state| state.accepted = Some(number).zip(value)),
-            (Kind::Send, "Prepare") => _ = self.ballot_mut(at, number),
-            (Kind::Send | Kind::Receive, "Accept") => self.ballot_mut(at, number).value = value,
-            (Kind::Send, "Promise") => self.merge_revealed(at, node, number, reported),
+            (Kind::Save, Name::Inherit) => self.change(at, node, |state| state.accepted = Some(number).zip(value)),
+            (Kind::Send, Name::Prepare) => _ = self.ballot_mut(at, number),
+            (Kind::Send | Kind::Receive, Name::Accept) => self.ballot_mut(at, number).value = value,
+            (Kind::Send, Name::Promise) => self.merge_revealed(at, node, number, reported),
             // An acceptor sends Accepted to another node only after its vote is durable, so this event proves the vote.
-            (Kind::Send, "Accepted") if peer != node => {
+            (Kind::Send, Name::Accepted) if peer != node => {
                 let accepted = Some(number).zip(self.ballot_mut(at, number).value.clone());
                 self.merge_revealed(at, node, number, accepted);
                 self.record_acceptance(at, node, number);
             }
-            (Kind::Receive, "Accepted") if peer != node => self.record_acceptance(at, peer, number),
-            (Kind::Receive, "Promise") => {
+            (Kind::Receive, Name::Accepted) if peer != node => self.record_acceptance(at, peer, number),
+            (Kind::Receive, Name::Promise) => {
                 let majority = self.majority();
                 let ballot = self.ballot_mut(at, number);
                 if ballot.value.is_none() && ballot.promises.len() < majority && !ballot.promisers().contains(&peer) {
                     ballot.promises.push(Promise { node: peer, accepted: reported });
                 }
             }
-            (Kind::Send, "Reject") => {
-                let Some(promised) = event.about.promised.as_deref().and_then(parse_ballot) else { return };
+            (Kind::Send, Name::Reject) => {
+                let Some(promised) = event.promised() else { return };
                 self.ballot_mut(at, number).refused.entry(node).or_insert(promised);
                 if peer != node {
                     self.merge_revealed(at, node, promised, None);
                 }
             }
-            (Kind::Tell, "Decided") => {
+            (Kind::Tell, Name::Decided) => {
                 self.change(at, node, |state| state.decided = value);
                 if !self.knows.contains(&node) {
                     self.knows.push(node);
@@ -315,8 +315,14 @@ impl Story {
         if !ballot.accepted.contains(&node) {
             ballot.accepted.push(node);
         }
-        if let Some(value) = ballot.value.clone().filter(|_| is_open && ballot.accepted.len() >= majority) {
-            self.chosen = Some(Chosen { ballot: number, value, by: ballot.accepted.clone(), at });
+        let (Some(value), mut by) = (ballot.value.clone().filter(|_| is_open), ballot.accepted.clone()) else { return };
+        // A client that acts as the proposer can send different values in one ballot.
+        if number.1 == 0 {
+            let vote = Some((number, value.clone()));
+            by.retain(|&node| self.states(node).iter().any(|(_, state)| state.accepted == vote));
+        }
+        if by.len() >= majority {
+            self.chosen = Some(Chosen { ballot: number, value, by, at });
         }
     }
 
@@ -340,8 +346,8 @@ impl Story {
 /// Whether the nodes use fast ballots or batches. A [`Story`] assumes textbook Paxos, and would be wrong for them.
 pub(crate) fn has_production_rules(trace: &Trace) -> bool {
     trace.events.iter().any(|event| {
-        matches!(event.name.as_deref(), Some("Offer" | "Vote" | "Batch"))
-            || event.is(Kind::Tell, "Proposing") && event.ballot().is_some_and(|(round, _)| round == 0)
+        matches!(event.name(), Name::Offer | Name::Vote | Name::Batch)
+            || event.is_a(Kind::Tell, Name::Proposing) && event.ballot().is_some_and(|(round, _)| round == 0)
     })
 }
 
@@ -385,7 +391,7 @@ impl<'a> Replay<'a> {
 
     /// The instance that the next event concerns.
     pub(crate) fn instance_of(&self, event: &'a Event) -> Option<&'a str> {
-        if event.is(Kind::Tell, "Answered") && (event.about.value.is_some() || self.stories.len() == 1) {
+        if event.is_a(Kind::Tell, Name::Answered) && (event.about.value.is_some() || self.stories.len() == 1) {
             return self.last_instance.get(&event.node?).copied();
         }
         event.about.instance.as_deref()
@@ -394,7 +400,8 @@ impl<'a> Replay<'a> {
     /// Applies the event with this index. Each node's events must be applied in order.
     pub(crate) fn event(&mut self, at: usize) {
         let Some(event @ &Event { node: Some(node), .. }) = self.events.get(at) else { return };
-        if matches!(event.kind, Kind::Crash | Kind::Start | Kind::Quarantine) || event.is(Kind::Tell, "Restarted") {
+        if matches!(event.kind, Kind::Crash | Kind::Start | Kind::Quarantine) || event.is_a(Kind::Tell, Name::Restarted)
+        {
             for story in self.stories.values_mut() {
                 story.lifecycle_event(at, node, event.kind);
                 story.is_mixed |= self.is_simulated && event.kind == Kind::Tell;
@@ -403,19 +410,14 @@ impl<'a> Replay<'a> {
         }
         let Some(instance) = self.instance_of(event) else { return };
         let Some(story) = self.stories.get_mut(instance) else { return };
-        if event.is(Kind::Call, "propose") || event.is(Kind::Tell, "Decided") {
+        if event.is_a(Kind::Call, Name::Propose) || event.is_a(Kind::Tell, Name::Decided) {
             self.last_instance.insert(node, instance);
         }
-        if event.is(Kind::Tell, "Answered") {
-            story.overruled.extend(is_overruled(event).then_some(node));
+        if event.is_a(Kind::Tell, Name::Answered) {
+            story.overruled.extend(event.is_overruled().then_some(node));
             story.requested.retain(|&other, requested| other != node || requested.len() > 1);
         } else {
             story.event(at, node, event, self.unsynced.contains(&at));
         }
     }
-}
-
-/// Whether a response to a client reports a chosen value other than the one that the client proposed.
-pub(crate) fn is_overruled(answer: &Event) -> bool {
-    answer.about.note.as_ref().is_some_and(|note| note.ends_with(": another's"))
 }

@@ -7,8 +7,8 @@ use super::sentences::Reaction;
 use super::{Context, Question};
 use crate::explain::quoted;
 use crate::explain::single::{describe_reports, describe_value};
-use crate::explain::story::{Reason, is_overruled};
-use crate::trace::Kind;
+use crate::explain::story::Reason;
+use crate::trace::{Kind, Name};
 
 /// The concept that a quiz question tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -25,10 +25,10 @@ type KeyedQuestion = ((Topic, u32), Question);
 
 impl Context<'_> {
     pub(super) fn question(&self) -> Option<KeyedQuestion> {
-        match (self.event.kind, self.name()) {
+        match (self.event.kind, self.event.name()) {
             _ if self.shows_value => self.value_question(),
-            (Kind::Receive | Kind::Save, "Accept") => self.late_accept_question(),
-            (Kind::Tell, "Answered") => self.response_question(),
+            (Kind::Receive | Kind::Save, Name::Accept) => self.late_accept_question(),
+            (Kind::Tell, Name::Answered) => self.response_question(),
             _ => None,
         }
     }
@@ -80,7 +80,7 @@ impl Context<'_> {
     }
 
     fn response_question(&self) -> Option<KeyedQuestion> {
-        let node = self.event.node.filter(|_| is_overruled(self.event))?;
+        let node = self.event.node.filter(|_| self.event.is_overruled())?;
         let ballot = self.story.ballots.iter().rfind(|ballot| ballot.proposer() == node)?;
         let proposed = ballot.wish.as_ref().filter(|_| ballot.wish != self.event.about.value)?;
         let text = format!(

@@ -1,11 +1,12 @@
 //! Describes what happens in a diagram row, and why.
 
-use super::Context;
-use crate::diagram::{Delivery, Tone};
+use super::{Context, ends};
+use crate::diagram::{Arrow, Delivery, Tone};
 use crate::explain::quoted;
 use crate::explain::single::describe_value;
-use crate::explain::story::{Acceptor, Number, group_nodes, is_overruled};
-use crate::trace::Kind;
+use crate::explain::story::{Acceptor, Number, group_nodes};
+use crate::trace::{Kind, Name};
+use crate::words::{Sentence, Words};
 
 /// An acceptor's reaction to a Prepare or an Accept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -21,10 +22,19 @@ pub(super) enum Reaction {
 impl Context<'_> {
     /// Returns a description of the row, the reason for it, and the numbers of the lecture steps that it illustrates.
     pub(super) fn sentences(&self) -> (String, String, Vec<u8>) {
+        let words = Words::of(self.event, self.names);
         let (what, why) = match self.row.arrows().first() {
-            None => self.describe_local_event(),
-            Some(arrow) if arrow.fate == Delivery::Arrives => self.describe_arrival(),
-            Some(arrow) => (self.describe_undelivered(arrow.fate), self.own_vote_note()),
+            None if self.to.is_empty() => (format!("{}.", self.event.text.trim_end_matches('.')), String::new()),
+            None if self.event.name() == Name::Propose => {
+                (self.describe_local(&words, &self.to), self.unlearned_note())
+            }
+            None => (self.describe_local(&words, &self.to), words.why.to_owned()),
+            Some(arrow) => {
+                let messages = self.row.parts().map(|part| self.describe_messages(part));
+                let why = if arrow.fate == Delivery::Arrives { self.consequences() } else { self.own_vote_note() };
+                let why = Vec::from_iter(self.announced(arrow).into_iter().chain([why])).join(" ");
+                (Vec::from_iter(messages).join(" "), why.trim_end().to_owned())
+            }
         };
         let value =
             self.ballot.filter(|_| self.shows_value).map(|ballot| describe_value(self.story, ballot, self.names));
@@ -41,24 +51,20 @@ impl Context<'_> {
 
     fn lecture_steps(&self) -> Vec<u8> {
         let completes = self.row.quorum.is_some();
-        match self.name() {
-            "Proposing" => vec![1],
-            "Prepare" => vec![2],
-            "Promise" if completes => vec![3, 4],
-            "Promise" => vec![3],
-            "Accept" if self.shows_value => vec![4, 5],
-            "Accept" => vec![5],
-            "Accepted" if completes => vec![6, 7],
-            "Reject" if self.ballot.is_some_and(|ballot| ballot.value.is_none()) => vec![3],
-            "Accepted" | "Reject" => vec![6],
-            "Commit" | "Decided" => vec![7],
-            "Answered" if self.event.about.value.is_some() => vec![7],
+        match self.event.name() {
+            Name::Proposing => vec![1],
+            Name::Prepare => vec![2],
+            Name::Promise if completes => vec![3, 4],
+            Name::Promise => vec![3],
+            Name::Accept if self.shows_value => vec![4, 5],
+            Name::Accept => vec![5],
+            Name::Accepted if completes => vec![6, 7],
+            Name::Reject if self.ballot.is_some_and(|ballot| ballot.value.is_none()) => vec![3],
+            Name::Accepted | Name::Reject => vec![6],
+            Name::Commit | Name::Decided => vec![7],
+            Name::Answered if self.event.about.value.is_some() => vec![7],
             _ => Vec::new(),
         }
-    }
-
-    pub(super) fn name(&self) -> &str {
-        self.event.name.as_deref().unwrap_or_default()
     }
 
     pub(super) fn number(&self) -> String {
@@ -71,59 +77,35 @@ impl Context<'_> {
 
     /// The row's message: `Accept(1.8000, 'red')`.
     pub(super) fn message(&self) -> String {
-        match self.name() {
+        match self.event.name() {
             _ if self.event.about.instance.is_none() => format!("\"{}\"", self.row.label),
-            name @ ("Accept" | "Commit") => format!("{name}({}, {})", self.number(), self.value()),
-            name => format!("{name}({})", self.number()),
+            Name::Accept | Name::Commit => format!("{}({}, {})", self.event.title(), self.number(), self.value()),
+            _ => format!("{}({})", self.event.title(), self.number()),
         }
     }
 
     /// The nodes' names followed by the conjugated verb: `8000 accepts`, `8000 and 8001 accept`.
-    pub(super) fn subject(&self, nodes: &[u32], verb: &str) -> String {
+    fn subject(&self, nodes: &[u32], verb: &str) -> String {
         format!("{} {verb}{}", self.names.list(nodes), if nodes.len() == 1 { "s" } else { "" })
     }
 
-    fn describe_local_event(&self) -> (String, String) {
-        let (nodes, value, number) = (self.names.list(&self.to), self.value(), self.number());
-        let does = |verb| self.subject(&self.to, verb);
-        let (what, why) = match (self.event.kind, self.name()) {
-            _ if self.to.is_empty() => (format!("{}.", self.event.text.trim_end_matches('.')), ""),
-            (_, "lock.request") => (format!("{}.", self.row.label), "Requests wait in the order of the log."),
-            (_, "lock.grant") => (format!("{}.", self.row.label), "Each grant has a higher token than the last."),
-            (_, "lock.release") => (format!("{}.", self.row.label), "The first client in the queue is next."),
-            (Kind::Call, _) => return (format!("A client calls {nodes} to propose {value}."), self.unlearned_note()),
-            (Kind::Tell, "Proposing") => (
-                format!("{} ballot {number}.", does("start")),
-                "A proposer's own acceptor promises first: that is the first vote.",
-            ),
-            (Kind::Tell, "Decided") => (format!("{} that {value} is chosen.", does("learn")), ""),
-            (Kind::Tell, "Answered") if self.event.about.value.is_some() => (
-                format!("{} {value} to the client.", does("return")),
-                if is_overruled(self.event) {
-                    "A client receives the chosen value, even if it proposed another."
-                } else {
-                    ""
-                },
-            ),
-            (Kind::Tell, "Looks") => (format!("{} contact with the leader.", does("lose")), ""),
-            (Kind::Tell, "Stands") => (format!("{} an election.", does("start")), ""),
-            (Kind::Tell, "Follows") => {
-                let leader =
-                    self.event.ballot().map_or_else(|| "a new leader".to_owned(), |(_, node)| self.names.node(node));
-                (format!("{} {leader}.", does("follow")), "")
+    fn describe_local(&self, words: &Words, nodes: &[u32]) -> String {
+        let list = self.names.list(nodes);
+        match &words.sentence {
+            Sentence::Called(object) => format!("A client calls {list} {object}."),
+            Sentence::Does(verb, object) => {
+                format!("{} {object}", self.subject(nodes, verb)).trim_end().to_owned() + "."
             }
-            (Kind::Tell, "Coordinates") => {
-                (format!("{} in epoch {number}.", does("lead")), "A majority has promised to reject earlier epochs.")
-            }
-            (Kind::Save, "Accept") => (format!("{} {value} in {number}.", does("accept")), ""),
-            (Kind::Start, _) => (format!("{}.", does("start")), ""),
-            (Kind::Crash, _) if self.to.len() == 1 => {
-                (format!("{nodes} crashes."), "Only its persistent state survives.")
-            }
-            _ if self.to.len() == 1 => (format!("{nodes} {}.", self.row.label), ""),
-            _ => (format!("Each of {nodes} {}.", self.row.label), ""),
-        };
-        (what, why.to_owned())
+            _ if nodes.len() == 1 => format!("{list} {}.", words.label),
+            _ => format!("Each of {list} {}.", words.label),
+        }
+    }
+
+    /// Why the sender starts the election that a message announces.
+    fn announced(&self, arrow: &Arrow) -> Option<String> {
+        let change = Some(&self.events[arrow.origin?]).filter(|change| self.event.announces(change))?;
+        let node = change.transition()?.cause.and(change.node)?;
+        Some(self.describe_local(&Words::of(change, self.names), &[node]))
     }
 
     /// A sentence noting that the called node has not learned the chosen value; empty otherwise. Accepting a value is
@@ -143,62 +125,50 @@ impl Context<'_> {
     /// For a held Accept, a sentence noting that the proposer has not accepted its own ballot yet; otherwise empty. The
     /// note is needed because a gate can hold a proposer's Accept to itself, and no arrow shows that message.
     fn own_vote_note(&self) -> String {
-        let waiting = self
-            .ballot
-            .filter(|ballot| self.event.is(Kind::Hold, "Accept") && !ballot.accepted.contains(&ballot.proposer()));
+        let waiting = self.ballot.filter(|ballot| {
+            self.event.is_a(Kind::Hold, Name::Accept) && !ballot.accepted.contains(&ballot.proposer())
+        });
         waiting
             .map(|ballot| format!("{} itself has not accepted this ballot yet.", self.names.node(ballot.proposer())))
             .unwrap_or_default()
     }
 
-    fn describe_undelivered(&self, delivery: Delivery) -> String {
-        let end = match delivery {
-            Delivery::Held => "is held back",
-            Delivery::Lost if self.row.arrows().iter().all(|arrow| arrow.times > 1) => "is lost, more than once",
-            Delivery::Lost => "is lost",
-            Delivery::Open | Delivery::Arrives => "is sent",
-        };
-        format!("{} from {} to {} {end}.", self.message(), self.names.list(&self.from), self.names.list(&self.to))
+    /// Describes messages that have the same label and delivery outcome.
+    fn describe_messages(&self, arrows: &[Arrow]) -> String {
+        let (words, message) = (Words::of(&self.events[arrows[0].ends.1], self.names), self.message());
+        let (senders, receivers) = ends(self.picture, arrows);
+        let (from, to) = (self.names.list(&senders), self.names.list(&receivers));
+        let is = |state| format!("{message} from {from} to {to} is {state}.");
+        match (arrows[0].fate, words.sentence) {
+            (Delivery::Held, _) => is("held back"),
+            (Delivery::Open, _) => is("sent"),
+            (Delivery::Lost, _) if arrows.len() < self.row.arrows().len() => format!("It does not reach {to}."),
+            (Delivery::Lost, _) if arrows.iter().all(|arrow| arrow.times > 1) => is("lost, more than once"),
+            (Delivery::Lost, _) => is("lost"),
+            (_, Sentence::Receives(object)) => format!("{to} receives {} from {from} {object}.", self.event.title()),
+            _ if senders == receivers => format!("{message} from {from} reaches its own acceptor."),
+            _ if self.event.about.instance.is_some() => {
+                format!("{message} from {from} {}reaches {to}.", if self.was_held { "finally " } else { "" })
+            }
+            (_, Sentence::Does(verb, object)) => format!("{} {object} to {to}.", self.subject(&senders, verb)),
+            (_, Sentence::Requests(object)) => format!("{} {to} {object}.", self.subject(&senders, "ask")),
+            _ => format!("{} \"{}\" to {to}.", self.subject(&senders, "send"), words.label),
+        }
     }
 
-    fn describe_arrival(&self) -> (String, String) {
-        let (from, to, number) = (self.names.list(&self.from), self.names.list(&self.to), self.number());
-        let facts = &self.event.about;
-        let (caption, reason) = self.caption().unzip();
-        let what = match self.name() {
-            "Promise" => {
-                let accepted =
-                    facts.accepted.as_ref().map(|ballot| format!("{} in {}", self.value(), self.names.relabel(ballot)));
-                let accepted = accepted.unwrap_or_else(|| "nothing".to_owned());
-                format!("{to} receives Promise from {from} for {number}, reporting {accepted}.")
-            }
-            "Accepted" => format!("{to} receives Accepted from {from} for {number}."),
-            "Reject" => {
-                let promised = self.names.relabel(facts.promised.as_deref().unwrap_or("a higher ballot"));
-                format!("{to} receives Reject from {from} for {number}, reporting a promise for {promised}.")
-            }
-            _ if self.from == self.to => format!("{} from {from} reaches its own acceptor.", self.message()),
-            _ => format!("{} from {from} {}reaches {to}.", self.message(), if self.was_held { "finally " } else { "" }),
-        };
-        let mut why = if matches!(self.name(), "Prepare" | "Accept") { self.reactions() } else { Vec::new() };
-        match &self.row.quorum {
-            Some(quorum) => {
-                let voters = self.picture.nodes_of(&quorum.lanes);
-                let (count, all) = (voters.len(), self.picture.nodes.len());
-                why.push(format!(
-                    "{} have {}: {count} of {all} are a majority.",
-                    self.names.list(&voters),
-                    quorum.what
-                ));
-            }
-            None if self.name() == "Promise" && facts.accepted.is_some() => {
-                why.push(
-                    "A proposer cannot determine from one promise whether the reported value is chosen.".to_owned(),
-                );
-            }
-            None => why.extend(reason.or_else(|| rule(self.name())).map(str::to_owned)),
+    /// The receivers' reactions, followed by the majority that the row completes or else the rules behind it.
+    fn consequences(&self) -> String {
+        let mut why =
+            if matches!(self.event.name(), Name::Prepare | Name::Accept) { self.reactions() } else { Vec::new() };
+        if let Some(quorum) = &self.row.quorum {
+            let voters = self.names.list(&self.picture.nodes_of(&quorum.lanes));
+            let (count, all) = (quorum.lanes.len(), self.picture.nodes.len());
+            why.push(format!("{voters} have {}: {count} of {all} are a majority.", quorum.what));
+        } else {
+            why.extend(self.row.parts().map(|part| Words::of(&self.events[part[0].ends.1], self.names).why.to_owned()));
+            why.dedup();
         }
-        (caption.unwrap_or(what), why.join(" "))
+        why.join(" ")
     }
 
     fn reactions(&self) -> Vec<String> {
@@ -236,15 +206,4 @@ impl Context<'_> {
             higher(&after).map(Reaction::Rejects)
         }
     }
-}
-
-/// The rule of Paxos behind a message.
-fn rule(name: &str) -> Option<&'static str> {
-    Some(match name {
-        "Promise" => "A proposer uses the first majority of promises that it receives.",
-        "Accepted" => "A proposer needs acceptances from a majority.",
-        "Reject" => "A proposer whose ballot is rejected can only retry with a higher one.",
-        "Commit" => "Acceptors do not see each other's votes, so the proposer announces the chosen value.",
-        _ => return None,
-    })
 }

@@ -2,7 +2,7 @@
 
 use super::Message;
 use super::state::{Operation, Record};
-use crate::description::Description;
+use crate::description::{Description, notes};
 
 /// The length at which traces truncate text.
 const MAX_TEXT_CHARS: usize = 60;
@@ -45,7 +45,7 @@ impl Record {
 
 fn describe_operation(name: &'static str, Operation { id, stamp, text }: &Operation) -> Description {
     let what = match text {
-        None => format!("{stamp} deletes {id}"),
+        None => format!("{stamp}{}{id}", notes::DELETES),
         Some(_) if id == stamp => format!("{id} is posted"),
         Some(_) => format!("{stamp} modifies {id}"),
     };

@@ -1,7 +1,7 @@
 //! Describes calls between a node and the leader for traces.
 
 use super::Message;
-use crate::description::Description;
+use crate::description::{Description, notes};
 use crate::log::trace::format_command;
 
 impl Message {
@@ -10,8 +10,8 @@ impl Message {
             Self::Forward { id, .. } | Self::Answer { id, .. } | Self::AskRead { id } | Self::Renew { id, .. } => {
                 Description { call: Some(*id), ..Description::new(name, None) }
             }
-            Self::Change { id, change } => Description::named(name, format!("call {id}: {change:?}")),
-            Self::Unchanged { id, why } => Description::named(name, format!("call {id}: {why:?}")),
+            Self::Change { id, change } => Description::named(name, format!("{}{id}: {change:?}", notes::CALL)),
+            Self::Unchanged { id, why } => Description::named(name, format!("{}{id}: {why:?}", notes::CALL)),
             Self::Copied { number } => Description { counter: Some(*number), ..Description::new(name, None) },
             Self::Transfer { node } => Description::named(name, format!("to {node}")),
             Self::ReadAt { id, slot } => {

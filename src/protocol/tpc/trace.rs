@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::Message;
-use crate::description::Description;
+use crate::description::{Description, notes};
 use crate::types::NodeId;
 
 impl Message {
     pub(crate) fn about(&self, name: &'static str) -> Description {
         let what = match self {
             Self::Prepare { id, changes } => format!("{id}: {}", format_changes(changes)),
-            Self::Vote { id, refusal: Some(refusal) } => format!("{id}: no, {refusal}"),
+            Self::Vote { id, refusal: Some(refusal) } => format!("{id}: {}{refusal}", notes::VOTES_NO),
             Self::Vote { id, refusal: None } => format!("{id}: yes"),
             Self::Commit { id } | Self::Abort { id } => id.to_string(),
             Self::Acknowledge { id } | Self::Inquire { id } => id.to_string(),

@@ -13,7 +13,7 @@
 
 use std::collections::BTreeSet;
 
-use synod_lab::trace::{Event, Kind, Trace};
+use synod_lab::trace::{Event, Kind, Name, Trace};
 use synod_protocol::types::NodeId;
 
 use super::choice::number;
@@ -125,7 +125,7 @@ fn from_sim_trace(trace: &Trace, seed: u64, options: Options) -> Result<(Session
 /// Replays a trace of real nodes on simulated nodes. Only the Paxos instance of the last proposal is replayed, from the
 /// last restart before that proposal.
 fn from_real_trace(trace: &Trace) -> Result<(Session, Vec<String>), String> {
-    let last = trace.events.iter().rposition(|event| event.is(Kind::Call, "propose")).ok_or(
+    let last = trace.events.iter().rposition(|event| event.is_a(Kind::Call, Name::Propose)).ok_or(
         "this trace of real nodes has no proposal. Only single-decree Paxos can be replayed from such a trace: it \
          lacks the heartbeats and the earlier state that the other protocols depend on",
     )?;
@@ -163,23 +163,23 @@ impl Names {
     /// The choice that causes an event; `None` if it follows from earlier choices.
     fn choice(&self, session: &Session, event: &Event) -> Option<Choice> {
         let (node, peer) = (self.node(event.node?)?, event.peer.and_then(|peer| self.node(peer)));
-        let name = event.name.as_deref().unwrap_or_default();
+        let name = event.title();
         let ballot = event.ballot().and_then(|(round, owner)| Some(format!("{round}.{}", self.node(owner)?)));
         let message =
             |from, to| Some(MessageName { from, to, label: format!("{name} {}", ballot.as_ref()?), number: 1 });
         let in_flight = |from, to| message(from, to).filter(|name| session.state.find(name).is_ok());
-        match (event.kind, name) {
-            (Kind::Call, "propose") => format!("propose {node} {}", event.about.value.as_ref()?).parse().ok(),
+        match (event.kind, event.name()) {
+            (Kind::Call, Name::Propose) => format!("propose {node} {}", event.about.value.as_ref()?).parse().ok(),
             (Kind::Crash, _) => session.state.world.host(node).map(|_| Choice::Crash(node)),
             (Kind::Start, _) => (session.position > 0).then_some(Choice::Restart(node)),
-            (Kind::Tell, "Proposing") => {
-                let is_same = |known: &Event| known.is(Kind::Tell, "Proposing") && known.about.ballot == ballot;
+            (Kind::Tell, Name::Proposing) => {
+                let is_same = |known: &Event| known.is_a(Kind::Tell, Name::Proposing) && known.about.ballot == ballot;
                 let has_begun = session.past().rev().flat_map(|step| &step.events).any(is_same);
                 (!has_begun).then_some(Choice::Timeout(node))
             }
             // A real node traces a message to itself only if that message was held back. So infer the delivery from the
             // saved acceptance.
-            (Kind::Save, "Accept") => Some(Choice::Message(Handling::Deliver, in_flight(node, node)?)),
+            (Kind::Save, Name::Accept) => Some(Choice::Message(Handling::Deliver, in_flight(node, node)?)),
             (Kind::Receive, _) if peer == Some(node) => {
                 Some(Choice::Message(Handling::Deliver, in_flight(node, node)?))
             }

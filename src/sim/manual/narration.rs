@@ -1,6 +1,6 @@
 //! Describes a choice and its effects in sentences.
 
-use synod_lab::trace::{Event, Facts, Kind};
+use synod_lab::trace::{Detail, Event, Facts, Kind, Name};
 use synod_protocol::Message;
 
 use super::cells::cells;
@@ -95,10 +95,11 @@ pub(super) fn name_clients(choice: &Choice, events: &mut [Event]) {
     for event in events {
         match (event.kind, choice) {
             (Kind::Call, Choice::Call(_, request)) if event.name.is_none() => {
-                (event.name, event.about.note) = (Some("request".to_owned()), Some(describe_request(request)));
+                (event.name, event.about.note) =
+                    (Some(Name::Request.as_str().to_owned()), Some(describe_request(request)));
             }
-            (Kind::Tell, _) if event.about.note.as_ref().is_some_and(|note| note.starts_with("client ")) => {
-                event.name = Some("Answered".to_owned());
+            (Kind::Tell, _) if matches!(event.detail(), Detail::Response { .. }) => {
+                event.name = Some(Name::Answered.as_str().to_owned());
             }
             _ => {}
         }
@@ -124,7 +125,7 @@ pub(super) fn effects(before: &State, after: &State, choice: &Choice, events: &[
     if !matches!(choice, Choice::Settle | Choice::Run(_)) {
         let sent = events.iter().filter(|event| event.kind == Kind::Send && event.node != event.peer);
         let sent = sent.filter_map(|event| {
-            Some((format!("{} sends {}", event.node?, short(event.name.as_deref(), &event.about)), event.peer?))
+            Some((format!("{} sends {}", event.node?, short(Some(event.title()), &event.about)), event.peer?))
         });
         effects.extend(group_by_text(sent).map(|(sends, nodes)| format!("{sends} to {nodes}.")));
     }
@@ -137,16 +138,16 @@ pub(super) fn effects(before: &State, after: &State, choice: &Choice, events: &[
 }
 
 fn describe_notice(event: &Event) -> Option<String> {
-    let (node, (_, what)) = (event.node?, event.about.note.as_ref()?.split_once(": ")?);
-    match (event.kind, event.name.as_deref()?, &event.about.value) {
-        (Kind::Tell, "Answered", Some(value)) if event.about.ballot.is_none() => {
-            Some(format!("{node} responds to its client: {value}, {what}."))
+    let node = event.node?;
+    match (event.detail(), &event.about.value) {
+        (Detail::Response { outcome, .. }, Some(value)) if event.about.ballot.is_none() => {
+            Some(format!("{node} responds to its client: {value}, {outcome}."))
         }
-        (Kind::Tell, "Answered", Some(value)) => {
+        (Detail::Response { .. }, Some(value)) => {
             Some(format!("{node} reports to its client that '{value}' is chosen."))
         }
-        (Kind::Tell, "Answered", None) => Some(format!("{node} responds to its client: {what}.")),
-        (Kind::Tell, "Ignored", _) => Some(format!("{node} ignores a message: {what}.")),
+        (Detail::Response { outcome, .. }, None) => Some(format!("{node} responds to its client: {outcome}.")),
+        (Detail::Ignored(reason), _) => Some(format!("{node} ignores a message: {reason}.")),
         _ => None,
     }
 }

@@ -175,7 +175,7 @@ impl Session {
         let host = self.host(node);
         if self.setup().protocol == Protocol::Eventual {
             let posts = host.and_then(Host::protocol::<Eventual>).into_iter().flat_map(|it| it.board().posts(None));
-            return posts.map(|(id, _, text)| (format!("({}, {})", id.clock, id.server), text.to_string())).collect();
+            return posts.map(|(id, _, text)| (id.to_string(), text.to_string())).collect();
         }
         let posts =
             host.and_then(Host::strong).into_iter().flat_map(|it| it.services().board_list(0, MAX_ROWS).entries);

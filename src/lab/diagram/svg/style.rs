@@ -33,14 +33,15 @@ const SHAPES: [(&str, &str); 17] = [
     (".later", "visibility:hidden"),
 ];
 
-/// The colour rules. An entry holds the CSS selectors, the property, and its colours in the light and the dark theme.
+/// The colour rules. No proposer's row is red or blue, which are the values of the races.
+/// An entry holds the CSS selectors, the property, and its colours in the light and the dark theme.
 const COLOURS: [(&[&str], &str, [&str; 2]); 13] = [
     (&[".paper", ".hollow"], "fill", ["#ffffff", "#14171c"]),
     (&[".inverse"], "stroke", ["#ffffff", "#14171c"]),
     (&[".plain", ".name"], "color", ["#1b1f24", "#e8ebef"]),
     (&[".remark", ".number"], "color", ["#505862", "#aab3bf"]),
     (&[".lane"], "stroke", ["#b4bbc4", "#525b68"]),
-    (&[".prepare", ".promise"], "color", ["#17579f", "#7db7ff"]),
+    (&[".prepare", ".promise"], "color", ["#086a75", "#6fd0da"]),
     (&[".accept", ".accepted"], "color", ["#136a30", "#6fd690"]),
     (&[".reject", ".cross"], "color", ["#b3261e", "#ff9088"]),
     (&[".commit"], "color", ["#6a3fa0", "#c9a6ff"]),
@@ -69,7 +70,8 @@ fn colours(theme: Theme) -> String {
     rules.concat()
 }
 
-pub(super) const fn class_of(tone: Tone) -> &'static str {
+#[doc(hidden)]
+pub const fn class_of(tone: Tone) -> &'static str {
     match tone {
         Tone::Prepare => "prepare",
         Tone::Promise => "promise",

@@ -11,7 +11,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use synod_lab::trace::{Event, Facts, Header, Kind, Trace};
+use synod_lab::trace::{Detail, Event, Facts, Header, Kind, Name, Trace};
+use synod_protocol::description::notes;
 use synod_protocol::types::Instance;
 
 /// An event's position in the trace. Events with the same key belong to one node, and keep their order.
@@ -49,7 +50,7 @@ impl fmt::Display for Turn {
 
 impl Turn {
     fn from_mark(event: &Event) -> Option<Self> {
-        let note = event.about.note.as_ref().filter(|_| event.is(Kind::Note, "Mark"))?;
+        let note = event.is_a(Kind::Note, Name::Mark).then(|| event.remark())?;
         let (race, number) = note.strip_prefix("race ")?.split_once(", turn ")?;
         Some(Self { race: race.parse().ok()?, number: number.parse().ok()? })
     }
@@ -166,11 +167,9 @@ fn renumber(trace: &mut Trace) {
             sends.insert(old_id, (id.clone(), clock.clone()));
             event.message = Some(id);
         }
-        if is_answer(event)
-            && let Some((_, outcome)) = event.about.note.as_ref().and_then(|note| note.split_once(": "))
-        {
-            event.about.note = Some(format!("client 1: {outcome}"));
-            event.text = event.about.words(event.name.as_deref());
+        if let Detail::Response { outcome, .. } = event.detail() {
+            event.about.note = Some(format!("{}1: {outcome}", notes::CLIENT));
+            event.text = event.about.words(Some(event.title()));
         }
     }
 }
@@ -193,16 +192,16 @@ fn crash(node: u32) -> Event {
 
 pub(super) fn is_race_event(event: &Event) -> bool {
     // A learner saves a chosen value when a client reads it, which may be at any time.
-    let is_for_reader = event.is(Kind::Save, "Decide") && event.ballot().map(|(_, owner)| owner) != event.node;
+    let is_for_reader = event.is_a(Kind::Save, Name::Decide) && event.ballot().map(|(_, owner)| owner) != event.node;
     is_answer(event) || event.about.instance.as_deref() == Some(Instance::default().as_str()) && !is_for_reader
 }
 
 pub(super) fn is_answer(event: &Event) -> bool {
-    event.is(Kind::Tell, "Answered")
+    event.is_a(Kind::Tell, Name::Answered)
 }
 
 pub(super) fn is_restart(event: &Event) -> bool {
-    event.is(Kind::Tell, "Restarted")
+    event.is_a(Kind::Tell, Name::Restarted)
 }
 
 /// Whether the event is an Accept from a proposer to its own acceptor. Only races trace that as a message.

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use synod_lab::trace::merge;
-use synod_lab::trace::{Event, Kind as TraceKind, Trace};
+use synod_lab::trace::{Event, Kind as TraceKind, Name, Trace};
 use synod_protocol::delivery::Kind;
 use synod_protocol::types::{Instance, NodeId, Value};
 
@@ -82,7 +82,7 @@ impl<'a, N: Nodes> Schedule<'a, N> {
     pub(super) fn propose(&mut self, node: NodeId, value: &Value) -> Result<(), Error> {
         self.give_turn(node)?;
         let _: IgnoredAny = self.call(node, "lab.propose", &(value,))?;
-        self.wait_for(node, &format!("node {node} to begin a ballot"), |event| event.kind == TraceKind::Call).map(drop)
+        self.wait_for(node, &format!("node {node} to begin a ballot"), |event| event.name() == Name::Propose).map(drop)
     }
 
     /// Delivers a proposer's oldest held message of one kind to each of the given acceptors, and delivers their
@@ -108,8 +108,7 @@ impl<'a, N: Nodes> Schedule<'a, N> {
                 |kind| self.events.iter().filter(move |event| event.kind == kind && event.node == Some(from.number()));
             let released: BTreeSet<_> = of(TraceKind::Release).map(|event| &event.message).collect();
             let held = of(TraceKind::Hold).filter(|event| !released.contains(&event.message));
-            let gate =
-                |event: &Event| Some((event.name.as_ref()?.to_lowercase().parse().ok()?, NodeId::new(event.peer?)?));
+            let gate = |event: &Event| Some((event.title().to_lowercase().parse().ok()?, NodeId::new(event.peer?)?));
             for (kind, to) in held.filter_map(gate).collect::<Vec<_>>() {
                 self.deliver_one(from, kind, to)?;
             }
@@ -195,7 +194,7 @@ impl<'a, N: Nodes> Schedule<'a, N> {
         if kind == Kind::Commit && self.acceptors.up.contains(&to) {
             // A proposer ignores the response to its Commit, so only the receiver's trace has it.
             self.read(from)?;
-            return self.wait_for(to, &what, |event| event.is(TraceKind::Send, "Committed"));
+            return self.wait_for(to, &what, |event| event.is_a(TraceKind::Send, Name::Committed));
         }
         // Ignore the sender's events until it has released this message. Earlier unread events come from its role as an
         // acceptor.

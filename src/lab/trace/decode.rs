@@ -1,0 +1,205 @@
+//! Decodes stored events. Explanations, diagrams and views use the typed results, and never parse a name or a note.
+//!
+//! The wording of the notes is part of the trace format: [`notes`] defines it for the protocols and for this decoder.
+
+use synod_protocol::bully::Transition;
+use synod_protocol::description::notes;
+
+use super::ring::Row;
+use super::{Event, Family, Kind, Name, parse_ballot};
+
+/// The content of an event's note.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Detail<'a> {
+    /// A node's change of role in an election.
+    Transition(Transition),
+    /// A response to a client. It is overruled if the chosen value is not the one that the client proposed.
+    Response { outcome: &'a str, is_overruled: bool },
+    /// The reason why a node ignored a message.
+    Ignored(&'a str),
+    /// The response to a candidate in the default election.
+    Stance(Stance),
+    /// A promise for an epoch, which counts only if its sender votes.
+    LogPromise { votes: bool },
+    /// A leader's entries or commit index. Its first Accept to a follower begins the epoch there.
+    LogAccept { begins_epoch: bool },
+    /// The ID that links a forwarded call to its result.
+    Forwarded(u64),
+    /// One operation on the eventual board.
+    Update(Update<'a>),
+    /// The timestamp of a register's value.
+    Timestamp((u64, u32)),
+    /// A vote in two-phase commit: yes, unless it has a reason for refusal.
+    TpcVote { id: &'a str, refusal: Option<&'a str> },
+    /// Any other message of two-phase commit.
+    Tpc { id: &'a str },
+    /// No note, or one that is only for display.
+    None,
+}
+
+/// A node's response to a candidate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stance {
+    HasLeader,
+    /// A node of higher rank takes over the election.
+    TakesOver,
+    Yields,
+}
+
+/// An operation on the eventual board, with the start of its text.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Update<'a> {
+    Post(&'a str),
+    Modify(&'a str),
+    Delete,
+}
+
+#[doc(hidden)]
+impl Event {
+    #[must_use]
+    pub fn name(&self) -> Name {
+        self.name.as_deref().map_or(Name::Other, Name::of)
+    }
+
+    #[must_use]
+    pub fn family(&self) -> Family {
+        self.name.as_deref().map_or(Family::Other, Family::of)
+    }
+
+    /// Whether the event has this kind and name.
+    #[must_use]
+    pub fn is_a(&self, kind: Kind, name: Name) -> bool {
+        self.kind == kind && if name == Name::Other { self.name() == name } else { self.title() == name.as_str() }
+    }
+
+    /// The ballot in which the reported value or log was accepted.
+    #[must_use]
+    pub fn accepted(&self) -> Option<(u64, u32)> {
+        parse_ballot(self.about.accepted.as_ref()?)
+    }
+
+    /// In a Reject: the ballot that was promised instead.
+    #[must_use]
+    pub fn promised(&self) -> Option<(u64, u32)> {
+        parse_ballot(self.about.promised.as_ref()?)
+    }
+
+    /// The timestamp of an operation on the eventual board, or of a register's value.
+    #[must_use]
+    pub fn timestamp(&self) -> Option<(u64, u32)> {
+        match self.detail() {
+            Detail::Timestamp(timestamp) => Some(timestamp),
+            _ => parse_ballot(self.about.stamp.as_ref()?),
+        }
+    }
+
+    #[must_use]
+    pub fn transition(&self) -> Option<Transition> {
+        if let Detail::Transition(transition) = self.detail() { Some(transition) } else { None }
+    }
+
+    /// The ID of the transaction of two-phase commit.
+    #[must_use]
+    pub fn transaction(&self) -> Option<&str> {
+        if let Detail::Tpc { id } | Detail::TpcVote { id, .. } = self.detail() { Some(id) } else { None }
+    }
+
+    /// Whether a node receives a Prepare, Accept or Commit from a client that acts as the proposer.
+    #[must_use]
+    pub fn is_manual_call(&self) -> bool {
+        self.kind == Kind::Receive && self.peer == Some(0) && self.about.instance.is_some()
+    }
+
+    /// For a proposal that ended without a value: the reason, and whether the failure is definite.
+    pub(crate) fn failure(&self) -> Option<(&'static str, bool)> {
+        let Detail::Response { outcome, .. } = self.detail() else { return None };
+        self.about.value.is_none().then_some(match outcome {
+            "unavailable" => ("no majority responded, and no Accept with this value was sent", true),
+            "preempted" => ("higher ballots preempted it before any Accept with this value was sent", true),
+            "unknown" => ("no majority confirmed its Accept in time, but a later ballot may adopt the value", false),
+            "no member" => ("the node is not an acceptor", true),
+            "retired" => ("the instance is retired", true),
+            "full" | "the disk is full" => ("a storage limit is reached", true),
+            _ => ("the node was restarted during the call", false),
+        })
+    }
+
+    /// Whether a response reports a chosen value other than the one that its client proposed.
+    #[must_use]
+    pub fn is_overruled(&self) -> bool {
+        matches!(self.detail(), Detail::Response { is_overruled: true, .. })
+    }
+
+    /// Whether this message is of the kind by which a node announces that change of role.
+    pub(crate) fn announces(&self, change: &Self) -> bool {
+        matches!(
+            (change.name(), self.name()),
+            (Name::Stands, Name::BullyElection | Name::TextbookElection) | (Name::Wins, Name::TextbookWon)
+        )
+    }
+
+    /// The name, for display.
+    #[must_use]
+    pub fn title(&self) -> &str {
+        self.name.as_deref().unwrap_or_default()
+    }
+
+    /// The note, for display.
+    #[must_use]
+    pub fn remark(&self) -> &str {
+        self.about.note.as_deref().unwrap_or_default()
+    }
+
+    #[must_use]
+    pub fn detail(&self) -> Detail<'_> {
+        detail(self).unwrap_or(Detail::None)
+    }
+}
+
+#[doc(hidden)]
+impl Row {
+    #[must_use]
+    pub fn name(&self) -> Name {
+        self.name.as_deref().map_or(Name::Other, Name::of)
+    }
+
+    #[must_use]
+    pub fn family(&self) -> Family {
+        self.name.as_deref().map_or(Family::Other, Family::of)
+    }
+}
+
+fn detail(event: &Event) -> Option<Detail<'_>> {
+    let (facts, note) = (&event.about, event.remark());
+    // A user's text appears only after the first colon.
+    let (head, rest) = note.split_once(": ").unwrap_or((note, ""));
+    Some(match (event.family(), event.name()) {
+        (Family::Role, name) => {
+            let epoch = facts.ballot.as_ref().and_then(|epoch| epoch.parse().ok());
+            Detail::Transition(Transition::decode(name.as_str(), epoch, note)?)
+        }
+        (_, Name::Ignored) => Detail::Ignored(rest),
+        (_, Name::BullyAnswer) if facts.ballot.is_some() => Detail::Stance(Stance::HasLeader),
+        (_, Name::BullyAnswer) if note.starts_with(notes::TAKES_OVER) => Detail::Stance(Stance::TakesOver),
+        (_, Name::BullyAnswer) => Detail::Stance(Stance::Yields),
+        (_, Name::LogPromise) => Detail::LogPromise { votes: note.is_empty() },
+        (_, Name::LogAccept) => Detail::LogAccept { begins_epoch: !note.is_empty() },
+        (Family::Log, _) => Detail::Forwarded(head.strip_prefix(notes::CALL)?.parse().ok()?),
+        (Family::Eventual, _) if facts.stamp.is_some() && !note.is_empty() => Detail::Update(match () {
+            () if head.contains(notes::DELETES) => Update::Delete,
+            () if facts.entry == facts.stamp => Update::Post(rest),
+            () => Update::Modify(rest),
+        }),
+        (_, Name::RegisterHeld | Name::RegisterStore | Name::RegisterStored | Name::RegisterHolds) => {
+            Detail::Timestamp(parse_ballot(note.rsplit(' ').next()?)?)
+        }
+        // A support bundle has no notes.
+        _ if note.is_empty() => return None,
+        (_, Name::TpcVote) => Detail::TpcVote { id: head, refusal: rest.strip_prefix(notes::VOTES_NO) },
+        (Family::Tpc, _) => Detail::Tpc { id: head },
+        _ if event.kind == Kind::Tell && head.starts_with(notes::CLIENT) => {
+            Detail::Response { outcome: rest, is_overruled: rest == notes::OVERRULED }
+        }
+        _ => return None,
+    })
+}
