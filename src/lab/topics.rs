@@ -4,6 +4,8 @@
 //! scenario's [`Caption`]s. The page's steps, the shell's output, `diagram` and `explain` all derive from it.
 
 mod caption;
+mod focus;
+mod lock;
 mod recorder;
 mod replay;
 mod state;
@@ -11,8 +13,9 @@ mod state;
 use serde::{Deserialize, Serialize};
 
 pub use self::caption::{Caption, Setting};
+pub use self::focus::{focus, focus_on};
 pub use self::recorder::{Change, Recorder, interleave};
-pub use self::replay::{Moment, election_messages, explain, focus, moments, narrate};
+pub use self::replay::{Moment, election_messages, explain, moments, narrate};
 pub use self::state::{Entry, Line, Lock, NodeState, Post, Progress, Role};
 
 /// The name of the file, the register and the lock that the nodes show.

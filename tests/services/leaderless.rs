@@ -222,8 +222,8 @@ fn the_shell_shows_a_stale_read_and_lost_updates() {
     let text = lines.join("\n");
     assert!(lines[0].starts_with("Register 'x' is '5' (timestamp 1."), "{text}");
     assert_eq!(lines[1], "5");
-    assert!(text.contains("That is a stale read"), "{text}");
-    assert!(text.contains("and returns 'old'") && text.contains("it misses no acknowledged write"), "{text}");
+    assert!(text.contains("The read returns 'old': the two sets do not overlap."), "{text}");
+    assert!(text.contains("The read returns 'new'") && text.contains("Cy is granted the lock"), "{text}");
     // The demo restores the quorum sizes.
     let sizes = lines.iter().filter(|line| line.contains("read quorum 3 of 5, write quorum 3.")).count();
     assert_eq!(sizes, 10, "{text}");

@@ -3,9 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Topic;
-use crate::trace::{Event, Facts, Kind};
-
-const EVENT_NAME: &str = "Caption";
+use crate::trace::{Event, Facts, Kind, Name};
 
 /// A scenario's narration of its next action or its last observation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,7 +22,7 @@ pub struct Setting {
     pub cut_off: Vec<u32>,
     /// The nodes that have acknowledged the last write.
     pub write_set: Vec<u32>,
-    /// The nodes that have responded to the last read.
+    /// The nodes that respond to the last read.
     pub read_set: Vec<u32>,
 }
 
@@ -42,15 +40,16 @@ impl Caption {
             kind: Kind::Phase,
             message: None,
             peer: None,
-            name: Some(EVENT_NAME.to_owned()),
+            name: Some(Name::Caption.as_str().to_owned()),
             about: Facts { note: serde_json::to_string(self).ok(), ..Facts::default() },
             text: label.to_owned(),
         }
     }
 
-    /// Extracts the caption from a trace event, if it has one. Crash and start events can carry captions too.
+    /// Extracts the caption from a trace event, if it has one. Crash and start events can carry captions too. One of
+    /// kind `Tell` is a remark, which has no row in a diagram.
     #[must_use]
     pub fn of(event: &Event) -> Option<Self> {
-        serde_json::from_str(event.about.note.as_ref().filter(|_| event.name.as_deref() == Some(EVENT_NAME))?).ok()
+        (event.name() == Name::Caption).then(|| serde_json::from_str(event.remark()).ok())?
     }
 }

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{NodeState, Topic};
 use crate::trace::ring::Row;
-use crate::trace::{Facts, Kind, Trace};
+use crate::trace::{Facts, Kind, Name, Trace};
 
 const MAX_CHANGES: usize = 128;
 
@@ -54,9 +54,10 @@ impl Recorder {
     }
 
     /// Records a state, unless it equals the last one.
-    pub fn record(&self, change: Change) {
+    pub fn record(&self, mut change: Change) {
         let mut inner = self.inner.lock();
         self.is_watched.store(inner.watched_until > Some(Instant::now()), Ordering::Relaxed);
+        change.state.is_watched = self.is_watched();
         if inner.changes.back().is_none_or(|last| last.state != change.state) {
             if inner.changes.len() == MAX_CHANGES {
                 inner.changes.pop_front();
@@ -109,7 +110,7 @@ pub fn interleave(rows: &mut Vec<Row>, changes: &[Change], next: u64, now_us: u6
             kind: Kind::Tell,
             message: None,
             peer: None,
-            name: Some(NodeState::EVENT_NAME.to_owned()),
+            name: Some(Name::State.as_str().to_owned()),
             about: Facts { note: serde_json::to_string(state).ok(), ..Facts::default() },
             text: "its state changes".to_owned(),
         };

@@ -1,11 +1,12 @@
-//! Reads the trace of a topic: its relevant events, the nodes' states at each row of its diagram, and its story.
+//! Reads the trace of a topic: the nodes' states at each row of its diagram, and its story.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use super::{Caption, Line, NodeState, Role, Setting, Topic};
+use super::focus::is_boundary;
+use super::{Caption, Line, NodeState, Setting, Topic};
 use crate::diagram::Picture;
 use crate::explain::{list, printable};
-use crate::trace::{Event, Kind, Trace};
+use crate::trace::{Event, Kind, Name, Trace};
 
 /// The cluster after one row of a diagram.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -17,98 +18,38 @@ pub struct Moment {
     pub caption: Option<Caption>,
 }
 
-/// Keeps only the events that belong to a topic. Also adds a caption wherever a node wins an election by timeout,
-/// because no message shows such a victory.
-pub fn focus(events: &mut Vec<Event>, topic: Topic) {
-    let (mut states, mut setting, mut held) = (BTreeMap::<u32, NodeState>::new(), Setting::default(), BTreeSet::new());
-    let (mut repeated, mut restarted) = (BTreeSet::new(), BTreeSet::new());
-    // A sender keeps resending a message while a gate holds it, so the trace contains duplicates.
-    for event in events.iter().filter(|event| event.kind == Kind::Hold) {
-        if !held.insert((event.node, event.peer, event.text.clone())) {
-            repeated.insert(event.message.clone());
-        }
-    }
-    for event in std::mem::take(events) {
-        // A restarted node runs the default election until its peers tell it to use the textbook's election. The events
-        // from that period are left out.
-        if topic != Topic::Bully || !states.values().any(|state| state.textbook) {
-            restarted.clear();
-        } else if event.kind == Kind::Start {
-            restarted.insert(event.node);
-        } else if restarted.contains(&event.node) {
-            match NodeState::in_event(&event) {
-                Some((_, state)) if state.textbook => _ = restarted.remove(&event.node),
-                Some((_, state)) if state.role == Role::Follower => continue,
-                None if event.is(Kind::Tell, "Follows") => continue,
-                _ => {}
-            }
-        }
-        if event.kind == Kind::Crash {
-            states.retain(|node, _| Some(*node) != event.node);
-        } else if let Some(caption) = Caption::of(&event) {
-            setting = caption.setting;
-        } else if let Some((node, state)) = NodeState::in_event(&event) {
-            let shown = |state: &NodeState| (state.fields(topic), state.leads(), state.textbook);
-            let before = states.insert(node, state.clone());
-            if before.as_ref().map(shown) == Some(shown(&state)) {
-                continue;
-            }
-            let wins = state.role == Role::Coordinator && before.is_some_and(|before| before.role != state.role);
-            if topic == Topic::Bully && state.textbook && wins {
-                let (what, why) = (format!("{node} gets no OK, and wins."), "It reaches no higher node.".to_owned());
-                let caption = Caption { topic, what, why, setting: setting.clone() };
-                events.push(Event { us: event.us, ..caption.event(Some(node), "wins") });
-            }
-        } else if !is_relevant(&event, topic) || event.message.is_some() && repeated.contains(&event.message) {
-            continue;
-        }
-        events.push(event);
-    }
-}
-
-fn is_relevant(event: &Event, topic: Topic) -> bool {
-    let name = event.name.as_deref().unwrap_or_default();
-    let is_named = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
-    event.kind == Kind::Start
-        || match topic {
-            Topic::Bully if name == "Follows" => event.about.ballot.is_some(),
-            Topic::Bully => is_named(&["bully.", "textbook.", "Stands", "Coordinates"]),
-            Topic::Board => is_named(&["log.forward", "log.accept", "log.fetch"]),
-            Topic::Eventual => is_named(&["eventual.spread", "eventual.tell"]),
-            Topic::Log => is_named(&["log.", "Coordinates"]),
-            Topic::Quorum => is_named(&["register."]),
-            Topic::Mutex => is_named(&["log.forward", "log.answer"]),
-        }
-}
-
 /// The cluster's state after each row of a trace's diagram.
 #[must_use]
-pub fn moments(trace: &Trace, picture: &Picture, topic: Topic) -> Vec<Moment> {
+pub fn moments(trace: &Trace, picture: &Picture, _: Topic) -> Vec<Moment> {
     let rows = || picture.rows.iter().enumerate();
     let row_of: BTreeMap<usize, usize> =
         rows().flat_map(|(index, row)| row.events.iter().map(move |&event| (event, index))).collect();
-    let captions: BTreeMap<usize, usize> = rows()
-        .filter(|(_, row)| trace.events[row.first].kind == Kind::Phase)
-        .map(|(at, row)| (row.first, at))
-        .collect();
-    let mut changes: BTreeMap<usize, Vec<(u32, NodeState)>> = BTreeMap::new();
+    let mut changes: BTreeMap<usize, Vec<_>> = BTreeMap::new();
+    // A change whose cause is not drawn waits for the end of its part of the story, or for the caption that reports it.
+    let mut deferred = Vec::new();
+    let (mut latest, mut boundary) = (0, 0);
     for (at, event) in trace.events.iter().enumerate() {
-        let Some(change) = NodeState::in_event(event) else { continue };
-        let row = if topic == Topic::Mutex {
-            // The diagram does not draw replication messages, so a state change is shown in the row of the next
-            // caption.
-            captions.range(at..).next().map(|(_, row)| row)
-        } else {
-            // The event that caused a state change may not be drawn. Even so, the change must not appear before the
-            // most recent fault.
-            let fault = captions.range(..at).rfind(|(first, _)| trace.events[**first].node.is_none());
-            row_of.get(&at).max(fault.map(|(_, row)| row)).or(Some(&0))
-        };
-        changes.entry(row.copied().unwrap_or(usize::MAX)).or_default().push(change);
+        let (row, before) = (row_of.get(&at).copied().unwrap_or(0), latest);
+        latest = latest.max(row);
+        match NodeState::in_event(event) {
+            Some(change) if event.peer.is_some() => deferred.push((at, change)),
+            Some(change) => changes.entry(row.max(boundary)).or_default().push((at, change)),
+            None if is_boundary(event) => {
+                changes.entry(if event.node.is_none() { latest } else { before }).or_default().append(&mut deferred);
+                boundary = latest;
+            }
+            None => {}
+        }
     }
-    let mut moment = Moment::default();
+    changes.entry(latest).or_default().append(&mut deferred);
+    let (mut moment, mut newest) = (Moment::default(), BTreeMap::new());
     let moments = rows().map(|(index, row)| {
-        moment.states.extend(changes.remove(&index).unwrap_or_default());
+        for (at, (node, state)) in changes.remove(&index).unwrap_or_default() {
+            if newest.get(&node) < Some(&at) {
+                newest.insert(node, at);
+                moment.states.insert(node, state);
+            }
+        }
         row.down.iter().for_each(|&lane| _ = moment.states.remove(&picture.nodes[lane]));
         moment.caption = Caption::of(&trace.events[row.first]);
         if let Some(caption) = &moment.caption {
@@ -122,8 +63,8 @@ pub fn moments(trace: &Trace, picture: &Picture, topic: Topic) -> Vec<Moment> {
 /// Counts the messages of the textbook's election, lost ones included: `2 Election, 1 OK and 3 I won`.
 #[must_use]
 pub fn election_messages(events: &[Event]) -> String {
-    let [elections, oks, victories] = ["textbook.election", "textbook.ok", "textbook.won"]
-        .map(|name| events.iter().filter(|event| event.is(Kind::Send, name)).count());
+    let [elections, oks, victories] = [Name::TextbookElection, Name::TextbookOk, Name::TextbookWon]
+        .map(|name| events.iter().filter(|event| event.is_a(Kind::Send, name)).count());
     format!("{elections} Election, {oks} OK and {victories} I won")
 }
 

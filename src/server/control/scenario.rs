@@ -2,6 +2,9 @@
 //!
 //! A scenario acts as the clients and as the network. It waits for the nodes after each action, and its captions report what it
 //! then observes. The result is a trace; see [`synod_lab::topics`].
+//!
+//! Every run has the same steps. The nodes' election timeouts are held, gates order the messages that would race, and each
+//! part of a script selects the kinds of message that it shows.
 
 mod boards;
 mod bully;
@@ -66,6 +69,8 @@ pub struct Played {
     pub trace: Trace,
     /// The lasting changes to the lab, one sentence each.
     pub notices: Vec<String>,
+    /// The responses to the clients of a quorum scenario: `written`, a timestamp, and `read`, a value.
+    pub results: serde_json::Value,
 }
 
 impl Scenario {
@@ -78,7 +83,7 @@ impl Scenario {
     /// the nodes that are down. Never crashes `page_node`.
     ///
     /// # Errors
-    /// The nodes are not a lab of at least three, they do not reach an expected state, or `interrupted` is set.
+    /// The nodes are not a lab or are too few, they do not reach an expected state, or `interrupted` is set.
     pub fn play(
         &self,
         nodes: &impl Nodes,

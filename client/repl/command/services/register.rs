@@ -1,13 +1,12 @@
 //! `register`: quorum registers, which need no leader.
 
-mod stale;
-
 use serde_json::json;
 use synod::api::{Quorum, ReadAnswer, RegisterOptions, Written};
 use synod::rpc::client::CallError;
 
 use super::{on, print_value};
 use crate::cluster::caller::ATTEMPT;
+use crate::repl::command::traces::scenario;
 use crate::repl::command::{
     Answered, Arguments, Command, Definition, Ended, Failed, Lab, Literal, Port, Status, UsageError, and, one_line,
     word_of,
@@ -25,8 +24,8 @@ pub(crate) const COMMAND: Definition = Definition {
     help: "\
 By default both quorums are majorities, so every read quorum intersects every
 write quorum. Production nodes reject sizes below a majority; lab nodes allow
-them. 'register stale' sets both sizes to one, holds back some messages, and
-shows a read that misses an acknowledged write.
+them. 'register stale' plays the scenarios quorum-overlap and quorum-stale, in
+which a read sees, and then misses, an acknowledged write.
 
 Examples:
   register write x 5
@@ -57,7 +56,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
             let (read, write) = (words.number("read quorum")?, words.number("write quorum")?);
             Command::new(format!("register quorum {read} {write}"), Some((read, write)), quorums)
         }
-        _ => Command::new("register stale", (), stale::stale),
+        _ => Command::new("register stale", (), stale),
     })
 }
 
@@ -85,6 +84,15 @@ fn read(lab: &mut Lab, (name, on, is_raw): &(String, Option<Port>, bool)) -> End
     lab.console.put("timestamp", json!(timestamp));
     print_value(&mut lab.console, &value, *is_raw);
     Ok(Status::Done)
+}
+
+fn stale(lab: &mut Lab, (): &()) -> Ended {
+    let fresh = scenario::show(lab, "quorum-overlap")?;
+    let results = scenario::show(lab, "quorum-stale")?;
+    let is_stale = results["read"] == "old";
+    lab.console.put_all(results);
+    lab.console.put_all(json!({ "stale": is_stale, "read_with_majorities": fresh["read"] }));
+    if is_stale { Ok(Status::Done) } else { Err(Failed::refused("the read was not stale; try again")) }
 }
 
 /// Shows the read and write quorum sizes, after setting them if `sizes` is given.

@@ -1,6 +1,7 @@
 //! `scenario`: plays a story about Bully, the boards, the log, quorums or mutual exclusion on the real nodes.
 
-use serde_json::json;
+use serde_json::{Value, json};
+use synod::control::Error;
 use synod::control::scenario::{SCENARIOS, Scenario};
 use synod::lab::topics::{Topic, narrate};
 
@@ -52,6 +53,13 @@ fn list() -> String {
 }
 
 fn play(lab: &mut Lab, scenario: &&Scenario) -> Ended {
+    show(lab, scenario.name)?;
+    Ok(Status::Done)
+}
+
+/// Plays and narrates a scenario, and keeps it for `explain` and `diagram`. Returns its clients' results.
+pub(in crate::repl::command) fn show(lab: &mut Lab, name: &str) -> Result<Value, Error> {
+    let scenario = Scenario::named(name).ok_or_else(|| Error::Usage(format!("unknown scenario '{name}'")))?;
     let played = scenario.play(&lab.cluster, None, &lab.interrupted)?;
     let narration = narrate(&played.trace);
     lab.console.put_all(json!({ "scenario": scenario.name, "narration": narration, "notices": played.notices }));
@@ -60,5 +68,5 @@ fn play(lab: &mut Lab, scenario: &&Scenario) -> Ended {
     let view = scenario.topic.name();
     lab.console.tell(format!("See 'explain', 'diagram', or /stage?show={view} on any node's page."));
     lab.trace_cache.race = Some(played.trace);
-    Ok(Status::Done)
+    Ok(played.results)
 }

@@ -4,11 +4,12 @@ use std::thread;
 
 use serde_json::{Value, json};
 use synod_lab::topics::Topic;
+use synod_lab::trace::Name;
 use synod_protocol::types::NodeId;
 
-use super::lab::{SHORT_MS, Write, is_indefinite, is_unavailable};
-use super::run::Run;
-use crate::control::{BRIEF_TIMEOUT, Error};
+use super::lab::{SHORT_MS, TTL_MS, Write, is_indefinite, is_unavailable};
+use super::run::{REPLICATION, Run};
+use crate::control::{self, Error};
 
 const PIZZA: &str = "Ann: pizza?";
 const PASTA: &str = "Ann: pasta?";
@@ -39,11 +40,24 @@ fn prepare(run: &mut Run<'_>) -> Result<(NodeId, Vec<NodeId>), Error> {
 }
 
 fn begin(run: &mut Run<'_>) -> Result<(), Error> {
-    let why = match (run.topic, run.converge()?.leader) {
-        (Topic::Eventual, _) => "There is no leader. Posts are ordered by (clock, node).".to_owned(),
-        (_, leader) => format!("The leader {leader} numbers the posts."),
+    let (lab, leader) = (&run.lab, run.converge()?.leader);
+    let (why, shown): (_, &[Name]) = if run.topic == Topic::Eventual {
+        // Boards that look equal can differ in deleted posts, and so in their clocks.
+        lab.poll("the boards' clocks to agree", || {
+            let boards = control::call_all::<Value>(lab, "board.eventual.status", &())?;
+            let clocks = boards.values().map(|board| (&board["clock"], &board["versions"]));
+            Ok(clocks.is_sorted_by(|one, next| one == next).then_some(()))
+        })?;
+        // Anti-entropy would race with the broadcasts.
+        lab.members.iter().try_for_each(|&node| lab.hold(Name::EventualAsk, node, &lab.members))?;
+        let why = "There is no leader. Posts are ordered by their timestamp: clock, then node.";
+        (why.to_owned(), &[Name::EventualSpread, Name::EventualTell])
+    } else {
+        (format!("The leader {leader} numbers the posts."), REPLICATION)
     };
-    run.begin("Every node has its own copy of the board.", &why)
+    run.begin("Every node has its own copy of the board.", &why)?;
+    run.shown = shown;
+    Ok(())
 }
 
 /// Reports the scenario's posts, once all boards are equal.
@@ -96,7 +110,11 @@ impl Edit {
     /// Narrates the edit in a caption, and returns it as a write to the replicated board.
     fn narrate(&self, run: &mut Run<'_>, why: &str) -> Result<Write, Error> {
         run.narrate_at(self.node, self.caption.0, &self.caption.1, why)?;
-        Ok(Write::new(self.methods[0], self.arguments.clone()))
+        Ok(self.write())
+    }
+
+    fn write(&self) -> Write {
+        Write::new(self.methods[0], self.arguments.clone())
     }
 
     fn apply_eventually(&self, run: &mut Run<'_>) -> Result<(), Error> {
@@ -119,8 +137,8 @@ pub(super) fn replicated_conflict(run: &mut Run<'_>) -> Result<(), Error> {
     let posted = run.lab.write(followers[0], &Write::new("board.strong.post", json!([PIZZA])))?;
     begin(run)?;
     if !reorder_edits(run, leader, Edit::conflict([followers[0], followers[1]], &posted["id"]))? {
-        let why = "In the leader's order, the post was already deleted.";
-        run.narrate_at(followers[0], "Ann gets an error", "Ann's change is refused.", why)?;
+        run.remark("Ann's change is refused.", "In the leader's order, the post was already deleted.")?;
+        return narrate_end(run, "All nodes apply the delete first, so all refuse Ann's change.");
     }
     narrate_end(run, "All nodes apply both writes in the same order.")
 }
@@ -128,18 +146,19 @@ pub(super) fn replicated_conflict(run: &mut Run<'_>) -> Result<(), Error> {
 /// Delays Ann's write on its way to the leader until Bob's write is applied. Returns whether Ann's write succeeds.
 fn reorder_edits(run: &mut Run<'_>, leader: NodeId, [ann, bob]: [Edit; 2]) -> Result<bool, Error> {
     let lab = run.lab.clone();
-    lab.hold("log.forward", ann.node, &lab.members)?;
+    lab.hold(Name::LogForward, ann.node, &lab.members)?;
     let first = ann.narrate(run, "A follower forwards each write to the leader. This one is slow.")?;
+    let first = first.option("deadline_ms", TTL_MS);
+    let mut second = || {
+        lab.wait_until_held(Name::LogForward, ann.node, leader)?;
+        lab.write(bob.node, &bob.narrate(run, FORWARDS)?)?;
+        run.converge()?;
+        run.remark("Bob's write is on all boards.", "Only now does Ann's reach the leader.")
+    };
     let no_thread = || Error::Unknown("cannot run a second client; play the scenario again".to_owned());
     let response = thread::scope(|scope| {
         let client = thread::Builder::new().spawn_scoped(scope, || lab.try_write(ann.node, &first));
-        let mut second = || {
-            lab.rpc(ann.node, "lab.gate.wait", json!(["log.forward", leader, 1, BRIEF_TIMEOUT.as_millis() as u32]))?;
-            lab.write(bob.node, &bob.narrate(run, FORWARDS)?)?;
-            run.converge()?;
-            run.narrate("Bob's write is applied", "Bob's write is on all boards.", "Ann's is no longer held back.")
-        };
-        let (result, released) = (second(), lab.release(ann.node));
+        let (result, released) = (second(), lab.open(Name::LogForward, ann.node, &lab.members));
         result.and(released)?;
         client.ok().and_then(|client| client.join().ok()).ok_or_else(no_thread)?
     })?;
@@ -149,9 +168,13 @@ fn reorder_edits(run: &mut Run<'_>, leader: NodeId, [ann, bob]: [Edit; 2]) -> Re
 pub(super) fn replicated_partition(run: &mut Run<'_>) -> Result<(), Error> {
     let (leader, followers) = prepare(run)?;
     begin(run)?;
-    run.partition(&followers[..run.lab.minority()], "Only the other side has a majority.")?;
+    let minority = &followers[..run.lab.minority()];
+    run.partition(minority, "Only the other side has a majority.")?;
+    run.suspect(minority, &run.lab.others(minority))?;
     post_on_both_sides(run, followers[0], leader)?;
+    run.shown = &[Name::LogAccept];
     run.heal("The minority receives the entries that it has missed.")?;
+    run.suspect(minority, &[])?;
     narrate_end(run, "The strong board gives up availability to keep one order.")
 }
 
@@ -161,18 +184,21 @@ pub(super) fn post_on_both_sides(run: &mut Run<'_>, minority: NodeId, majority: 
     run.lab.wait("the minority to lose its leader", |cluster| {
         cluster.get(&minority).is_some_and(|state| state.epoch.is_none())
     })?;
-    let write = ann.narrate(run, "That is the minority's side.")?.option("deadline_ms", SHORT_MS);
+    let write = ann.write().option("deadline_ms", SHORT_MS);
     let what = match run.lab.send_once(minority, &write) {
-        Err(error) if is_unavailable(&error) => "Ann's post is refused.",
-        Err(error) if is_indefinite(&error) => "Ann's post is not confirmed.",
+        Err(error) if is_unavailable(&error) => format!("Ann's post at {minority} is refused."),
+        Err(error) if is_indefinite(&error) => format!("Ann's post at {minority} is not confirmed."),
         Err(error) => return Err(error),
         Ok(_) => return Err(Error::Unknown("the partition has ended early; play the scenario again".to_owned())),
     };
-    run.narrate_at(minority, "Ann gets an error", what, "A post needs a majority of all nodes.")?;
-    let write = bob.narrate(run, "That is the majority's side.")?;
+    run.narrate_at(minority, "Ann gets an error", &what, "A post needs a majority of all nodes.")?;
+    // The election's view does not draw the post's messages, so there the outcome is the step.
+    let is_drawn = run.topic == Topic::Board;
+    let write = if is_drawn { bob.narrate(run, "That is the majority's side.")? } else { bob.write() };
     run.lab.write(majority, &write)?;
     run.converge()?;
-    run.narrate("Bob's post is committed", "Bob's post is committed.", "Only the majority's side can post.")
+    let (what, why) = (format!("Bob's post at {majority} is committed."), "Only the majority's side can post.");
+    if is_drawn { run.remark(&what, why) } else { run.narrate_at(majority, "Bob's post is committed", &what, why) }
 }
 
 // The eventual board.
@@ -181,7 +207,7 @@ pub(super) fn eventual_concurrent(run: &mut Run<'_>) -> Result<(), Error> {
     let (highest, others) = prepare(run)?;
     begin(run)?;
     edit_concurrently(run, Edit::posts([highest, others[0]]))?;
-    narrate_end(run, "Every node sorts by (clock, node), not by the time of posting or arrival.")
+    narrate_end(run, "Every node sorts by timestamp, not by the time of posting or arrival.")
 }
 
 pub(super) fn eventual_conflict(run: &mut Run<'_>) -> Result<(), Error> {
@@ -194,11 +220,9 @@ pub(super) fn eventual_conflict(run: &mut Run<'_>) -> Result<(), Error> {
 
 /// Makes two edits at different nodes before either node learns of the other edit. Then lets both edits replicate.
 fn edit_concurrently(run: &mut Run<'_>, edits: [Edit; 2]) -> Result<(), Error> {
-    let (lab, authors) = (run.lab.clone(), edits.each_ref().map(|edit| edit.node));
-    // Hold the anti-entropy messages too, or the nodes would fetch each other's edits too early.
-    lab.members.iter().try_for_each(|&node| lab.hold("eventual.ask", node, &authors))?;
+    let lab = run.lab.clone();
     for edit in &edits {
-        lab.hold("eventual.spread", edit.node, &lab.members)?;
+        lab.hold(Name::EventualSpread, edit.node, &lab.members)?;
         edit.apply_eventually(run)?;
     }
     run.narrate(
@@ -206,31 +230,35 @@ fn edit_concurrently(run: &mut Run<'_>, edits: [Edit; 2]) -> Result<(), Error> {
         "Both writes are confirmed, and the boards differ.",
         "The messages are still on their way.",
     )?;
-    for author in authors {
-        for node in lab.others(&[author]) {
-            lab.rpc(author, "lab.gate.release", json!(["eventual.spread", node]))?;
-        }
-    }
-    lab.wait_briefly(|cluster| cluster.values().is_sorted_by(|one, next| one.eventual == next.eventual))?;
-    lab.members.iter().try_for_each(|&node| lab.release(node))
+    edits
+        .iter()
+        .try_for_each(|edit| lab.open(Name::EventualSpread, edit.node, &lab.members).and_then(|()| run.collect()))
 }
 
 pub(super) fn eventual_partition(run: &mut Run<'_>) -> Result<(), Error> {
     let (highest, others) = prepare(run)?;
     let minority = &others[..run.lab.minority()];
+    let majority = run.lab.others(minority);
     begin(run)?;
     run.partition(minority, "The eventual board needs no majority.")?;
-    for (edit, side) in Edit::posts([others[0], highest]).iter().zip([minority, &run.lab.others(minority)]) {
-        edit.apply_eventually(run)?;
-        run.lab.wait("the post to spread", |cluster| {
-            side.iter().filter_map(|node| cluster.get(node)).is_sorted_by(|one, next| one.eventual == next.eventual)
-        })?;
-    }
+    Edit::posts([others[0], highest]).iter().try_for_each(|edit| edit.apply_eventually(run))?;
     run.narrate(
         "the boards differ",
         "Both posts are confirmed, and the two sides differ.",
         "Neither knows the other's post.",
     )?;
+    // Each side fetches from the other side's author. The requests that were held so far are outdated, and get lost.
+    let repairs = [(&majority[..], others[0]), (minority, highest)];
+    for (node, author) in repairs.iter().flat_map(|(side, author)| side.iter().map(move |&node| (node, author))) {
+        run.lab.let_through(Name::EventualAsk, node, *author)?;
+    }
     run.heal("Each node fetches what it has missed: anti-entropy.")?;
+    for ((side, author), text) in repairs.into_iter().zip([PIZZA, SUSHI]) {
+        side.iter().try_for_each(|&node| run.lab.open(Name::EventualAsk, node, &[author]))?;
+        run.lab.wait("anti-entropy", |cluster| {
+            cluster.values().all(|state| state.eventual.iter().any(|post| post.text == text))
+        })?;
+        run.collect()?;
+    }
     narrate_end(run, "The eventual board stays available, and its copies differ for a while.")
 }

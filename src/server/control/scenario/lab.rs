@@ -9,16 +9,17 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use synod_lab::topics::NodeState;
+use synod_lab::trace::Name;
 use synod_protocol::faults::{FaultKind, UNAVAILABLE};
 use synod_protocol::types::NodeId;
 
-use crate::control::{self, BRIEF_TIMEOUT, Error, Nodes};
+use crate::control::{self, Error, Nodes};
 use crate::rpc::client::CallError;
 use crate::rpc::topics::States;
 
 /// How long the nodes may take to reach an expected state.
 const STEP_TIMEOUT: Duration = Duration::from_secs(30);
-const POLL: Duration = Duration::from_millis(25);
+const POLL: Duration = Duration::from_millis(50);
 /// Faults and the recording end after this time, even if the scenario's process is killed.
 pub(super) const TTL_MS: u32 = 60_000;
 /// The deadline of a call that is not expected to finish.
@@ -116,13 +117,6 @@ impl<'a> Lab<'a> {
         self.poll(what, || Ok(Some(self.states()?).filter(&holds)))
     }
 
-    /// Like [`Self::wait`], with a short timeout. Use it for a condition that may never hold if an unplanned election
-    /// occurs.
-    pub(super) fn wait_briefly(&self, holds: impl Fn(&Cluster) -> bool) -> Result<Cluster, Error> {
-        let began = Instant::now();
-        self.wait("the nodes", |cluster| holds(cluster) || began.elapsed() > BRIEF_TIMEOUT)
-    }
-
     pub(super) fn poll<T>(&self, what: &str, mut check: impl FnMut() -> Result<Option<T>, Error>) -> Result<T, Error> {
         let began = Instant::now();
         while began.elapsed() < STEP_TIMEOUT {
@@ -138,14 +132,29 @@ impl<'a> Lab<'a> {
     }
 
     /// Holds one kind of message from a node to some others.
-    pub(super) fn hold(&self, method: &str, from: NodeId, to: &[NodeId]) -> Result<(), Error> {
+    pub(super) fn hold(&self, method: Name, from: NodeId, to: &[NodeId]) -> Result<(), Error> {
         let mut others = to.iter().filter(|to| **to != from);
-        others.try_for_each(|to| self.rpc(from, "lab.gate.hold", json!([method, to, TTL_MS])).map(drop))
+        others.try_for_each(|to| self.rpc(from, "lab.gate.hold", json!([method.as_str(), to, TTL_MS])).map(drop))
     }
 
-    /// Sends all messages that a node holds.
-    pub(super) fn release(&self, from: NodeId) -> Result<(), Error> {
-        self.rpc(from, "lab.gate.clear", json!([])).map(drop)
+    /// Waits until a gate holds a message.
+    pub(super) fn wait_until_held(&self, method: Name, from: NodeId, to: NodeId) -> Result<(), Error> {
+        let held = || self.rpc(from, "lab.gate.wait", json!([method.as_str(), to, 1, SHORT_MS]));
+        self.poll(method.as_str(), || Ok((held()?["held"] != 0).then_some(())))
+    }
+
+    /// Opens the gates for one kind of message from a node to some others.
+    pub(super) fn open(&self, method: Name, from: NodeId, to: &[NodeId]) -> Result<(), Error> {
+        to.iter().try_for_each(|&to| {
+            // Empty the gate first, so that no retransmission overtakes its original.
+            self.let_through(method, from, to)?;
+            self.rpc(from, "lab.gate.release", json!([method.as_str(), to])).map(drop)
+        })
+    }
+
+    /// Sends the messages that a gate holds, and leaves it closed.
+    pub(super) fn let_through(&self, method: Name, from: NodeId, to: NodeId) -> Result<(), Error> {
+        self.rpc(from, "lab.gate.release", json!([method.as_str(), to, i32::MAX])).map(drop)
     }
 
     pub(super) fn cut(&self, from: NodeId, to: NodeId) -> Result<(), Error> {

@@ -1,13 +1,13 @@
 //! Scenarios of the replicated log, with appends to one file.
 
 use serde_json::json;
-use synod_lab::explain::list;
-use synod_lab::topics::{NAME, NodeState, Progress};
+use synod_lab::topics::{NAME, NodeState};
+use synod_lab::trace::Name;
 use synod_protocol::types::NodeId;
 
 use super::lab::{SHORT_MS, Write};
-use super::run::Run;
-use crate::control::{self, Error};
+use super::run::{REPLICATION, Run};
+use crate::control::Error;
 
 pub(super) fn append(run: &mut Run<'_>) -> Result<(), Error> {
     let (_, followers) = begin(run)?;
@@ -19,7 +19,8 @@ pub(super) fn append(run: &mut Run<'_>) -> Result<(), Error> {
 pub(super) fn failover(run: &mut Run<'_>) -> Result<(), Error> {
     let (leader, followers) = begin(run)?;
     let witness = followers[0];
-    run.lab.hold("log.accept", leader, &followers[1..])?;
+    run.lab.hold(Name::LogAccept, leader, &followers[1..])?;
+    run.shown = &[Name::LogAccept];
     if followers.len() == 2 {
         // In a three-node cluster, the leader and this follower would form a majority. Cut the link, so that the leader
         // gets no acknowledgement and cannot commit.
@@ -28,21 +29,30 @@ pub(super) fn failover(run: &mut Run<'_>) -> Result<(), Error> {
     let write = narrate_append(run, leader, "milk", &format!("Only the message to {witness} will arrive in time."))?;
     let write = write.option("deadline_ms", SHORT_MS);
     let is_confirmed = run.lab.send_once(leader, &write).is_ok();
-    let has_entry = |state: &NodeState| {
-        !state.file.is_empty() || state.entries.last().is_some_and(|entry| entry.progress != Progress::Applied)
-    };
-    let cluster = run.lab.wait_briefly(|cluster| cluster.get(&witness).is_some_and(has_entry))?;
-    let holders = Vec::from_iter(cluster.iter().filter(|(_, state)| has_entry(state)).map(|(node, _)| node.number()));
+    run.lab.wait_until_held(Name::LogAccept, leader, followers[1])?;
     let why = if is_confirmed { "The client has its confirmation." } else { "The client has no confirmation." };
-    run.narrate("mid-write", &format!("The entry is accepted by {}.", list(&holders)), why)?;
-    run.crash(leader, &format!("The leader {leader} crashes."), "The others elect the node with the newest log.")?;
-    control::end_faults(&run.lab)?;
+    run.remark(&format!("Only {leader} and {witness} have accepted the entry."), why)?;
+    run.crash(leader, &format!("The leader {leader} crashes."), why)?;
+
+    // The new leader's entries wait for all promises, so that they are one broadcast.
+    run.lab.hold(Name::LogAccept, witness, &followers)?;
+    run.suspect(&followers, &[leader])?;
+    run.lab.poll("the election", || {
+        run.lab.rpc(witness, "bully.elect", json!([true]))?;
+        Ok(run.lab.states()?.remove(&witness).filter(NodeState::leads))
+    })?;
+    followers[1..].iter().try_for_each(|&node| run.lab.wait_until_held(Name::LogAccept, witness, node))?;
+    let why = "It has the newest log, and begins its epoch with an empty entry.";
+    run.narrate(&format!("{witness} is elected"), &format!("The others elect {witness}."), why)?;
+    run.shown = REPLICATION;
+    run.lab.open(Name::LogAccept, witness, &followers[1..])?;
     let settled = run.converge()?;
     let (verb, why) = match settled.state.file.is_empty() {
         true => ("has discarded", "No node of its majority had the entry, so it was not committed."),
         false => ("has committed", "The entry might have been committed, so a new leader must keep it."),
     };
-    run.narrate("a new leader", &format!("The new leader {} {verb} the entry.", settled.leader), why)?;
+    run.narrate("the entry is settled", &format!("The new leader {} {verb} the entry.", settled.leader), why)?;
+    run.shown = &[];
     let what = format!("The client retries at {}, with the same request ID.", settled.leader);
     run.narrate_at(settled.leader, "client retries", &what, "The ID lets the nodes recognise a duplicate.")?;
     run.lab.write(settled.leader, &write.option("deadline_ms", 5000))?;
@@ -53,8 +63,10 @@ pub(super) fn failover(run: &mut Run<'_>) -> Result<(), Error> {
 pub(super) fn catch_up(run: &mut Run<'_>) -> Result<(), Error> {
     let (leader, followers) = begin(run)?;
     run.partition(&followers[..1], "The others are still a majority.")?;
-    for line in ["milk", "eggs"] {
-        let write = narrate_append(run, leader, line, "The leader needs a majority, not every node.")?;
+    let milk = ("milk", "The leader needs a majority, not every node.", REPLICATION);
+    for (line, why, shown) in [milk, ("eggs", "It is replicated in the same way.", &[])] {
+        let write = narrate_append(run, leader, line, why)?;
+        run.shown = shown;
         run.lab.write(leader, &write)?;
         run.converge()?;
     }
@@ -64,6 +76,7 @@ pub(super) fn catch_up(run: &mut Run<'_>) -> Result<(), Error> {
         "Its log is shorter, but not wrong.",
     )?;
     run.heal("The follower receives the missing entries, in their order.")?;
+    run.shown = &[Name::LogAccept];
     narrate_end(run, "The same entries in the same order give the same file.")
 }
 
@@ -73,8 +86,9 @@ fn begin(run: &mut Run<'_>) -> Result<(NodeId, Vec<NodeId>), Error> {
     run.lab.try_write(leader, &Write::new("files.delete", json!([NAME])))?;
     run.lab.write(leader, &Write::new("files.create", json!([NAME])))?;
     run.converge()?;
-    let why = "Each node has a log. An entry's position is (epoch, log index).";
+    let why = "Each node has a log. An entry has an index, and the epoch of its leader.";
     run.begin(&format!("{leader} leads, and the file '{NAME}' is empty."), why)?;
+    run.shown = REPLICATION;
     Ok((leader, followers))
 }
 

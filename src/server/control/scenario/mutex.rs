@@ -8,44 +8,39 @@ use super::lab::{SHORT_MS, TTL_MS, Write};
 use super::run::Run;
 use crate::control::Error;
 
-/// The remaining lease time of the lock holder when it crashes.
-const LAST_LEASE_MS: u32 = 1500;
-
 pub(super) fn queue(run: &mut Run<'_>) -> Result<(), Error> {
-    let followers = begin(run)?;
+    let (_, followers) = begin(run)?;
     let clients: Vec<(&str, NodeId)> = ["Ann", "Bob", "Cy"].into_iter().zip(followers.into_iter().cycle()).collect();
     clients.iter().try_for_each(|&(client, node)| request(run, client, node).map(drop))?;
     for &(client, node) in &clients[..2] {
-        let what = format!("{client} releases the lock.");
-        run.narrate_at(node, &format!("{client} releases"), &what, "That ends the critical section.")?;
         run.lab.write(node, &Write::new("lock.release", json!([NAME, client, lock(run)?.token])))?;
-        report_holder(run, "Requests are granted in their order, each with a higher token.")?;
+        let what = format!("{client} releases the lock. {}", describe_grant(&lock(run)?));
+        run.remark(&what, "The first client in the queue is next.")?;
     }
+    let Lock { holder, .. } = lock(run)?;
+    let why = "Each turn takes a Request, a Grant and a Release, in the order of the requests.";
+    run.narrate(&format!("{holder} holds the lock"), &format!("{holder} holds the lock, last in turn."), why)?;
     free_lock(run)
 }
 
 pub(super) fn crash(run: &mut Run<'_>) -> Result<(), Error> {
-    let mut followers = begin(run)?;
+    let (leader, mut followers) = begin(run)?;
     followers.sort_by_key(|node| Some(*node) == run.page_node);
     let (ann, bob) = (followers[0], followers[1]);
     let token = request(run, "Ann", ann)?.token;
     request(run, "Bob", bob)?;
-    let what = format!("Ann renews her lease for {LAST_LEASE_MS} ms.");
-    run.narrate_at(ann, "Ann renews", &what, "A grant ends unless its holder keeps renewing it.")?;
-    run.lab.write(ann, &Write::new("lock.renew", json!([NAME, "Ann", token, LAST_LEASE_MS])))?;
     run.crash(ann, &format!("Ann's machine {ann} crashes."), "Without a lease, Bob would wait forever.")?;
+    let why = "A grant ends unless its holder renews it. The scenario shortens the wait.";
+    run.narrate_at(leader, "Ann's lease expires", "Ann's lease expires.", why)?;
+    run.lab.write(leader, &Write::new("lock.renew", json!([NAME, "Ann", token, SHORT_MS])))?;
     run.lab.wait("the lease to expire", |cluster| {
         cluster.values().all(|state| state.lock.as_ref().is_none_or(|lock| lock.token != token))
     })?;
-    report_holder(run, "Ann's lease has expired.")?;
+    run.remark(&describe_grant(&lock(run)?), "Each grant has a higher token than the last.")?;
     run.start(ann, &format!("{ann} recovers."), "Ann still believes that she holds the lock.")?;
     run.converge()?;
-    run.narrate_at(
-        ann,
-        "Ann writes",
-        &format!("Ann writes with her token {token}."),
-        "The nodes check the token of each write.",
-    )?;
+    let what = format!("Ann writes with her token {token}.");
+    run.narrate_at(ann, "Ann writes", &what, "The nodes check the token of each write.")?;
     let write = Write::new("kv.put", json!([NAME, "late"])).option("lock", NAME).option("token", token);
     let outcome = if run.lab.try_write(ann, &write)?.is_some() { "applied" } else { "refused" };
     let Lock { holder, token, .. } = lock(run)?;
@@ -54,13 +49,13 @@ pub(super) fn crash(run: &mut Run<'_>) -> Result<(), Error> {
     free_lock(run)
 }
 
-/// Prepares a lock scenario in which the lock is free. Returns the followers.
-fn begin(run: &mut Run<'_>) -> Result<Vec<NodeId>, Error> {
+/// Prepares a lock scenario in which the lock is free. Returns the leader and the followers.
+fn begin(run: &mut Run<'_>) -> Result<(NodeId, Vec<NodeId>), Error> {
     let (leader, followers) = run.prepare()?;
     free_lock(run)?;
     let why = format!("The leader {leader} grants it, and the log copies its queue to all nodes.");
     run.begin(&format!("The lock '{NAME}' is free."), &why)?;
-    Ok(followers)
+    Ok((leader, followers))
 }
 
 /// Releases the lock on behalf of all its clients. These calls are not part of the recorded scenario.
@@ -73,24 +68,19 @@ fn free_lock(run: &Run<'_>) -> Result<(), Error> {
 }
 
 fn request(run: &mut Run<'_>, client: &str, node: NodeId) -> Result<Lock, Error> {
-    let what = format!("{client} requests the lock at {node}.");
-    run.narrate_at(node, &format!("{client} requests"), &what, "The request goes to the leader.")?;
     // The call returns by its deadline, and the client stays in the queue.
     let write = Write::new("lock.acquire", json!([NAME, client, TTL_MS, TTL_MS])).option("deadline_ms", SHORT_MS);
     run.lab.write(node, &write)?;
     let lock = lock(run)?;
-    if lock.holder == client {
-        report_holder(run, "The lock was free.")?;
-    } else {
-        let why = format!("{} is in the critical section.", lock.holder);
-        run.narrate(&format!("{client} waits"), &format!("{client} waits in the queue."), &why)?;
-    }
-    Ok(lock)
+    let (outcome, why) = match lock.holder == client {
+        true => (describe_grant(&lock), "The lock was free.".to_owned()),
+        false => (format!("{client} waits in the queue."), format!("{} is in the critical section.", lock.holder)),
+    };
+    run.remark(&format!("{client} sends a request from {node}. {outcome}"), &why).map(|()| lock)
 }
 
-fn report_holder(run: &mut Run<'_>, why: &str) -> Result<(), Error> {
-    let Lock { holder, token, .. } = lock(run)?;
-    run.narrate(&format!("grant to {holder}"), &format!("{holder} is granted the lock, with token {token}."), why)
+fn describe_grant(Lock { holder, token, .. }: &Lock) -> String {
+    format!("{holder} is granted the lock, with token {token}.")
 }
 
 fn lock(run: &Run<'_>) -> Result<Lock, Error> {
