@@ -177,6 +177,7 @@ fn history_file() -> Option<PathBuf> {
 
 impl Executor for Lab {
     fn run(&mut self, command: &Command) -> Status {
+        let command = command.reading_for(&self.cluster);
         self.console.yields_stdout = command.runs_program;
         for port in self.cluster.reap() {
             self.record_crash(port, Instant::now());
@@ -200,11 +201,15 @@ impl Executor for Lab {
         }
         self.begin_operation(command);
         let ended = match &command.work {
-            Work::Lab(work) => work.run(self),
+            Work::Lab(work) => self.caller.pin(command.on).and_then(|pinned| {
+                let ended = work.run(self);
+                self.caller.unpin(pinned);
+                ended
+            }),
             // The shell loop handles these kinds of work itself, so they never reach the executor.
             Work::Say(_) | Work::Help(_) | Work::Sleep(_) | Work::History | Work::Leave => Ok(Status::Done),
         };
-        self.end_race();
+        self.end_operation(&ended);
         let status = ended.unwrap_or_else(|failed| self.fail(&failed));
         self.console.end(&command.to_string(), status)
     }

@@ -23,6 +23,7 @@ use crate::connection::Connection;
 use crate::console::Console;
 use crate::interrupt::Input;
 use crate::port::{Port, listed};
+use crate::repl::command::lab::proposer::ballots::Ballots;
 use crate::repl::signals::SignalGuard;
 use crate::repl::trace_cache::TraceCache;
 use crate::repl::watches::Watches;
@@ -53,6 +54,8 @@ pub(crate) struct Lab {
     pub(crate) ended_by: Option<u8>,
     /// The fencing tokens of the locks that this shell has acquired, by lock and owner.
     pub(crate) tokens: BTreeMap<(String, String), u64>,
+    /// The state of `prepare`, `accept` and `commit`.
+    pub(crate) ballots: Ballots,
 }
 
 impl Lab {
@@ -87,6 +90,7 @@ impl Lab {
                 guard: None,
                 ended_by: None,
                 tokens: BTreeMap::new(),
+                ballots: Ballots::default(),
             }),
             Err(error) => {
                 console.error(&error.to_string());
@@ -146,6 +150,7 @@ impl Lab {
         let refusal = |text| Failed { code: Some(OTHER_CLUSTER.code), ..Failed::refused(text) };
         self.watches.stop(None);
         self.tokens.clear();
+        self.ballots = Ballots::default();
         // Refuse to switch while running under a lock, because the fencing token could equal that of an unrelated grant
         // in the new cluster.
         if self.caller.is_fenced() {

@@ -1,35 +1,64 @@
 //! Tracks the last operation, which `explain` and `diagram` describe.
 //!
-//! The last operation is normally this shell's last command. Commands that only list state or control links do not
+//! The last operation is normally this shell's last command. Commands that only list state or delay messages do not
 //! count. If the trace shows a later request from another client, that request is the last operation. If the last
 //! operation left no events, the shell does not fall back to an older operation.
 
 use std::thread;
 use std::time::{Duration, Instant};
 
-use synod::control::race;
-use synod::lab::explain;
-use synod::lab::explain::operation::{Subject, has_election, is_electing};
+use synod::lab::explain::call::Response;
+use synod::lab::explain::operation::{self, Subject};
+use synod::lab::explain::{self, leader};
 use synod::lab::trace::Trace;
 
-use crate::cluster::failed::Failed;
+use crate::cluster::failed::{Ended, Failed};
 use crate::repl::command::Command;
+use crate::repl::command::lab::status::progress;
 use crate::repl::command::usage::shown;
 use crate::repl::lab::Lab;
+use crate::repl::trace_cache::{LOOKBACK, non_empty};
+use crate::status::Status;
 
 /// How long to wait for an election, and how often to poll.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(100);
+/// How long to wait for an election that is running, and that a majority can complete.
+const SLOW_ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
+
+const UNCONFIRMED: &str = "A node that does not respond may only be slow, and can still act on the request later.";
 
 /// The command that began the last run.
 pub(crate) struct Origin {
     name: String,
     subject: Subject,
-    began: Instant,
+    /// When the command began, and then when it ended. A fault is certain to be in effect only from then on.
+    since: Instant,
     /// Whether the position of each node's trace was recorded when the command began.
     is_marked: bool,
-    /// The command's own explanation and events, if it knows more than the nodes record.
-    report: Option<(Vec<String>, Option<Trace>)>,
+    /// The command's own explanation, if it knows more than the nodes record.
+    report: Option<Vec<String>>,
+    /// The command's status, and its error message if it has one; `None` while it runs.
+    outcome: Option<(Status, Option<String>)>,
+}
+
+impl Origin {
+    pub(super) const fn is_running(&self) -> bool {
+        self.outcome.is_none()
+    }
+
+    fn is_in_doubt(&self) -> bool {
+        matches!(self.outcome, Some((Status::Unknown, _)))
+    }
+
+    /// The command's failure, as the shell saw it.
+    fn failure(&self) -> Option<String> {
+        let (_, message) = self.outcome.as_ref().filter(|(status, _)| *status != Status::Done)?;
+        let cause = message.as_ref().and_then(|message| message.split("; ").next());
+        let cause = cause.map(|cause| format!(" ({cause})")).unwrap_or_default();
+        let verdict = if self.is_in_doubt() { "may or may not take effect" } else { "did not succeed" };
+        Some(format!("{} {verdict}{cause}.", self.name))
+    }
 }
 
 /// An operation, ready to be shown.
@@ -44,16 +73,21 @@ pub(crate) struct Operation {
 fn subject(command: &Command) -> Option<Subject> {
     let spelling = command.to_string();
     Some(match Vec::from_iter(spelling.splitn(4, ' '))[..] {
-        ["members"] | ["dht", "ring" | "fingers", ..] => return None,
+        ["members" | "leader" | "accounts", "on", ..] | ["members"] | ["dht", "ring" | "fingers", ..] => return None,
         ["set", "value", ..] | ["race" | "A_wins" | "B_wins" | "BB_wins" | "livelock", ..] => Subject::Paxos,
         ["crash" | "start" | "pause" | "partition" | "cut" | "elect" | "leader", _, ..] => Subject::Election,
-        ["lock" | "unlock" | "mutex", ..] | ["session", "lock", ..] => Subject::Lock,
+        ["heal" | "resume", ..] | ["drop", "100%", ..] => Subject::Election,
+        ["prepare" | "accept" | "commit", ..] => Subject::Manual,
+        ["lock" | "unlock", ..] | ["session", "lock", ..] => Subject::Lock,
         ["get" | "read", ..] => Subject::Read,
         ["board", "eventual", "post" | "modify" | "delete", ..] => Subject::Board,
-        ["register", "write" | "read" | "stale", ..] => Subject::Register,
+        ["register", "write" | "read", ..] => Subject::Register,
         ["transfer", ..] => Subject::Transfer,
         ["dht" | "flood" | "index", ..] => Subject::Overlay,
-        ["restart", ..] | ["accounts" | "scenario", _, ..] => Subject::Untraced,
+        ["restart", ..] => Subject::Restart,
+        ["accounts", _, ..] => Subject::Account,
+        // A scenario brings its own trace.
+        ["scenario" | "mutex", _, ..] | ["register", "stale", ..] => Subject::Untraced,
         _ if command.begins_a_run => Subject::Write,
         _ => return None,
     })
@@ -63,6 +97,11 @@ impl Lab {
     /// Records a command as the last operation, if the command counts as an operation.
     pub(super) fn begin_operation(&mut self, command: &Command) {
         let Some(subject) = subject(command) else { return };
+        // An update of the eventual board is complete only when the healed links have delivered it.
+        let last = self.trace_cache.origin.as_ref().map(|origin| origin.subject);
+        if last == Some(Subject::Board) && command.to_string() == "heal" {
+            return;
+        }
         // Recording the trace positions requires a call to every node. Skip that for a read of a remote cluster, so
         // that the read does not wait for the slowest node.
         let is_marked = subject != Subject::Read || self.cluster.is_own();
@@ -70,72 +109,98 @@ impl Lab {
             self.begin_run();
         }
         let name = format!("'{}'", shown(&command.to_string()));
-        self.trace_cache.origin = Some(Origin { name, subject, began: Instant::now(), is_marked, report: None });
+        self.trace_cache.origin =
+            Some(Origin { name, subject, since: Instant::now(), is_marked, report: None, outcome: None });
     }
 
-    /// Lets the running command explain itself, and replace the nodes' events in its diagram.
-    pub(crate) fn report_operation(&mut self, explanation: Vec<String>, trace: Option<Trace>) {
+    /// Records the outcome of a command, if it began an operation.
+    pub(super) fn end_operation(&mut self, ended: &Ended) {
+        let Some(origin) = self.trace_cache.origin.as_mut().filter(|origin| origin.is_running()) else { return };
+        origin.outcome = Some(match ended {
+            Ok(status) => (*status, None),
+            Err(failed) => (failed.status, Some(failed.text.clone())),
+        });
+        origin.since = Instant::now();
+        if origin.is_marked {
+            self.end_run();
+        }
+    }
+
+    /// Lets the running command explain itself.
+    pub(crate) fn report_operation(&mut self, explanation: Vec<String>) {
         if let Some(origin) = &mut self.trace_cache.origin {
-            origin.report = Some((explanation, trace));
+            origin.report = Some(explanation);
         }
     }
 
     /// The last operation. Right after a fault, this first waits for the resulting election.
     pub(crate) fn last_operation(&self) -> Result<Operation, Failed> {
-        let (began, cache) = (Instant::now(), &self.trace_cache);
-        let origin = cache.origin.as_ref();
+        let began = Instant::now();
         loop {
-            let run = self.run_trace();
-            if let Some(origin) = origin.filter(|origin| !origin.is_marked) {
-                return Ok(Operation { name: origin.name.clone(), trace: self.empty_trace(), explanation: None });
+            // Reading takes time, so the last read must begin after the timeout.
+            let waited = began.elapsed();
+            let (mut operation, is_open) = self.read_operation()?;
+            if !is_open || waited > ELECTION_TIMEOUT && progress(self, &self.statuses()).able.is_empty() {
+                return Ok(operation);
             }
-            if let Some(trace) = self.foreign_scenario() {
-                return Ok(Operation { name: name(None), explanation: explain::paragraphs(&trace), trace });
-            }
-            let requested = Subject::last_requested(&run);
-            if let (Some(trace), None) = (&cache.race, requested) {
-                return Ok(Operation {
-                    name: name(origin),
-                    trace: trace.clone(),
-                    explanation: explain::paragraphs(trace),
-                });
-            }
-            let own = origin
-                .filter(|origin| cache.race.is_none() && requested.is_none_or(|seen| origin.subject.appears_as(seen)));
-            let subject = own.map(|own| own.subject).or_else(|| origin.and(requested)).or_else(|| Subject::last(&run));
-            let whole = self.fetch_all(cache.ended.clone(), Self::recent_start)?;
-            let may_follow = own.is_some_and(|own| own.began.elapsed() < ELECTION_TIMEOUT) && !has_election(&run);
-            // The election may also have ended between the two fetches.
-            let is_open = || may_follow || is_electing(&whole) || has_election(&run) != has_election(&self.run_trace());
-            if subject != Some(Subject::Election) || began.elapsed() > ELECTION_TIMEOUT || !is_open() {
-                return Ok(describe(subject.unwrap_or(Subject::Untraced), own, run, &whole));
+            if waited > SLOW_ELECTION_TIMEOUT || self.is_interrupted() {
+                let caveat = "An election may still be running; repeat 'explain'.";
+                operation.explanation.iter_mut().for_each(|paragraphs| paragraphs.push(caveat.to_owned()));
+                return Ok(operation);
             }
             thread::sleep(POLL);
         }
     }
-}
 
-fn name(origin: Option<&Origin>) -> String {
-    origin.map_or_else(|| "the last operation".to_owned(), |origin| origin.name.clone())
-}
-
-fn describe(subject: Subject, own: Option<&Origin>, run: Trace, whole: &Trace) -> Operation {
-    let (explanation, trace) = own.and_then(|own| own.report.clone()).unzip();
-    let trace = trace.flatten().unwrap_or_else(|| match subject {
-        // A page or another shell may have played a race.
-        Subject::Paxos => race::trace_in(&run).unwrap_or_else(|| subject.select(&run, whole)),
-        // The trace does not show where another client's lookup began.
-        Subject::Overlay if own.is_none() => Subject::Untraced.select(&run, whole),
-        _ => subject.select(&run, whole),
-    });
-    let mut explanation = explanation.or_else(|| subject.tell(&trace, whole));
-    if let Some(paragraphs) = &mut explanation
-        && subject != Subject::Election
-        && Subject::last(&run).is_some_and(|last| !subject.appears_as(last))
-    {
-        paragraphs.push("The nodes have also recorded other activity, which 'diagram all' draws.".to_owned());
+    /// The last operation so far, and whether an election may still become part of it.
+    fn read_operation(&self) -> Result<(Operation, bool), Failed> {
+        let (now, parts) = (Instant::now(), self.fetch_all(LOOKBACK));
+        let own = self.trace_cache.origin.as_ref().filter(|_| self.foreign_subject(&parts).is_none());
+        let name = own.map_or_else(|| "the last operation".to_owned(), |own| own.name.clone());
+        let shown = |explanation, trace| Operation { name, trace, explanation };
+        if let Some(own) = own.filter(|own| !own.is_marked) {
+            return Ok((shown(own.failure().map(|failure| vec![failure]), self.empty_trace()), false));
+        }
+        if let Some(trace) = self.replay(&parts) {
+            return Ok((shown(explain::paragraphs(&trace), trace), false));
+        }
+        let Some(own) = own else {
+            let whole = non_empty(self.merged(&parts, |_, _| 0..u64::MAX))?;
+            // Before any operation, the nodes have elected their first leader.
+            let first = || operation::Operation::of_command(&whole, 0, Subject::Election);
+            let last = operation::Operation::last(&whole).unwrap_or_else(first);
+            let explanation = last.explain(&whole).map(|own| [own, last.explain_later_election(&whole)].concat());
+            return Ok((
+                shown(explanation, last.select(&whole)),
+                last.subject.concerns_leader() && leader::is_open(&whole),
+            ));
+        };
+        let mut whole = self.merged(&parts, |_, marks| 0..marks.begin);
+        let start = whole.events.len();
+        whole.events.extend(self.merged(&parts, |_, marks| marks.begin..u64::MAX).events);
+        let whole = non_empty(whole)?;
+        let operation = operation::Operation::of_command(&whole, start, own.subject);
+        let selected = operation.select(&whole);
+        // The attempt that is in doubt may be at a node that cannot return its trace.
+        let is_partial =
+            own.is_in_doubt() && selected.events.iter().filter_map(Response::of).any(|it| !it.is_indefinite());
+        if let Some(failure) =
+            own.failure().filter(|_| own.report.is_none() && (is_partial || !operation.is_recorded(&whole)))
+        {
+            let why = if own.is_in_doubt() { UNCONFIRMED } else { "The trace shows no call for it." };
+            return Ok((shown(Some(vec![format!("{failure} {why}")]), self.empty_trace()), false));
+        }
+        let mut explanation = own.report.clone().or_else(|| operation.explain(&whole));
+        let has_election = leader::has_election(&operation.run(&whole));
+        if own.subject.concerns_leader() {
+            explanation = explanation.map(|paragraphs| own.failure().into_iter().chain(paragraphs).collect());
+        } else if let Some(paragraphs) = explanation.as_mut().filter(|_| has_election) {
+            paragraphs.push("There has also been an election, which 'diagram all' draws.".to_owned());
+        }
+        let may_follow = !has_election && now.duration_since(own.since) < ELECTION_TIMEOUT;
+        let is_open = own.subject.concerns_leader() && (may_follow || leader::is_open(&whole));
+        Ok((shown(explanation, selected), is_open))
     }
-    Operation { name: name(own), trace, explanation }
 }
 
 #[cfg(test)]
@@ -145,7 +210,7 @@ mod tests {
 
     /// The lines that are not operations. `*` stands for any arguments.
     const PASSIVE: &str = "status*, decisions*, set diagram*, explain*, diagram*, xray*, trace*, happened-before*, \
-        tutorial*, explore*, museum*, scenario, heal, delay*, drop*, hold*, release, step, resume*, faults, leader, \
+        tutorial*, explore*, museum*, scenario, delay*, drop*, hold*, release, step, faults, leader, \
         members, ls*, files*, board show*, board diff, board eventual show*, board eventual status, list*, limits, \
         watch*, unwatch*, locks, queue list*, election leader*, election observe*, service list*, session show, \
         outcome*, register quorum*, clock, accounts, dht ring*, dht fingers*, sleep*, help*, history*, exit";

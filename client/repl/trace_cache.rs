@@ -1,16 +1,16 @@
 //! Fetches and merges the nodes' traces, and keeps the events of nodes that have crashed.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Instant;
 
 use synod::api::{MAX_EVENTS, TracePage};
 use synod::control::race;
 use synod::control::scenario::LastScenario;
-use synod::lab::explain::operation::Subject;
+use synod::lab::explain::operation::{Operation, Subject};
 use synod::lab::trace::merge::{Part, merge};
 use synod::lab::trace::ring::Row;
-use synod::lab::trace::{Header, Kind, Trace};
-use synod::rpc::client::CallError;
+use synod::lab::trace::{Kind, Trace};
 
 use crate::cluster::failed::Failed;
 use crate::home;
@@ -20,78 +20,95 @@ use crate::repl::operation::Origin;
 use crate::status::Status;
 
 /// The maximum number of events to fetch from one node.
-const MAX_FETCHED: usize = 20_000;
+const MAX_FETCHED: u64 = 20_000;
+
+/// How many of a node's events from before the last run are fetched to explain it.
+pub(super) const LOOKBACK: u64 = MAX_FETCHED / 2;
 
 /// The maximum number of trace parts to keep from ended incarnations.
 const MAX_KEPT: usize = 64;
 
-/// The start of the last run, and the events that nodes can no longer return.
+/// The bounds of the last run, and the events that nodes can no longer return.
 pub(crate) struct TraceCache {
     started: Instant,
-    /// For each node, the sequence number of the last run's first event.
-    marks: BTreeMap<Port, u64>,
+    marks: BTreeMap<Port, Marks>,
     /// The events of ended incarnations, including their crashes.
-    pub(super) ended: Vec<Part>,
-    /// The index in `ended` at which the last run began.
-    pub(super) ended_mark: usize,
-    /// The trace of the last run, if that was a race.
+    pub(super) ended: Vec<(Part, Marks)>,
+    /// The trace of the last run, if that was a race or a scenario.
     pub(super) race: Option<Trace>,
-    /// Whether `marks` was advanced to the end of the cached race.
-    has_race_ended: bool,
     pub(super) origin: Option<Origin>,
     /// Whether every race is drawn.
     pub(super) draws_races: bool,
 }
 
+/// A node's next sequence numbers when the last run's command began and ended.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Marks {
+    pub(super) begin: u64,
+    pub(super) end: u64,
+    /// When they were read, by the shell's clock. The marks do not apply to a process that started later.
+    at_us: i64,
+    /// Whether the node was recording at the beginning, and `end` is still to be read.
+    is_open: bool,
+}
+
 impl Default for TraceCache {
     fn default() -> Self {
-        Self {
-            started: Instant::now(),
-            marks: BTreeMap::new(),
-            ended: Vec::new(),
-            ended_mark: 0,
-            race: None,
-            has_race_ended: false,
-            origin: None,
-            draws_races: false,
-        }
+        let (marks, ended) = Default::default();
+        Self { started: Instant::now(), marks, ended, race: None, origin: None, draws_races: false }
     }
 }
 
 impl Lab {
     /// Marks the start of a run, which becomes the subject of `diagram` and `explain`.
     pub(crate) fn begin_run(&mut self) {
-        let pages = self.ask_all(|member| {
+        for (port, TracePage { last: begin, on, .. }) in self.positions(&self.cluster.ports()) {
+            let at_us = self.now_us();
+            self.trace_cache.marks.insert(port, Marks { begin, end: begin, at_us, is_open: on });
+        }
+        self.trace_cache.ended.iter_mut().for_each(|(_, marks)| marks.begin = u64::MAX);
+        self.trace_cache.race = None;
+    }
+
+    /// Marks the end of the run's command, to distinguish its calls from later ones of other clients.
+    pub(super) fn end_run(&mut self) {
+        let (mut ports, asked_us) = (Vec::new(), self.now_us());
+        for (&port, marks) in &mut self.trace_cache.marks {
+            // Without a response, every later call to this node counts as the command's own.
+            marks.end = u64::MAX;
+            ports.extend(std::mem::take(&mut marks.is_open).then_some(port));
+        }
+        // A scenario starts nodes, and switches their tracing on.
+        let ports = if self.trace_cache.race.is_some() { self.cluster.ports() } else { ports };
+        for (port, page) in self.positions(&ports) {
+            let (begin, at_us) = (self.marks(port, asked_us, &page).begin, self.now_us());
+            self.trace_cache.marks.insert(port, Marks { begin, end: page.last, at_us, is_open: false });
+        }
+        self.trace_cache.ended.iter_mut().for_each(|(_, marks)| marks.end = u64::MAX);
+    }
+
+    /// The next sequence number of each of these nodes that responds.
+    fn positions(&self, ports: &[Port]) -> Vec<(Port, TracePage)> {
+        let pages = self.ask_each(ports, |member| {
             let page = || member.quick.call::<_, TracePage>("lab.trace", &(0, 0)).ok();
             if member.is_paused() { None } else { page() }
         });
-        // A node that returns no page has no events, or records none.
-        let mark = |(port, page): (Port, Option<TracePage>)| Some((port, page?.last));
-        self.trace_cache.marks.extend(pages.into_iter().filter_map(mark));
-        self.trace_cache.ended_mark = self.trace_cache.ended.len();
-        self.trace_cache.race = None;
-        self.trace_cache.has_race_ended = false;
+        pages.into_iter().filter_map(|(port, page)| Some((port, page?))).collect()
     }
 
-    /// Marks the end of a race, to distinguish it from a later request by another client.
-    pub(super) fn end_race(&mut self) {
-        if !self.trace_cache.has_race_ended
-            && let Some(race) = self.trace_cache.race.take()
-        {
-            self.begin_run();
-            (self.trace_cache.race, self.trace_cache.has_race_ended) = (Some(race), true);
-        }
+    /// The marks of the process that returned this page, which was requested at `asked_us`.
+    fn marks(&self, port: Port, asked_us: i64, page: &TracePage) -> Marks {
+        let marks = self.trace_cache.marks.get(&port).copied();
+        marks.filter(|marks| marks.at_us >= asked_us - signed(page.now_us)).unwrap_or_default()
     }
 
-    /// Caches the events of a node that is about to be killed.
+    fn now_us(&self) -> i64 {
+        signed(micros(self.trace_cache.started))
+    }
+
+    /// Caches the events of a node that is about to be killed. Without its votes, a decision cannot be explained.
     pub(crate) fn cache_trace(&mut self, port: Port) {
-        let Some(mut part) = self.fetch(port, self.recent_start(port)) else { return };
-        // Earlier events are kept too: without a node's votes, an earlier decision cannot be explained.
-        let start = part.rows.partition_point(|row| row.seq < self.mark(port));
-        let of_run = Part { rows: part.rows.split_off(start), ..part };
-        self.trace_cache.ended.insert(self.trace_cache.ended_mark, part);
-        self.trace_cache.ended_mark += 1;
-        self.trace_cache.ended.push(of_run);
+        self.trace_cache.ended.extend(self.fetch(port, LOOKBACK));
     }
 
     /// Adds a crash event, which the node cannot record itself.
@@ -108,21 +125,9 @@ impl Lab {
             about: Default::default(),
             text: "killed".to_owned(),
         };
-        self.trace_cache.ended.push(Part { node: port.number(), offset_us: 0, rows: vec![row] });
-        self.trace_cache.marks.insert(port, 0);
+        self.trace_cache.ended.push((Part { node: port.number(), offset_us: 0, rows: vec![row] }, Marks::default()));
         let too_many = self.trace_cache.ended.len().saturating_sub(MAX_KEPT);
         self.trace_cache.ended.drain(..too_many);
-        self.trace_cache.ended_mark = self.trace_cache.ended_mark.saturating_sub(too_many);
-    }
-
-    fn mark(&self, port: Port) -> u64 {
-        self.trace_cache.marks.get(&port).copied().unwrap_or(0)
-    }
-
-    /// The sequence number from which to fetch a node's recent events. It lies well before the last run, but close
-    /// enough that one fetch still includes the run.
-    pub(super) fn recent_start(&self, port: Port) -> u64 {
-        self.mark(port).saturating_sub(MAX_FETCHED as u64 / 2)
     }
 
     /// A file's trace, or the last run's.
@@ -135,106 +140,97 @@ impl Lab {
     }
 
     pub(super) fn last_trace(&self) -> Result<Trace, Failed> {
-        self.race_or(Self::fetch_run)
+        self.race_or(|lab| non_empty(lab.merged(&lab.fetch_all(0), |_, marks| marks.begin..u64::MAX)))
     }
 
-    fn fetch_run(&self) -> Result<Trace, Failed> {
-        self.fetch_all(self.trace_cache.ended[self.trace_cache.ended_mark..].to_vec(), Self::mark)
-    }
-
-    /// The events since the start of the last run, if any.
-    pub(super) fn run_trace(&self) -> Trace {
-        self.fetch_run().unwrap_or_else(|_| self.empty_trace())
+    pub(super) fn whole_trace(&self) -> Result<Trace, Failed> {
+        non_empty(self.merged(&self.fetch_all(u64::MAX), |_, _| 0..u64::MAX))
     }
 
     pub(super) fn empty_trace(&self) -> Trace {
-        Trace {
-            header: Header::of(self.cluster.all_ports().iter().map(|port| port.number()).collect()),
-            events: Vec::new(),
-        }
+        self.merged(&[], |_, _| 0..0)
     }
 
     /// The race's own trace and event names, if the last run was a race; otherwise the result of `fetch`.
     pub(super) fn race_or(&self, fetch: impl FnOnce(&Self) -> Result<Trace, Failed>) -> Result<Trace, Failed> {
-        if let Some(scenario) = self.foreign_scenario() {
-            return Ok(scenario);
-        }
-        let is_superseded = || self.trace_cache.has_race_ended && Subject::last_requested(&self.run_trace()).is_some();
-        if let Some(race) = self.trace_cache.race.as_ref().filter(|_| !is_superseded()) {
-            return Ok(race.clone());
-        }
-        // A web page or another shell may have run a race. A later write or election replaces its saved trace.
-        let trace = fetch(self)?;
-        let last = trace.events.iter().rfind(|event| matches!(event.kind, Kind::Save | Kind::Crash | Kind::Start));
-        let race = last.filter(|event| event.about.instance.is_some()).and_then(|_| race::trace_in(&trace));
-        Ok(race.unwrap_or(trace))
+        self.replay(&self.fetch_all(0)).map_or_else(|| fetch(self), Ok)
     }
 
-    /// The trace of a scenario that a web page or another shell ran after the last run began, unless an operation
-    /// followed it.
-    pub(super) fn foreign_scenario(&self) -> Option<Trace> {
+    /// The last operation that began after this shell's command ended.
+    pub(super) fn foreign_subject(&self, parts: &[(Part, Marks)]) -> Option<Subject> {
+        let is_running = self.trace_cache.origin.as_ref().is_some_and(Origin::is_running);
+        let later = Operation::last(&self.merged(parts, |_, marks| marks.end..u64::MAX));
+        later.filter(|_| !is_running).map(|operation| operation.subject)
+    }
+
+    /// The trace of a race or a scenario, if that is the last operation. A page or another shell may have played it.
+    pub(super) fn replay(&self, parts: &[(Part, Marks)]) -> Option<Trace> {
+        match self.foreign_subject(parts) {
+            Some(Subject::Paxos) => race::trace_in(&self.merged(parts, |_, marks| marks.end..u64::MAX)),
+            Some(_) => self.foreign_scenario(parts),
+            None => self.trace_cache.race.clone(),
+        }
+    }
+
+    /// The last scenario, unless an operation followed it.
+    fn foreign_scenario(&self, parts: &[(Part, Marks)]) -> Option<Trace> {
         let responses = self.ask_all(|member| {
             let last = || member.quick.call::<_, LastScenario>("lab.replay", &()).ok();
             if member.is_paused() { None } else { last() }
         });
-        let last: BTreeMap<Port, LastScenario> =
-            responses.into_iter().filter_map(|(port, last)| Some((port, last?))).collect();
-        if !last.iter().all(|(&port, last)| last.seq > self.mark(port)) {
-            return None;
-        }
-        let later = self.fetch_all(Vec::new(), |_, port| last.get(&port).map_or(0, |last| last.seq));
-        // A later election does not count as an operation, because nodes also hold elections spontaneously. It counts
-        // only after a crash, which shows as a node that did not respond.
-        let is_anyone_down = last.len() < self.cluster.all_ports().len();
-        let subject = later.ok().and_then(|later| Subject::last_requested(&later).or_else(|| Subject::last(&later)));
-        if subject.is_some_and(|subject| subject != Subject::Election || is_anyone_down) {
-            return None;
-        }
-        Trace::read(last.values().next()?.trace.as_ref()?).ok()
+        let last = BTreeMap::from_iter(responses.into_iter().filter_map(|(port, last)| Some((port.number(), last?))));
+        let trace = Trace::read(last.values().next()?.trace.as_ref()?).ok()?;
+        // No node records that another shell has crashed or started one.
+        let is_unchanged = |node: &u32| {
+            let mut own = trace.events.iter().filter(|event| event.node == Some(*node)).map(|event| event.kind);
+            let was_down = own.rfind(|kind| matches!(kind, Kind::Crash | Kind::Start)) == Some(Kind::Crash);
+            last.get(node).map_or(was_down, |last| last.trace.is_some())
+        };
+        let running = &parts[self.trace_cache.ended.len()..];
+        let later = self.merged(running, |node, _| last.get(&node).map_or(0, |last| last.seq)..u64::MAX);
+        (trace.header.nodes.iter().all(is_unchanged) && Operation::last(&later).is_none()).then_some(trace)
     }
 
-    pub(super) fn whole_trace(&self) -> Result<Trace, Failed> {
-        self.fetch_all(self.trace_cache.ended.clone(), |_, _| 0)
+    /// Merges the events whose sequence numbers are in each node's range.
+    pub(super) fn merged(&self, parts: &[(Part, Marks)], range: impl Fn(u32, Marks) -> Range<u64>) -> Trace {
+        let within = |(part, marks): &(Part, Marks)| {
+            let range = range(part.node, *marks);
+            Part { rows: part.rows.iter().filter(|row| range.contains(&row.seq)).cloned().collect(), ..*part }
+        };
+        merge(self.cluster.all_ports().iter().map(|port| port.number()).collect(), parts.iter().map(within).collect())
     }
 
-    pub(super) fn fetch_all(&self, mut parts: Vec<Part>, since: impl Fn(&Self, Port) -> u64) -> Result<Trace, Failed> {
-        let ports = self.cluster.all_ports();
-        for &port in &ports {
-            parts.extend(self.fetch(port, since(self, port)));
-        }
-        if parts.iter().all(|part| part.rows.is_empty()) {
-            let text = "no trace events: enable tracing with 'trace on'; nodes that are down cannot return theirs";
-            return Err(Failed::new(Status::Unavailable, text));
-        }
-        Ok(merge(ports.iter().map(|port| port.number()).collect(), parts))
+    /// The events of the ended incarnations, and then those of the running nodes.
+    pub(super) fn fetch_all(&self, lookback: u64) -> Vec<(Part, Marks)> {
+        let running = self.cluster.all_ports().into_iter().filter_map(|port| self.fetch(port, lookback));
+        self.trace_cache.ended.iter().cloned().chain(running).collect()
     }
 
-    /// Fetches a node's events from the sequence number `since`; `None` if the node is paused or the call fails.
-    fn fetch(&self, port: Port, since: u64) -> Option<Part> {
+    /// Fetches a node's events of the last run, and `lookback` earlier ones; `None` if it is paused or a call fails.
+    fn fetch(&self, port: Port, lookback: u64) -> Option<(Part, Marks)> {
         let client = &self.cluster.member(port).filter(|member| !member.is_paused())?.quick;
-        let (mut rows, mut next, mut offset_us) = (Vec::new(), since, 0);
-        // Stop at the last event that the first response reports, because a busy node records new events as fast as
-        // they are fetched.
-        let mut end = None;
-        while rows.len() < MAX_FETCHED && end.is_none_or(|end| next < end) {
-            let page: Result<TracePage, CallError> = client.call("lab.trace", &(next, MAX_EVENTS));
-            let page = page.ok()?;
-            // Both clocks run at the same rate; their offset is estimated again from each response.
-            offset_us = signed(micros(self.trace_cache.started)) - signed(page.now_us);
-            // If there are too many events, the newest are kept.
-            let oldest = end.get_or_insert(page.last).saturating_sub(MAX_FETCHED as u64);
-            if next < oldest {
-                next = oldest;
-                continue;
-            }
-            next = page.next;
-            if page.events.is_empty() {
-                break;
-            }
+        let page = |since: u64, limit: u32| client.call::<_, TracePage>("lab.trace", &(since, limit)).ok();
+        let asked_us = self.now_us();
+        // Stop at the last event that this response reports, because a busy node records events as fast as they are
+        // fetched.
+        let first = page(0, 0)?;
+        let TracePage { last, now_us, .. } = first;
+        let offset_us = self.now_us() - signed(now_us);
+        let marks = self.marks(port, asked_us, &first);
+        let mut next = marks.begin.saturating_sub(lookback).max(last.saturating_sub(MAX_FETCHED));
+        let mut rows = Vec::new();
+        while next < last {
+            let page = page(next, MAX_EVENTS)?;
+            next = if page.events.is_empty() { last } else { page.next };
             rows.extend(page.events);
         }
-        Some(Part { node: port.number(), offset_us, rows })
+        Some((Part { node: port.number(), offset_us, rows }, marks))
     }
+}
+
+pub(super) fn non_empty(trace: Trace) -> Result<Trace, Failed> {
+    let text = "no trace events: enable tracing with 'trace on'; nodes that are down cannot return theirs";
+    if trace.events.is_empty() { Err(Failed::new(Status::Unavailable, text)) } else { Ok(trace) }
 }
 
 fn micros(since: Instant) -> u64 {

@@ -28,7 +28,7 @@ use crate::endpoints::{Endpoints, Node, PROBE};
 use crate::hedge::{self, Watchdog};
 use crate::interrupt::{self, GivenUp};
 use crate::monitored::PING;
-use crate::node::{CallError, Client, UNIX, decode};
+use crate::node::{CallError, Client, HEAL, UNIX, decode};
 use crate::node_id;
 
 /// The deadline of one attempt at one node. It covers several elections, so a node without a leader has time to get
@@ -63,6 +63,7 @@ pub struct Failover {
     sequence: u64,
     forks: u64,
     failed_attempts: u64,
+    is_pinned: bool,
 }
 
 /// The retry semantics of a call.
@@ -134,6 +135,7 @@ impl Failover {
             sequence: 0,
             forks: 0,
             failed_attempts: 0,
+            is_pinned: false,
         })
     }
 
@@ -202,11 +204,12 @@ impl Failover {
         let endpoint = self.endpoints.all().iter().find(|known| known.endpoint.node == node)?.endpoint.clone();
         let pinned = Pinned(std::mem::take(&mut self.endpoints));
         self.endpoints.set(vec![Endpoint { client: endpoint.client.only(Some(node)), ..endpoint }]);
+        self.is_pinned = true;
         Some(pinned)
     }
 
     pub fn unpin(&mut self, Pinned(endpoints): Pinned) {
-        self.endpoints = endpoints;
+        (self.endpoints, self.is_pinned) = (endpoints, false);
     }
 
     /// Makes a read that takes options.
@@ -301,6 +304,8 @@ impl Failover {
                 // The next attempt may resend the request for this long, and must not be cut off meanwhile.
                 reserve = RESERVE + node_id::DEADLINE;
             }
+            // A lab's partition lasts until the user heals it, so a retry at the same node is futile.
+            let is_cut_off = matches!(&error, CallError::Fault(fault) if fault.string.contains(HEAL));
             let failed = Attempt { node, error };
             // Unlike an outage, a rejection or an invalid certificate may be permanent. It ends even an unlimited wait.
             let ordinary_deadline = began.elapsed().saturating_add(self.deadline);
@@ -329,7 +334,7 @@ impl Failover {
             }
             next = self.endpoints.skip(&current, better.as_deref());
             let is_in_doubt = failures.in_doubt.is_some();
-            if is_in_doubt && effect == Effect::Unrepeatable {
+            if is_in_doubt && effect == Effect::Unrepeatable || is_cut_off && self.is_pinned && self.wait.is_none() {
                 break;
             }
             let left = move || deadline.saturating_sub(began.elapsed() + reserve);

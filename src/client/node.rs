@@ -41,6 +41,9 @@ use crate::transport::{self, NodeConnector};
 
 /// The suffix of the fault message from a stopping node.
 pub const IS_STOPPING: &str = "is stopping; nothing was done; call another node";
+/// The advice in the fault of a lab node whose links to a majority are cut.
+#[doc(hidden)]
+pub const HEAL: &str = "'heal' the partition";
 /// How long a node waits for a peer's response. A peer normally responds as soon as its disk write completes.
 pub const PEER_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a TCP connection may take to open.

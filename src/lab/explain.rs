@@ -3,12 +3,14 @@
 //! [`story`] reconstructs the promises and acceptances. [`single`] explains one Paxos instance, [`leader`] a leader
 //! change, [`entry`] a write to the replicated log, and [`board`] the operations on an entry of the eventual board.
 //! [`questions`] illustrates common student questions with the last run. [`counterfactual`] finds how another value
-//! could have been chosen.
+//! could have been chosen. `operation` finds a client's operation, and selects the explanation for it.
 //!
 //! Each sentence claims only what the trace shows; `tests/teaching/pictures/claims.rs` and `elections.rs` check this on
 //! random runs.
 
 pub mod board;
+#[doc(hidden)]
+pub mod call;
 pub mod counterfactual;
 pub mod entry;
 pub mod leader;
@@ -23,14 +25,14 @@ pub mod story;
 mod textbook;
 mod transfer;
 
-use operation::Subject;
+use operation::{Operation, Subject};
 use story::Story;
 use textwrap::core::Word;
 use textwrap::wrap_algorithms::wrap_first_fit;
 use unicode_width::UnicodeWidthStr;
 
 use super::names::Names;
-use super::trace::Trace;
+use super::trace::{Event, Kind, Name, Trace};
 
 /// The width at which texts are wrapped.
 pub const WIDTH: usize = 80;
@@ -44,68 +46,57 @@ pub fn tell(trace: &Trace) -> Option<Vec<String>> {
     Some(paragraphs(trace)?.iter().flat_map(|paragraph| wrap(paragraph, WIDTH)).collect())
 }
 
-/// Explains the last decision in a trace. If the trace has no decision, explains the eventual board.
+/// Explains a scenario, or the last operation in a trace of lab nodes. Returns `None` if there is nothing to explain.
 ///
-/// If the trace has neither, or the leader was lost afterwards, explains the last leader change and the last log write
-/// that followed it. If a trace of real nodes ends with a register request, a transfer or a client's own ballot,
-/// explains that operation instead. Returns `None` if the trace shows none of these.
+/// Simulations, production nodes and earlier releases record no operations. For their traces, this explains the last
+/// register request, transfer, decision, eventual board entry or leader change.
 #[must_use]
 pub fn paragraphs(trace: &Trace) -> Option<Vec<String>> {
     if let Some(scenario) = crate::topics::explain(trace) {
         return Some(scenario);
     }
-    let last = Subject::last(trace).filter(|_| trace.header.seed.is_none());
-    if let Some(subject @ (Subject::Manual | Subject::Register | Subject::Transfer)) = last {
-        return subject.tell(&subject.select(trace, trace), trace);
+    match Operation::last(trace).filter(|_| trace.header.seed.is_none()) {
+        Some(last) if last.subject == Subject::Manual || operation::has_calls(trace) => {
+            Some([last.explain(trace)?, last.explain_later_election(trace)].concat())
+        }
+        _ => explain_messages(trace),
     }
-    let other = trace.events.iter().rposition(|event| event.about.instance.is_some() || event.about.entry.is_some());
-    let decision = || explain_decision(trace).or_else(|| board::tell(trace));
-    let election = || explain_election(trace);
-    let explanation =
-        if leader::lost_at(trace) > other { election().or_else(decision) } else { decision().or_else(election) };
-    explanation.or_else(|| entry::tell(trace))
 }
 
-/// Explains a shell's last operation. `run` holds the events of that operation, and `whole` fetches the complete trace,
-/// which ends with `run`.
-///
-/// The first write after a leader loss is explained together with the election. If `run` contains nothing to explain,
-/// the earlier events are explained instead.
+/// The [`paragraphs`] of `run`. If there are none, those of the complete trace, which `whole` fetches.
 #[must_use]
 pub fn last_run(run: &Trace, whole: impl FnOnce() -> Option<Trace>) -> Option<Vec<String>> {
-    if Story::of(run).is_some() || board::tell(run).is_some() {
-        return paragraphs(run);
-    }
-    let (explanation, Some(whole)) = (paragraphs(run), whole()) else { return paragraphs(run) };
-    let calls: u64 =
-        leader::elections(&whole).into_iter().map(|at| entry::writes_in(&whole, whole.events[at].ballot())).sum();
-    let is_about_election = leader::is_missing(&whole) || calls <= 1;
-    if leader::lost_at(&whole).is_some()
-        && is_about_election
-        && explanation.is_some()
-        && textbook::Election::last(&whole).is_none()
+    paragraphs(run).or_else(|| paragraphs(&whole()?))
+}
+
+/// Explains a trace without operations by the protocol that was active last.
+fn explain_messages(trace: &Trace) -> Option<Vec<String>> {
+    let last = |is_wanted: fn(&Event) -> bool| trace.events.iter().rposition(is_wanted);
+    let (lost, written) = (leader::lost_at(trace), last(entry::is_new));
+    let decided = last(|event| event.about.instance.is_some() || event.about.entry.is_some());
+    let transfer = last(|event| event.is_a(Kind::Send, Name::TpcPrepare)).and_then(|at| {
+        let first = trace.events.iter().position(|event| event.transaction() == trace.events[at].transaction())?;
+        Some((first, Subject::Transfer))
+    });
+    let register = register::last_query(&trace.events).map(|at| (at, Subject::Register));
+    if let Some((start, subject)) = transfer.into_iter().chain(register).max_by_key(|(start, _)| *start)
+        && trace.header.seed.is_none()
+        && Some(start) > lost.max(written).max(decided)
     {
-        return explain_election(&whole).or(explanation);
+        return Operation::of_command(trace, start, subject).explain(trace);
     }
-    explanation.or_else(|| paragraphs(&whole))
+    let decision = || explain_decision(trace).or_else(|| board::tell(trace));
+    let election = || {
+        let is_later = written > lost.max(last(|event| event.is_a(Kind::Tell, Name::Coordinates)));
+        Some([leader::tell(trace)?, entry::tell(trace).filter(|_| is_later).unwrap_or_default()].concat())
+    };
+    let explanation = if lost > decided { election().or_else(decision) } else { decision().or_else(election) };
+    explanation.or_else(|| entry::tell(trace))
 }
 
 fn explain_decision(trace: &Trace) -> Option<Vec<String>> {
     let declined = || story::has_production_rules(trace).then(|| vec![PRODUCTION_RULES.to_owned()]);
     Story::of(trace).map(|story| single::tell(&story)).or_else(declined)
-}
-
-/// Explains the last leader change, and the new leader's last write.
-fn explain_election(trace: &Trace) -> Option<Vec<String>> {
-    if let Some(election) = textbook::Election::last(trace) {
-        return Some(election.explain());
-    }
-    let mut epochs = leader::elections(trace).into_iter().map(|at| trace.events[at].ballot());
-    let written = epochs.rfind(|&epoch| entry::writes_in(trace, epoch) > 0).filter(|_| !leader::is_missing(trace));
-    Some(
-        [leader::tell(trace)?, written.and_then(|epoch| entry::describe_epoch(trace, epoch)).unwrap_or_default()]
-            .concat(),
-    )
 }
 
 /// Breaks a paragraph into lines of `width` columns, but never inside a word. All lines get the indent of the first.

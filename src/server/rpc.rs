@@ -30,6 +30,7 @@ mod size;
 pub mod system;
 #[doc(hidden)]
 pub mod topics;
+mod traced_call;
 mod validator1;
 pub mod wire;
 pub mod xray;

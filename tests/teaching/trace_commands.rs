@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::process::Stdio;
+use std::time::Duration;
 
 use resvg::tiny_skia::Pixmap;
 use serde_json::Value as Json;
@@ -17,6 +18,7 @@ use tempfile::TempDir;
 
 use crate::support::nodes::{Nodes, fault};
 use crate::support::process::Process;
+use crate::support::security::client;
 use crate::support::shell::{Sandbox, Shell};
 use crate::support::wait_for;
 
@@ -219,7 +221,7 @@ fn explain_describes_a_leader_failure_and_a_write() {
 }
 
 #[test]
-fn the_election_is_explained_at_once_and_with_the_first_write_after_it() {
+fn the_election_is_explained_at_once_and_the_next_write_without_it() {
     let sandbox = Sandbox::new();
     let mut session = sandbox.shell().with(["--output", "json"]).session();
     let mut ask = |command: &str| -> Json { serde_json::from_str(&session.send(command, "{")[0]).unwrap() };
@@ -231,7 +233,7 @@ fn the_election_is_explained_at_once_and_with_the_first_write_after_it() {
     assert!(text.contains(&format!("{leader} crashed")) && !text.contains("it became entry"), "{text}");
     ask("put color blue");
     let text = lines(&ask("explain"), "explanation");
-    assert!(text.contains(" won: ") && text.contains("it became entry"), "{text}");
+    assert!(!text.contains("crashed") && text.contains("it became entry"), "{text}");
     // The votes of a crashed proposer are still known.
     if leader != sandbox.port(0) {
         ask(&format!("crash {}", sandbox.port(0)));
@@ -242,7 +244,7 @@ fn the_election_is_explained_at_once_and_with_the_first_write_after_it() {
 }
 
 #[test]
-fn explain_and_diagram_describe_the_last_operation_or_report_it_as_unsupported() {
+fn explain_and_diagram_describe_the_last_operation_with_its_outcome() {
     let sandbox = Sandbox::new();
     let [p0, p1, p2] = [0, 1, 2].map(|node| sandbox.port(node));
     let mut session = sandbox.shell().with(["--output", "json"]).session();
@@ -252,22 +254,53 @@ fn explain_and_diagram_describe_the_last_operation_or_report_it_as_unsupported()
         ask(command);
         let (explanation, diagram) = (lines(&ask("explain"), "explanation"), lines(&ask("diagram"), "lines"));
         assert!(explanation.contains(explained) && !explanation.contains(" won"), "{command}: {explanation}");
-        assert!(diagram.contains(picture) && !diagram.contains("Election"), "{command}: {diagram}");
+        assert!(diagram.contains(picture) && !diagram.contains("Candidacy"), "{command}: {diagram}");
         diagram
     };
     check("register write r 5", "stored '5' with timestamp 1.", "Store 5");
     check("register read r", "reported '5'", "has 5");
     check("get color", "A read adds no entry", "Am I still the leader?");
-    check("lock door me 600", "Lock requests", "Accept entr");
-    let demo = check("mutex demo 2", "There were 10 grants", "client-2 is granted token");
-    assert!(demo.matches("releases the lock").count() == 2 && !demo.contains("Accept"), "{demo}");
+    check("lock door me 600", "the lock was granted", "Accept entr");
+    let demo = check("mutex demo 2", "Cy is granted the lock", "Grant (Bob");
+    assert!(demo.matches("Release (").count() == 2 && !demo.contains("Accept"), "{demo}");
     check("dht set k v", "Route: ", "Store 'k'");
     check("board eventual post hello", "of the eventual board", "Post hello");
-    check(&format!("accounts open A 9 on {p1}"), "Cannot explain 'accounts open", "Cannot draw 'accounts open");
-    check(&format!("accounts open B 0 on {p2}"), "Cannot explain", "Cannot draw");
+    check(&format!("accounts open A 9 on {p1}"), "without consensus", "client calls tpc.open");
+    check(&format!("accounts open B 0 on {p2}"), "the call completed", "responds to client: ok");
     check(&format!("transfer 5 from A on {p1} to B on {p2} by {p0}"), "all votes were yes", "Commit 1.");
     check("status", "all votes were yes", "Commit 1.");
     session.close();
+}
+
+#[test]
+fn explain_teaches_refusals_and_never_returns_to_an_earlier_operation() {
+    let sandbox = Sandbox::new();
+    let [p0, p1, p2, p3, p4] = [0, 1, 2, 3, 4].map(|node| sandbox.port(node));
+    let mut session = sandbox.shell().with(["--output", "json", "--keep-going"]).session();
+    let mut ask = |command: &str| -> Json { serde_json::from_str(&session.send(command, "{")[0]).unwrap() };
+    ask("create notes");
+    ask(&format!("crash {p4}"));
+    let mut check = |commands: &str, phrases: &[&str]| {
+        commands.lines().for_each(|command| _ = ask(command));
+        let text = lines(&ask("explain"), "explanation");
+        assert!(phrases.iter().all(|it| text.contains(it)) && !text.contains("crashed"), "{commands}: {text}");
+    };
+    check(&format!("board post hi on {p4}"), &["did not succeed", "no call"]);
+    check(&format!("start {p4}\nelect {p4}"), &[]);
+    check("create notes", &["files.create 'notes'", "it was refused", "already exists"]);
+    Shell::connect(p1).commands(["put other 1"]).success();
+    check("", &["kv.put 'other'", "the call completed"]);
+    check(&format!("partition {p0},{p1} | {p2},{p3},{p4}"), &[]);
+    wait_for("the minority to notice the partition", || {
+        let status: StrongStatus =
+            client(&format!("127.0.0.1:{p0}"), Duration::from_secs(30)).call("bully.status", &()).unwrap();
+        status.leader.is_none() && status.hears.len() < 2
+    });
+    check(&format!("board post hi on {p0}"), &["it was refused", "of 5, no majority", "Nothing was written"]);
+    check(&format!("set value 5 on {p0}"), &["it was refused: no majority responded", "It sent no Accept"]);
+    check(&format!("elect {p0}"), &["did not succeed"]);
+    check(&format!("pause {p2}\nput k v on {p2}"), &["may or may not take effect"]);
+    ask(&format!("resume {p2}"));
 }
 
 #[test]

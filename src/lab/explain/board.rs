@@ -2,8 +2,8 @@
 
 use synod_protocol::clock::Relation;
 
-use super::plural;
-use crate::trace::{Event, Kind, Trace, parse_ballot};
+use super::{list, plural, printable};
+use crate::trace::{Detail, Event, Kind, Name, Trace, Update};
 
 /// An operation on the entry, as recorded by the node that received it from a client.
 #[derive(Debug, Clone, Copy)]
@@ -46,12 +46,18 @@ pub fn tell(trace: &Trace) -> Option<Vec<String>> {
     let winner = its.iter().copied().reduce(|best, next| if next.beats(&best) { next } else { best })?;
     let mut paragraphs =
         vec![format!("Entry {entry} of the eventual board had {}:", plural(its.len(), "operation", "operations"))];
-    paragraphs.extend(its.iter().map(|op| format!("  {} (submitted to {}).", op.what, op.stamp.1)));
+    paragraphs.extend(its.iter().map(|op| format!("  {} (submitted to {}).", printable(op.what), op.stamp.1)));
     paragraphs.extend(its.iter().filter(|op| op.stamp != winner.stamp).map(|op| explain_win(&winner, op)));
     paragraphs.push(format!(
         "So {} wins on every node that has received it, regardless of the order in which the operations arrive.",
         winner.shown
     ));
+    let repairs =
+        trace.events.iter().filter(|it| it.is_a(Kind::Receive, Name::EventualTell) && it.about.entries > Some(0));
+    let repaired = Vec::from_iter(repairs.filter_map(|event| event.node));
+    paragraphs.extend(
+        (!repaired.is_empty()).then(|| format!("Anti-entropy delivered missed updates to {}.", list(&repaired))),
+    );
     Some(paragraphs)
 }
 
@@ -63,16 +69,16 @@ pub(super) fn is_update(event: &Event) -> bool {
 /// client is the first to save it.
 fn client_operation(event: &Event) -> Option<(&str, Operation<'_>)> {
     let (entry, shown) = (event.about.entry.as_deref()?, event.about.stamp.as_deref()?);
-    let (stamp, what) = (parse_ballot(shown)?, event.about.note.as_deref()?);
-    let is_taken = event.is(Kind::Save, "eventual.stands") && event.node == Some(stamp.1);
-    let deletes = what.strip_prefix(shown).is_some_and(|rest| rest.starts_with(" deletes "));
+    let (stamp, what) = (event.timestamp()?, event.remark());
+    let is_taken = event.is_a(Kind::Save, Name::EventualStands) && event.node == Some(stamp.1);
+    let deletes = event.detail() == Detail::Update(Update::Delete);
     is_taken.then_some((entry, Operation { stamp, shown, what, deletes, event }))
 }
 
 /// Why one operation wins against another.
 fn explain_win(winner: &Operation<'_>, other: &Operation<'_>) -> String {
     let (one, two) = (winner.shown, other.shown);
-    if !winner.is_concurrent(other) {
+    if other.event.compare(winner.event) == Some(Relation::Before) {
         return format!("{two} happened before {one}, so every node orders {one} last.");
     }
     let why = if winner.deletes && !other.deletes {
@@ -88,5 +94,8 @@ fn explain_win(winner: &Operation<'_>, other: &Operation<'_>) -> String {
             winner.stamp.0, other.stamp.0
         )
     };
+    if !winner.is_concurrent(other) {
+        return why;
+    }
     format!("{one} and {two} are concurrent, so every node must resolve the conflict in the same way. {why}")
 }

@@ -1,11 +1,20 @@
-//! Separates one operation from the background traffic and the older operations in a trace of real nodes.
+//! Finds an operation in a trace of real nodes by its recorded beginning, and explains it with its outcome.
+//!
+//! An operation begins with a client's call ([`super::call`]), a proposal, a crash, or a shell's command.
 
-use super::textbook::Election;
+use std::collections::BTreeSet;
+
+use super::call::{Call, Request};
+use super::story::group_nodes;
 use super::{board, entry, leader, list, manual, quoted, register, transfer};
-use crate::trace::{Event, Kind, Trace};
+use crate::topics::Topic;
+use crate::trace::{Event, Family, Kind, Name, Trace};
 
 const LOCKS: &str = "Lock requests and releases are entries of the replicated log, so all nodes agree on the holder \
                      and the queue. Each grant has a higher fencing token, and expires unless it is renewed.";
+const RESTART: &str = "A restart discards the promises and the accepted and learned values of Paxos, so another value \
+                       can be chosen. Only a lab may do that. It also heals all links.";
+const LOCAL: &str = "An account belongs to one node, which changes it without consensus.";
 
 /// The kind of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,226 +39,276 @@ pub enum Subject {
     Transfer,
     /// A lookup in an overlay.
     Overlay,
+    /// A change of one node's accounts.
+    Account,
+    /// A restart of the lab.
+    Restart,
     /// An operation that traces do not show.
     Untraced,
 }
 
 impl Subject {
-    /// The kind of the last operation in the trace, counting only operations that a client or an operator must have
-    /// started.
+    /// The kind of operation that a call of this RPC method begins. Listings and renewals begin none, because web pages
+    /// and lock holders make them in the background.
     #[must_use]
-    pub fn last_requested(trace: &Trace) -> Option<Self> {
-        trace.events.iter().rev().find_map(Self::requested_by)
-    }
-
-    /// The kind of the last operation in the trace, including operations that nodes can start by themselves. Reads are
-    /// ignored, because every open web page causes reads.
-    #[must_use]
-    pub fn last(trace: &Trace) -> Option<Self> {
-        trace.events.iter().rev().find_map(|event| match (event.kind, name(event)) {
-            (Kind::Send, "dht.fetch" | "flood.query" | "index.ask") => Some(Self::Overlay),
-            (Kind::Restart, _) => Some(Self::Untraced),
-            _ if is_victory(event) => Some(Self::Election),
-            _ if is_new_entry(event) => Some(Self::Write),
-            _ => Self::requested_by(event),
-        })
-    }
-
-    fn requested_by(event: &Event) -> Option<Self> {
-        Some(match (event.kind, name(event)) {
-            (Kind::Call, "propose") => Self::Paxos,
-            (Kind::Crash, _) => Self::Election,
-            (Kind::Send, "log.forward") => Self::Write,
-            (Kind::Send, "register.query" | "register.store") => Self::Register,
-            (Kind::Send, "tpc.prepare") => Self::Transfer,
-            _ if manual::is_call(event) => Self::Manual,
-            _ if board::is_update(event) => Self::Board,
+    pub fn of_method(method: &str) -> Option<Self> {
+        Some(match method.rsplit_once('.').unwrap_or(("", method)) {
+            ("kv", "get") | ("files", "read" | "lines") => Self::Read,
+            ("kv", "put" | "cas" | "incr" | "delete" | "delete_prefix" | "txn" | "compact" | "set_limits")
+            | ("files", "create" | "append" | "delete")
+            | ("board.strong", "post" | "modify" | "delete")
+            | ("queue", "put" | "take" | "ack")
+            | ("session", "open" | "close")
+            | ("election", "campaign" | "resign")
+            | ("service", "register")
+            | ("cluster", "add" | "promote" | "remove" | "update")
+            | ("", "retire") => Self::Write,
+            ("lock", "acquire" | "release" | "steal") => Self::Lock,
+            ("board.eventual", "post" | "modify" | "delete") => Self::Board,
+            ("register", "read" | "write") => Self::Register,
+            ("tpc", "transfer") => Self::Transfer,
+            ("dht" | "flood" | "index", "set" | "get" | "remove" | "join" | "leave") => Self::Overlay,
+            ("bully", "elect") | ("cluster", "transfer") | ("lab.node", _) | ("lab.link", "cut") => Self::Election,
+            ("", "restart") => Self::Restart,
+            ("tpc", "open" | "resolve") => Self::Account,
             _ => return None,
         })
     }
 
-    /// Whether an operation of this kind can show up in a trace as an operation of the kind `seen`.
+    /// Whether an election is part of such an operation.
     #[must_use]
-    pub fn appears_as(self, seen: Self) -> bool {
-        self == seen || (self, seen) == (Self::Lock, Self::Write)
+    pub const fn concerns_leader(self) -> bool {
+        matches!(self, Self::Election | Self::Restart)
     }
 
-    /// The events of the last operation of this kind in `run`. `whole` also has the events before the run.
+    /// The kind of operation that this event begins.
+    fn begun_by(event: &Event) -> Option<Self> {
+        match (event.kind, event.name()) {
+            (Kind::Call, Name::Propose) => Some(Self::Paxos),
+            (Kind::Crash, _) => Some(Self::Election),
+            _ if event.is_manual_call() => Some(Self::Manual),
+            _ => Self::of_method(&Request::of(event)?.method),
+        }
+    }
+}
+
+/// An operation in a trace. Its methods take the trace in which it was found.
+#[derive(Debug, Clone)]
+pub struct Operation {
+    pub subject: Subject,
+    /// The index of its first event.
+    pub start: usize,
+    /// The attempts of its call, if that is recorded.
+    attempts: Vec<Call>,
+}
+
+impl Operation {
+    /// The operation that began last.
     #[must_use]
-    pub fn select(self, run: &Trace, whole: &Trace) -> Trace {
-        let events = &run.events;
-        let mut entries = events.iter().filter(|event| is_new_entry(event));
-        // A write that waited for an election is sent together with the no-op that begins the epoch.
-        let bundled = events.iter().rfind(|event| {
-            let uncommitted = event.about.counter.unwrap_or(0).saturating_sub(event.about.committed.unwrap_or(0));
-            event.is(Kind::Send, "log.accept") && event.about.entries > Some(1) && uncommitted > 1
-        });
-        let events = match self {
-            Self::Paxos if run.instances().is_empty() => Vec::new(),
-            Self::Paxos => events.clone(),
-            Self::Manual => manual::select(&whole.events),
-            Self::Election => election_events(run),
-            Self::Write => write_events(events, entries.next_back().or(bundled)),
-            // Take the first entry, because a later entry may be the lock's expiry instead of the client's request.
-            Self::Lock => write_events(events, entries.next().or(bundled)),
-            Self::Read => events_with_prefix(events, &["log.read", "log.confirm"]),
-            Self::Board => board_events(events, &whole.events),
-            Self::Register => register::select(events),
-            Self::Transfer => transfer::select(events),
-            Self::Overlay => lookup_events(events),
-            Self::Untraced => Vec::new(),
+    pub fn last(trace: &Trace) -> Option<Self> {
+        Self::find(trace, 0, |_, _| true)
+    }
+
+    /// The last operation that a topic's view shows.
+    #[must_use]
+    pub fn last_of(trace: &Trace, topic: Topic) -> Option<Self> {
+        Self::find(trace, 0, |subject, event| match subject {
+            Subject::Write if Request::of(event).is_some_and(|it| it.method.starts_with("board.")) => {
+                topic == Topic::Board
+            }
+            Subject::Write => topic == Topic::Log,
+            Subject::Election => topic == Topic::Bully,
+            Subject::Board => topic == Topic::Eventual,
+            Subject::Register => topic == Topic::Quorum,
+            Subject::Lock => topic == Topic::Mutex,
+            _ => false,
+        })
+    }
+
+    /// The operation of a command that began at the index `start`. If the command made several calls, the last counts.
+    #[must_use]
+    pub fn of_command(trace: &Trace, start: usize, subject: Subject) -> Self {
+        // The calls that inject a fault or restart the lab are only the command's means.
+        let call = Self::find(trace, start, |found, _| found == subject && !subject.concerns_leader());
+        call.unwrap_or(Self { subject, start, attempts: Vec::new() })
+    }
+
+    fn find(trace: &Trace, from: usize, is_wanted: impl Fn(Subject, &Event) -> bool) -> Option<Self> {
+        let begins = |(at, event)| Some((at, Subject::begun_by(event).filter(|&it| is_wanted(it, event))?));
+        let (at, subject) = trace.events.iter().enumerate().skip(from).rev().find_map(begins)?;
+        let attempts = Call::attempts(&trace.events, at);
+        let mut start = attempts.first().map_or(at, |first| first.start);
+        if subject == Subject::Restart {
+            // A restart is one call to each node.
+            let mut nodes = BTreeSet::new();
+            let earlier = (from..=at).rev().filter_map(|at| Some((at, Subject::begun_by(&trace.events[at])?)));
+            let calls = earlier.take_while(|&(at, found)| found == subject && nodes.insert(trace.events[at].node));
+            start = calls.last().map_or(start, |(at, _)| at);
+        }
+        Some(Self { subject, start, attempts })
+    }
+
+    /// Whether the trace shows the beginning of this operation.
+    #[must_use]
+    pub fn is_recorded(&self, trace: &Trace) -> bool {
+        trace.events[self.start..].iter().any(|event| Subject::begun_by(event) == Some(self.subject))
+    }
+
+    /// All events since the operation began.
+    #[must_use]
+    pub fn run(&self, trace: &Trace) -> Trace {
+        with_events(trace, trace.events[self.start..].to_vec())
+    }
+
+    /// The operation's own events, without the background traffic.
+    #[must_use]
+    pub fn select(&self, trace: &Trace) -> Trace {
+        let (events, call) = (&trace.events, Call::decisive(&self.attempts));
+        let run = &events[self.start..];
+        let keep = |from: usize, belongs: &mut dyn FnMut(&Event) -> bool| {
+            let is_of_call = |at| call.is_some_and(|it| at == it.start || at == it.end && it.response.is_some());
+            let kept = events.iter().enumerate().skip(from).filter(|(at, event)| is_of_call(*at) || belongs(event));
+            Vec::from_iter(kept.map(|(_, event)| event.clone()))
         };
-        Trace { header: run.header.clone(), events }
+        let selected = match (self.subject, call) {
+            (Subject::Paxos, _) => self.proposal(trace, self.start),
+            (Subject::Manual, _) => manual::select(events),
+            (Subject::Election | Subject::Restart, _) => leader::select(&self.run(trace)),
+            (Subject::Write | Subject::Lock | Subject::Read, Some(call)) => {
+                let messages = entry::messages(events, call, self.subject == Subject::Read);
+                keep(self.start, &mut |event| event.message.as_ref().is_some_and(|id| messages.contains(id)))
+            }
+            (Subject::Write | Subject::Lock | Subject::Read, None) => {
+                keep(self.start, &mut |event| event.family() == Family::Log)
+            }
+            // Earlier updates of the entry compete with this one, and anti-entropy delivers those that were lost.
+            (Subject::Board, _) => match run.iter().find(|event| board::is_update(event)) {
+                Some(update) if !call.is_some_and(Call::is_refused) => {
+                    let is_of_entry = |event: &Event| event.about.entry == update.about.entry;
+                    let post =
+                        events.iter().rposition(|it| board::is_update(it) && it.about.stamp == update.about.entry);
+                    let first = post.or_else(|| events.iter().position(is_of_entry)).unwrap_or(self.start);
+                    keep(first.min(self.start), &mut |it| is_of_entry(it) || it.name() == Name::EventualTell)
+                }
+                _ => keep(self.start, &mut |_| false),
+            },
+            (Subject::Register, _) => keep(self.start, &mut register::selector()),
+            (Subject::Transfer, _) => {
+                let id = run.iter().find(|it| it.is_a(Kind::Send, Name::TpcPrepare)).and_then(Event::transaction);
+                keep(self.start, &mut |event| id.is_some() && event.transaction() == id)
+            }
+            (Subject::Overlay, _) => keep(self.start, &mut |event| is_of_lookup(event, call)),
+            (Subject::Account | Subject::Untraced, _) => keep(self.start, &mut |_| false),
+        };
+        with_events(trace, selected)
     }
 
-    /// Explains the result of [`Subject::select`]; `None` if it shows too little.
+    /// The call with its outcome, and then the reasons; `None` if the trace shows too little.
     #[must_use]
-    pub fn tell(self, selected: &Trace, whole: &Trace) -> Option<Vec<String>> {
-        let events = &selected.events;
-        match self {
-            Self::Paxos => super::explain_decision(selected).or_else(|| explain_known_value(events)),
+    pub fn explain(&self, trace: &Trace) -> Option<Vec<String>> {
+        let (selected, call) = (self.select(trace), Call::decisive(&self.attempts));
+        let mut paragraphs = Vec::from_iter(call.map(Call::summary));
+        let reasons = match (self.subject, call) {
+            (Subject::Paxos, _) => self.explain_proposal(trace, &selected),
+            (Subject::Manual, _) => manual::explain(trace),
+            (Subject::Election, _) => Some(leader::explain(&self.run(trace), trace)),
+            (Subject::Restart, _) => {
+                Some([vec![RESTART.to_owned()], leader::explain(&self.run(trace), trace)].concat())
+            }
+            (Subject::Write | Subject::Lock, Some(call)) => Some(entry::explain_write(trace, call)),
+            // Production nodes record no calls.
+            (Subject::Write | Subject::Lock, None) => entry::tell(&selected).filter(|_| !has_calls(trace)),
+            (Subject::Read, _) => Some(entry::explain_read(&selected.events, call)),
+            (Subject::Board, _) => board::tell(&selected),
+            (Subject::Register, _) => register::explain(&selected.events, call),
+            (Subject::Transfer, _) => transfer::explain(&selected.events),
+            (Subject::Account, _) => Some(vec![LOCAL.to_owned()]),
+            (Subject::Overlay | Subject::Untraced, _) => None,
+        };
+        paragraphs.extend(reasons.into_iter().flatten());
+        paragraphs.extend(call.filter(|_| !self.subject.concerns_leader()).and_then(|_| describe_losses(&selected)));
+        paragraphs.extend((self.subject == Subject::Lock).then(|| LOCKS.to_owned()));
+        Some(paragraphs).filter(|paragraphs| !paragraphs.is_empty())
+    }
 
-            Self::Manual => manual::explain(whole),
-            Self::Election if has_election(selected) || is_electing(whole) => super::explain_election(whole),
-            Self::Election => Some(vec![describe_no_leader_change(events)]),
-            Self::Write => entry::tell(selected).and_then(|_| super::last_run(selected, || Some(whole.clone()))),
-            Self::Lock => Some([vec![LOCKS.to_owned()], entry::tell(selected)?].concat()),
-            Self::Read => explain_read(events),
-            Self::Board => board::tell(selected),
-            Self::Register => register::explain(events),
-            Self::Transfer => transfer::explain(events),
-            Self::Overlay | Self::Untraced => None,
+    /// Explains a change of leader since an operation of another kind began. Not every crash is recorded, so this may be
+    /// what the reader is looking for.
+    #[must_use]
+    pub fn explain_later_election(&self, trace: &Trace) -> Vec<String> {
+        let run = self.run(trace);
+        if self.subject.concerns_leader() || !leader::has_election(&run) {
+            return Vec::new();
+        }
+        [vec!["There has also been an election since this operation began.".to_owned()], leader::explain(&run, trace)]
+            .concat()
+    }
+
+    /// The events of the proposal's instance from the index `from`, with the crashes and starts between them.
+    fn proposal(&self, trace: &Trace, from: usize) -> Vec<Event> {
+        let call = trace.events.get(self.start).filter(|event| event.is_a(Kind::Call, Name::Propose));
+        let Some(call) = call else { return Vec::new() };
+        let belongs = |(at, event): &(usize, &Event)| match (event.kind, event.name()) {
+            (Kind::Crash | Kind::Start, _) => true,
+            (_, Name::Answered) => *at > self.start && event.node == call.node,
+            _ => event.about.instance == call.about.instance,
+        };
+        trace.events.iter().enumerate().skip(from).filter(belongs).map(|(_, event)| event.clone()).collect()
+    }
+
+    fn explain_proposal(&self, trace: &Trace, selected: &Trace) -> Option<Vec<String>> {
+        let node = selected.events.first()?.node?;
+        let own = |name| selected.events.iter().find(|it| it.node == Some(node) && it.is_a(Kind::Tell, name));
+        let response = own(Name::Answered);
+        let chosen = response.and_then(|response| response.about.value.as_deref()).map(quoted);
+        if let (Some(value), None, None) = (&chosen, own(Name::Proposing), own(Name::Decided)) {
+            let why = format!("it had already learned that {value} is chosen, and returned that");
+            return Some(vec![format!("{node} needed no ballot: {why}.")]);
+        }
+        // The earlier ballots of the instance determine what this one could propose.
+        let reset = trace.events[..self.start].iter().rposition(|event| event.is_a(Kind::Tell, Name::Restarted));
+        let history = with_events(trace, self.proposal(trace, reset.unwrap_or(0)));
+        let outcome = match response.and_then(Event::failure) {
+            _ if chosen.is_some() => None,
+            Some((why, true)) => Some(format!("it was refused: {why}")),
+            Some((why, false)) => Some(format!("its outcome is unknown: {why}")),
+            _ => Some("no response is recorded".to_owned()),
+        };
+        let value = quoted(selected.events[0].about.value.as_deref().unwrap_or_default());
+        let summary = outcome.map(|outcome| format!("A client proposed {value} on {node}, and {outcome}."));
+        Some(summary.into_iter().chain(super::explain_decision(&history).into_iter().flatten()).collect())
+    }
+}
+
+/// Whether the trace has clients' calls. Simulations, production nodes and earlier releases record none.
+pub(super) fn has_calls(trace: &Trace) -> bool {
+    trace.events.iter().any(|event| Request::of(event).is_some())
+}
+
+fn with_events(trace: &Trace, events: Vec<Event>) -> Trace {
+    Trace { header: trace.header.clone(), events }
+}
+
+/// Whether an event belongs to a call to an overlay. Other nodes may repair the hash table's ring during a lookup.
+fn is_of_lookup(event: &Event, call: Option<&Call>) -> bool {
+    let is_request = matches!(event.name(), Name::DhtFind | Name::DhtFetch | Name::DhtCopies);
+    let origin = if is_request == (event.kind == Kind::Receive) { event.peer } else { event.node };
+    match (event.family(), call) {
+        (Family::Dht, Some(call)) => match call.request.method.as_str() {
+            "dht.join" | "dht.leave" => true,
+            method => method.starts_with("dht.") && origin == Some(call.node),
+        },
+        (family, _) => matches!(family, Family::Dht | Family::Flood | Family::Index),
+    }
+}
+
+/// The links that lost or held an operation's messages.
+fn describe_losses(selected: &Trace) -> Option<String> {
+    let mut sentences = Vec::new();
+    for (kind, what) in [(Kind::Lose, "lost"), (Kind::Hold, "held")] {
+        let links = selected.events.iter().filter(|it| it.kind == kind).filter_map(|it| it.node.zip(it.peer));
+        for (from, to) in group_nodes(BTreeSet::from_iter(links).into_iter()) {
+            sentences.push(format!("Messages from {from} to {} were {what}.", list(&to)));
         }
     }
-}
-
-/// Whether a node wins an election in the trace.
-#[must_use]
-pub fn has_election(trace: &Trace) -> bool {
-    trace.events.iter().any(is_victory)
-}
-
-/// Whether the trace ends while nodes wait for a new leader.
-#[must_use]
-pub fn is_electing(trace: &Trace) -> bool {
-    Election::last(trace).map_or_else(|| leader::is_missing(trace), |election| election.is_open())
-}
-
-fn name(event: &Event) -> &str {
-    event.name.as_deref().unwrap_or_default()
-}
-
-fn has_prefix(event: &Event, prefixes: &[&str]) -> bool {
-    prefixes.iter().any(|prefix| name(event).starts_with(prefix))
-}
-
-fn events_with_prefix(events: &[Event], prefixes: &[&str]) -> Vec<Event> {
-    events.iter().filter(|event| has_prefix(event, prefixes)).cloned().collect()
-}
-
-fn is_victory(event: &Event) -> bool {
-    event.is(Kind::Tell, "Coordinates") || event.is(Kind::Send, "textbook.won")
-}
-
-/// Whether a leader sends an uncommitted entry, other than the no-op that begins its epoch.
-fn is_new_entry(event: &Event) -> bool {
-    let facts = &event.about;
-    event.is(Kind::Send, "log.accept")
-        && facts.entries > Some(0)
-        && facts.counter > facts.committed
-        && facts.note.is_none()
-}
-
-fn election_events(run: &Trace) -> Vec<Event> {
-    let crash = run.events.iter().rposition(|event| event.kind == Kind::Crash);
-    let is_textbook = Election::last(run).is_some();
-    // Start at the crash if there is one. In the textbook's Bully election, a node may send a message before any node
-    // has detected the leader's loss.
-    let events = &run.events[crash.or_else(|| leader::lost_at(run).filter(|_| !is_textbook)).unwrap_or(0)..];
-    let names: &[&str] = if is_textbook {
-        &["textbook.", "Coordinates"]
-    } else if has_election(run) {
-        &["bully.", "log.prepare", "log.promise", "log.reject", "log.lead", "log.transfer", "Coordinates"]
-    } else {
-        // Include the log messages, which show how a restarted node catches up.
-        &["bully.", "log.", "Looks", "Stands", "Follows"]
-    };
-    events
-        .iter()
-        .filter(|event| matches!(event.kind, Kind::Crash | Kind::Start) || has_prefix(event, names))
-        .cloned()
-        .collect()
-}
-
-fn describe_no_leader_change(events: &[Event]) -> String {
-    let mut text = String::new();
-    for (kind, wanted, what) in [
-        (Kind::Crash, "", "crashed"),
-        (Kind::Start, "", "started"),
-        (Kind::Tell, "Looks", "stopped following the leader"),
-        (Kind::Tell, "Stands", "started an election"),
-    ] {
-        let nodes = events.iter().filter(|event| event.kind == kind && name(event) == wanted);
-        let nodes = Vec::from_iter(nodes.filter_map(|event| event.node));
-        text.extend((!nodes.is_empty()).then(|| format!("{} {what}. ", list(&nodes))));
-    }
-    text + "The trace shows no change of leader since this operation began."
-}
-
-/// The messages that forward, replicate and commit the entry that `sent` carries.
-fn write_events(events: &[Event], sent: Option<&Event>) -> Vec<Event> {
-    let Some(sent) = sent else { return events_with_prefix(events, &["log.forward", "log.answer"]) };
-    let is_of_entry = |event: &Event| {
-        name(event).starts_with("log.accept")
-            && (&event.about.ballot, event.about.counter) == (&sent.about.ballot, sent.about.counter)
-    };
-    let before = events[..events.iter().position(is_of_entry).unwrap_or(0)].iter().rev();
-    let forward = before.take_while(|event| !is_new_entry(event)).find(|event| event.is(Kind::Receive, "log.forward"));
-    let is_of_call = |event: &Event| forward.is_some_and(|forward| forward.about.note == event.about.note);
-    events.iter().filter(|event| is_of_entry(event) || is_of_call(event)).cloned().collect()
-}
-
-/// Finds the eventual board entry that `run` updated last. Returns all updates of that entry, and the anti-entropy
-/// repairs that followed.
-fn board_events(run: &[Event], whole: &[Event]) -> Vec<Event> {
-    let Some(last) = run.iter().rfind(|event| board::is_update(event)) else { return Vec::new() };
-    let is_of_entry = |event: &Event| event.about.entry == last.about.entry;
-    let since = whole.iter().skip_while(|event| !is_of_entry(event));
-    since.filter(|event| is_of_entry(event) || name(event) == "eventual.tell").cloned().collect()
-}
-
-/// Selects the messages of a single overlay. This excludes the ring repairs of the hash table, which other nodes may
-/// run during a lookup.
-fn lookup_events(events: &[Event]) -> Vec<Event> {
-    let is_request = |event: &&Event| event.kind == Kind::Send && has_prefix(event, &["dht.fetch", "flood.", "index."]);
-    match events.iter().rfind(is_request) {
-        Some(fetch) if name(fetch) == "dht.fetch" => {
-            let mut events = events_with_prefix(events, &["dht."]);
-            events.retain(|event| {
-                let is_request = has_prefix(event, &["dht.find", "dht.fetch", "dht.copies"]);
-                fetch.node == if is_request == (event.kind == Kind::Receive) { event.peer } else { event.node }
-            });
-            events
-        }
-        Some(_) => events_with_prefix(events, &["flood.", "index."]),
-        None => events_with_prefix(events, &["dht."]),
-    }
-}
-
-fn explain_known_value(events: &[Event]) -> Option<Vec<String>> {
-    let answer = events.iter().rfind(|event| event.is(Kind::Tell, "Answered"))?;
-    let (node, value) = (answer.node?, quoted(answer.about.value.as_ref()?));
-    Some(vec![format!("{node} needed no ballot: it had already learned that {value} is chosen, and returned that.")])
-}
-
-fn explain_read(events: &[Event]) -> Option<Vec<String>> {
-    let leader = events.iter().rfind(|event| event.is(Kind::Send, "log.confirm"))?.node?;
-    let confirmed =
-        events.iter().filter(|event| event.is(Kind::Receive, "log.confirmed") && event.node == Some(leader));
-    Some(vec![format!(
-        "A read adds no entry to the log. {leader} asked whether it is still the leader, and {} confirmed it. With a \
-         majority, counting itself, its commit index covers every acknowledged write. The read returns once the \
-         client's node has applied the log up to that index.",
-        list(&Vec::from_iter(confirmed.filter_map(|event| event.peer)))
-    )])
+    (!sentences.is_empty()).then(|| sentences.join(" "))
 }

@@ -357,7 +357,7 @@ impl Driver {
             self.host.on_tick(&mut self.out);
             self.host.supervise(&mut self.out);
             self.collect(None);
-            self.tracer.observe(&mut self.clocks, &self.host);
+            self.tracer.observe(&self.host);
         }
         // Flush twice, because the local acceptor's responses to the first flush may release more messages.
         for _ in 0..2 {
@@ -404,7 +404,7 @@ impl Driver {
             Input::Act(act) => {
                 let then = act(Some((&mut self.host, &mut self.out)));
                 self.collect(None);
-                self.tracer.observe(&mut self.clocks, &self.host);
+                self.tracer.observe(&self.host);
                 self.actions.push(Action::Then(then));
             }
             Input::Look(look) => self.actions.push(Action::Look(look)),
@@ -429,7 +429,7 @@ impl Driver {
             Input::Disconnected(peer) => {
                 self.host.disconnected(peer, &mut self.out);
                 self.collect(None);
-                self.tracer.observe(&mut self.clocks, &self.host);
+                self.tracer.observe(&self.host);
             }
             Input::StateWritten(written) => self.finish_snapshot(written),
             Input::Status { from, limit, reply } => self.actions.push(Action::Status { from, limit, reply }),
@@ -490,7 +490,7 @@ impl Driver {
         handle(&mut self.host, sender, message, &mut self.out);
         self.collect(reply.map(|reply| (from, reply)));
         if concerns_leader {
-            self.tracer.observe(&mut self.clocks, &self.host);
+            self.tracer.observe(&self.host);
         }
     }
 
@@ -580,7 +580,7 @@ impl Driver {
             self.host.on_message(sender, outgoing.message, &mut self.out);
         }
         if self.tracer.is_watched() {
-            self.tracer.observe(&mut self.clocks, &self.host);
+            self.tracer.observe(&self.host);
         }
         if let Some((from, reply)) = caller.take() {
             self.actions.push(Action::Respond(from, reply, response));
@@ -618,8 +618,8 @@ impl Driver {
                 actions.push(Action::Write(Task::Remove(instance)));
             }
             Event::Proposing { .. } => counters.ballots += 1,
-            // `collect` has already handled these events.
-            Event::Ignored { .. } | Event::Correspondents { .. } => {}
+            // `collect` has already handled the other events.
+            _ => {}
         }
     }
 

@@ -11,7 +11,6 @@ use synod_protocol::bully::State;
 use synod_protocol::clock::{Clocks, Stamp};
 use synod_protocol::description::Description;
 use synod_protocol::host::Host;
-use synod_protocol::strong::Strong;
 use synod_protocol::types::{Ballot, NodeId};
 use synod_protocol::{Event, Message, Record};
 
@@ -19,14 +18,13 @@ use synod_protocol::{Event, Message, Record};
 #[derive(Debug)]
 pub(super) struct Tracer {
     ring: Arc<Ring>,
-    /// The last observed election state and epoch.
-    view: Option<(State, Option<Ballot>)>,
-    elected: Option<NodeId>,
+    /// The last observed election state, epoch and winner.
+    role: Option<(State, Option<Ballot>, Option<NodeId>)>,
 }
 
 impl Tracer {
     pub(super) const fn new(ring: Arc<Ring>) -> Self {
-        Self { ring, view: None, elected: None }
+        Self { ring, role: None }
     }
 
     /// Records an event that involves no other node.
@@ -77,39 +75,13 @@ impl Tracer {
         self.ring.topics().is_watched()
     }
 
-    /// Records a change of the node's election role, and in a lab the resulting state.
-    pub(super) fn observe(&mut self, clocks: &mut Clocks, host: &Host) {
-        let Some(strong) = host.strong().filter(|_| self.ring.is_on()) else { return };
-        let before = (self.view, self.elected);
-        self.observe_election(clocks, strong);
-        self.elected = strong.bully().elected();
-        if self.is_watched() || host.is_lab() && before != (self.view, self.elected) {
-            self.ring.topics().record(Change { seq: self.ring.next(), state: NodeState::of(host) });
-        }
-    }
-
-    fn observe_election(&mut self, clocks: &mut Clocks, strong: &Strong) {
+    /// Records a lab node's state if its election role has changed, or if it is watched.
+    pub(super) fn observe(&mut self, host: &Host) {
+        let Some(strong) = host.strong().filter(|_| host.is_lab() && self.ring.is_on()) else { return };
         let status = strong.bully().status();
-        let view = (status.state, status.epoch);
-        let Some(before) = self.view.replace(view).filter(|before| *before != view) else { return };
-        let hears = || {
-            let nodes: Vec<String> = status.hears.iter().map(ToString::to_string).collect();
-            format!("reaches {}", if nodes.is_empty() { "no peer".to_owned() } else { nodes.join(", ") })
-        };
-        let mut record = |name: &'static str, ballot: Option<Ballot>| {
-            self.ring
-                .record(Kind::Tell, &clocks.tick(), || Description { ballot, ..Description::named(name, hears()) });
-        };
-        if before.0 == State::Coordinating && view.0 != State::Coordinating {
-            record("StepsDown", before.1);
-        } else if before.0 == State::Following && matches!(view.0, State::Looking | State::Electing | State::Yielding) {
-            record("Looks", before.1);
-        }
-        match view.0 {
-            State::Electing => record("Stands", None),
-            State::Coordinating => record("Coordinates", view.1),
-            State::Following => record("Follows", view.1),
-            State::Looking | State::Yielding | State::Won => {}
+        let role = (status.state, status.epoch, strong.bully().elected());
+        if self.role.replace(role) != Some(role) || self.is_watched() {
+            self.ring.topics().record(Change { seq: self.ring.next(), state: NodeState::of(host) });
         }
     }
 }

@@ -13,6 +13,7 @@ use oneshot::{Receiver, RecvTimeoutError, Sender};
 use parking_lot::Mutex;
 use serde::Serialize;
 use synod_base::{debug, error, info};
+use synod_client::node::HEAL;
 use synod_protocol::ask::Ask;
 use synod_protocol::faults::{
     DISK_FULL, HALF_WRITTEN, NOT_CONFIRMED, NOT_NOW, NOT_REACHED, START_NODES, STOPPED, UNAVAILABLE, UNKNOWN,
@@ -26,6 +27,7 @@ use super::audit::AuditedCall;
 use super::budget::{Budget, not_started};
 use super::http::{DeferredReply, Reply, caller_is_gone, while_blocked};
 use super::in_flight::Admitted;
+use super::traced_call::TracedCall;
 use super::{cluster_id, encoders, size};
 use crate::rpc::handle::Handle;
 
@@ -99,6 +101,7 @@ pub(super) struct Recipient {
     call: Option<CallTimer>,
     /// The audit record, if the call is audited. Boxed, because few calls are, and recipients are moved often.
     audit: Option<Box<AuditedCall>>,
+    traced: Option<Box<TracedCall>>,
     /// The caller's authorisation, which is checked again before the result is delivered.
     permit: Option<Box<Permit>>,
     /// Present if the call is part of a multicall.
@@ -148,7 +151,7 @@ enum Destination {
 
 impl Recipient {
     const fn new(to: Destination) -> Self {
-        Self { caller: Some(to), call: None, audit: None, permit: None, share: None, is_peer: false }
+        Self { caller: Some(to), call: None, audit: None, traced: None, permit: None, share: None, is_peer: false }
     }
 
     /// Sets whether the caller is a peer.
@@ -200,6 +203,7 @@ impl Recipient {
         if let Some(audit) = self.audit.take() {
             audit.end(&answer);
         }
+        self.traced.iter_mut().for_each(|traced| traced.end(&answer));
         let answer = self.permit.take().map_or(Ok(()), |permit| permit.check(&handle.access)).and(answer);
         let answer = match &self.share {
             Some(share) => share.budget.charge(answer),
@@ -271,6 +275,7 @@ pub(super) struct Start<'a> {
     pub(super) is_given_up: bool,
     /// The audit record, if the call is audited.
     pub(super) audit: Option<AuditedCall>,
+    pub(super) traced: Option<Box<TracedCall>>,
     pub(super) permit: Option<Box<Permit>>,
     pub(super) share: Option<Share>,
     pub(super) defer: Defer<'a>,
@@ -279,13 +284,14 @@ pub(super) struct Start<'a> {
 impl Start<'_> {
     /// Creates the recipient of the result. Only a slow call defers its reply.
     fn recipient(self, is_slow: bool) -> (Recipient, Started) {
-        let (recipient, started) = match is_slow.then(self.defer).flatten() {
+        let (mut recipient, started) = match is_slow.then(self.defer).flatten() {
             Some((deferred, reply)) => (Recipient::connection(deferred, self.i8), Started::Deferred(reply)),
             None => {
                 let (recipient, waiter) = Recipient::thread(self.is_given_up);
                 (recipient, Started::Waits(waiter))
             }
         };
+        recipient.traced = self.traced;
         (recipient.for_call(self.method, self.admitted, self.audit, self.permit, self.share), started)
     }
 }
@@ -293,8 +299,9 @@ impl Start<'_> {
 impl Runner for Start<'_> {
     type Started = Started;
 
-    fn run<A: Serialize + Send + 'static>(self, plan: Result<Plan<A>, Fault>) -> Started {
+    fn run<A: Serialize + Send + 'static>(mut self, plan: Result<Plan<A>, Fault>) -> Started {
         let (handle, plan) = (self.handle, plan.map_or_else(|fault| Plan::Answer(Err(fault)), boxed));
+        self.traced.iter_mut().for_each(|traced| traced.begin(&plan));
         let (recipient, started) =
             self.recipient(matches!(plan, Plan::Ask { .. } | Plan::Watch { .. } | Plan::WithSlot(_)));
         execute(handle, plan, recipient);
@@ -357,7 +364,10 @@ fn execute(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipient)
             handle.ask(
                 ask,
                 deadline_ticks,
-                Box::new(move |host, done| execute(&own, to.step(|| then(host, done)), to)),
+                Box::new(move |host, done| {
+                    to.traced.iter_mut().for_each(|traced| traced.observe(host, &done));
+                    execute(&own, to.step(|| then(host, done)), to);
+                }),
             );
         }
         Plan::Act { act, disk_full_result } => {
@@ -421,10 +431,11 @@ fn execute(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipient)
         }
         Plan::Wait(run) => match to.caller.take() {
             Some(Destination::Thread(waiter, _)) => {
-                let (audit, share) = (to.audit.take(), to.share.take());
+                let (audit, mut traced, share) = (to.audit.take(), to.traced.take(), to.share.take());
                 let run = move || {
                     let answer = share.as_ref().and_then(Share::skip).map_or_else(run, Err);
                     audit.into_iter().for_each(|audit| audit.end(&answer));
+                    traced.iter_mut().for_each(|traced| traced.end(&answer));
                     match share {
                         Some(share) => share.budget.charge(answer),
                         None => answer,
@@ -516,7 +527,7 @@ fn with_link_advice(handle: &Handle, fault: Fault) -> Fault {
     let cut = handle.peers.links().standing().into_iter().filter(|link| link.cut || link.loss_percent == Some(100));
     let cut: Vec<_> = cut.map(|link| link.to.to_string()).collect();
     let is_cut_off = 2 * cut.len() > handle.peers.addresses().len();
-    let heal = format!("{} is cut off from {}: 'heal' the partition", handle.node_info.id, cut.join(", "));
+    let heal = format!("{} is cut off from {}: {HEAL}", handle.node_info.id, cut.join(", "));
     let string = match fault.string.rsplit_once(START_NODES).filter(|_| fault.code == UNAVAILABLE.code) {
         Some((before, after)) if is_cut_off => format!("{before}{heal}{after}"),
         // A link fault is known only to the sending node. Even if this node has none, the links from its peers may be

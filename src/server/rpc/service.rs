@@ -28,6 +28,7 @@ use super::methods::{Method, Request};
 use super::multicall::{self, OneCall};
 use super::problem::problem;
 use super::run::{Defer, Outcome, Recipient, Share, Start, Started, Waiter, cannot_encode, outcome, panic_message};
+use super::traced_call::TracedCall;
 use super::wire;
 use crate::node::input::PeerResponse;
 use crate::rpc::handle::Handle;
@@ -330,7 +331,8 @@ impl Service {
                 let is_given_up = call.is_given_up();
                 let permit = Permit::new(auth, method.role, || call.objects());
                 let (handle, method) = (&self.handle, method.name);
-                let start = Start { handle, method, admitted, i8, is_given_up, audit, permit, share, defer };
+                let traced = TracedCall::new(handle, method, || call.objects());
+                let start = Start { handle, method, admitted, i8, is_given_up, audit, traced, permit, share, defer };
                 Ok(call.start(&self.handle, &auth.caller(), start))
             }
             Request::Message { message, envelope } => {

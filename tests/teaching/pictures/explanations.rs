@@ -109,6 +109,31 @@ fn textbook_election_explanation_reports_its_message_count_and_coordinators() {
 }
 
 #[test]
+fn a_refused_retry_leaves_an_unknown_outcome_open() {
+    let mut trace = Trace { header: Header::of(vec![1, 2, 3]), events: Vec::new() };
+    let mut attempt = |write: u32, outcome: &str| {
+        let (id, call) = (trace.events.len(), format!("method=kv.put write={write}; a; fault=1"));
+        for (kind, name, note) in [("call", "request", &*call), ("tell", "response", outcome)] {
+            let line =
+                format!(r#"{{"node":1,"kind":"{kind}","name":"client.{name}","note":"id={id} {note}","text":""}}"#);
+            trace.events.push(serde_json::from_str(&line).unwrap());
+        }
+        tell(&trace).unwrap().join(" ")
+    };
+    let refusal = "fault=100 contacts=1 members=3; no leader";
+    for (write, outcome, expected) in [
+        (7, refusal, "kv.put 'a; fault=1' on 1, and it was refused (no leader)"),
+        (7, "fault=102 contacts=1 members=3", "its outcome is unknown"),
+        (7, refusal, "its outcome is unknown"),
+        (8, refusal, "Nothing was written"),
+        (7, "index=4", "the call completed"),
+    ] {
+        let text = attempt(write, outcome);
+        assert!(text.contains(expected), "{outcome}: {text}");
+    }
+}
+
+#[test]
 fn paragraphs_are_wrapped() {
     assert_eq!(wrap("one two three", 7), ["one two", "three"]);
     assert_eq!(wrap("  one two threefour", 6), ["  one", "  two", "  threefour"]);

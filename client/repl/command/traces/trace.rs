@@ -68,7 +68,7 @@ fn switch(lab: &mut Lab, &on: &bool) -> Ended {
 fn clear(lab: &mut Lab, (): &()) -> Ended {
     on_all_nodes(lab, "lab.trace.clear", &())?;
     lab.trace_cache.ended.clear();
-    lab.trace_cache.ended_mark = 0;
+    lab.trace_cache.origin = None;
     lab.trace_cache.race = None;
     lab.console.say("Cleared the trace.");
     Ok(Status::Done)
