@@ -55,7 +55,7 @@ fn the_page_reads_and_posts_without_scripts() {
     assert_eq!(page.header("X-Content-Type-Options"), Some("nosniff"));
     assert_eq!(page.header("Cache-Control"), Some("no-store"));
     for (path, part) in [
-        ("/dashboard", "3 of 3 up, can lose 1 more"),
+        ("/dashboard", "3 of 3 nodes are up; 1 more may fail"),
         ("/", "minProposal"),
         ("/boards", "action=\"/board\""),
         ("/boards", "No posts yet"),
@@ -303,7 +303,7 @@ fn readyz_reports_readiness_with_the_reason() {
     assert_eq!(get(nodes.ports.at(0), "/livez", &[]).status, 200, "it lives");
     let page = until("the page to notice", || {
         let page = get(nodes.ports.at(0), "/dashboard", &[HTML]);
-        page.body.contains("1 of 3 up, this node reaches 1, no majority").then_some(page)
+        page.body.contains("1 of 3 nodes are up; a quorum needs 2").then_some(page)
     });
     assert!(page.body.contains("</span> down</td>"), "{}", page.body);
     let refused = post(nodes.ports.at(0), "/board", "entry=x", &[]);
@@ -410,7 +410,7 @@ fn pages_enforce_the_same_roles_as_rpc() {
     assert_eq!(post(port, "/board", "entry=x", &[]).status, 401);
     assert_eq!(post(port, "/board", "entry=x", &[&alice]).status, 201);
     // The node queries its peers on Alice's behalf.
-    wait_for("the whole view", || get(port, "/", &[HTML, &alice]).body.contains("3 of 3 up"));
+    wait_for("the whole view", || get(port, "/", &[HTML, &alice]).body.contains("3 of 3 nodes are up"));
     for path in ["/run", "/panel/stage", "/panel/controls", "/panel/xray"] {
         assert_eq!(get(port, path, &[&alice]).status, 403, "{path}");
     }

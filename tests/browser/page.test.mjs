@@ -28,12 +28,12 @@ describe('the members', () => {
       await rows(5);
       await change(`members remove ${leaver}`);
       await rows(4);
-      await page.locator('[data-panel="cluster"] .count').getByText('4 of 4 up').waitFor();
+      await page.locator('[data-panel="cluster"] .count').getByText('4 of 4 nodes are up').waitFor();
       // Each panel arrives in an event of its own.
       await page.locator(`[name="side-${leaver}"]`).waitFor({ state: 'detached' });
       await change(`members add ${leaver}`);
       await rows(5);
-      await page.locator('[data-panel="cluster"] .count').getByText('5 of 5 up').waitFor();
+      await page.locator('[data-panel="cluster"] .count').getByText('5 of 5 nodes are up').waitFor();
     });
   });
 });
@@ -500,8 +500,8 @@ describe('faults by hand', () => {
       await faults.getByRole('button', { name: 'Cut', exact: true }).click();
       await faults.getByText('Faulty links: 12').waitFor();
       assert.equal(await faults.locator('tbody tr').count(), 1);
-      await here.getByText('5 of 5 up, this node reaches 2, no majority').waitFor();
-      await there.getByText('3 connected to the leader, tolerates no more failures').waitFor();
+      await here.locator('#cluster .verdict.bad').getByText('cannot reach a majority').waitFor();
+      await there.locator('#cluster .verdict.good').getByText('cannot reach a majority; 0 more may fail').waitFor();
       await write(there, 'only with a majority');
       await post(there, 'only with a majority').waitFor();
       assert.equal(await post(here, 'only with a majority').count(), 0);

@@ -34,6 +34,9 @@ const find = (page, text) => page.locator('#run template').evaluateAll(
 async function usePlayer(page) {
   const [a, b] = cluster.ports;
   assert.deepEqual(await cells(page, 1), ['none', 'none', 'none']);
+  await slide(page, await find(page, `Prepare 1.${a}`));
+  const [fill, ink] = await card(page, 0).evaluate((node) => [getComputedStyle(node.firstChild).backgroundColor, getComputedStyle(node).color]);
+  assert.equal(fill, ink, 'a proposer has no colour but that of its value');
   const adopted = await find(page, `Accept 2.${b} red`);
   await slide(page, adopted - 1);
   const before = await page.locator('#past').textContent();
@@ -290,7 +293,7 @@ describe('faults on the stage', () => {
     await page.getByRole('link', { name: 'Last election or write' }).click();
     await page.locator('.leader:visible').waitFor();
     await page.getByRole('button', { name: 'Hold an election here' }).click();
-    await until('the election', async () => await find(page, 'Election') >= 0);
+    await until('the election', async () => await find(page, 'Candidacy') >= 0);
     await page.getByRole('link', { name: 'Crash…' }).click();
     await button(page, `Crash ${cluster.ports[0]}`).waitFor();
   }));

@@ -12,11 +12,11 @@ use synod_protocol::types::NodeId;
 use synod_protocol::values::unambiguous;
 
 use super::{NAME, Topic};
-use crate::trace::{Event, Kind};
+use crate::trace::{Event, Kind, Name};
 
 /// The maximum number of items that the summary keeps of a board, a file or a queue.
 const MAX_ITEMS: usize = 5;
-const MAX_ENTRIES: u64 = 3;
+const MAX_ENTRIES: u64 = 4;
 const MAX_CHARS: usize = 60;
 
 /// A node's local state, which may be behind that of the others.
@@ -37,6 +37,8 @@ pub struct NodeState {
     pub eventual: Vec<Post>,
     /// The last entries of the log.
     pub entries: Vec<Entry>,
+    /// The index of the log's last entry, which may be compacted.
+    pub last_index: u64,
     /// The last lines of the file.
     pub file: Vec<String>,
     /// The value and the timestamp of the register.
@@ -44,6 +46,8 @@ pub struct NodeState {
     pub register: Option<(String, String)>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lock: Option<Lock>,
+    /// In a recorded state: whether the next change is recorded too. Otherwise only the election's part stays valid.
+    pub is_watched: bool,
 }
 
 /// A node's role in the election.
@@ -68,8 +72,12 @@ pub struct Post {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// `(epoch, log index)`.
+    /// `(round of the epoch, log index)`. Older traces have only this, without `index` and `epoch`.
     pub position: String,
+    #[serde(default)]
+    pub index: u64,
+    #[serde(default)]
+    pub epoch: String,
     pub command: String,
     pub progress: Progress,
 }
@@ -101,9 +109,6 @@ pub struct Line {
 }
 
 impl NodeState {
-    /// The name of the trace events that hold a state.
-    pub const EVENT_NAME: &str = "State";
-
     #[must_use]
     pub fn of(host: &Host) -> Self {
         let mut state = host.strong().map(Self::from_log_state).unwrap_or_default();
@@ -139,6 +144,7 @@ impl NodeState {
             epoch: status.epoch.map(|epoch| epoch.to_string()),
             board: posts.map(|(id, post)| Post { id: id.to_string(), text: short(&post.text) }).collect(),
             entries: (length.saturating_sub(MAX_ENTRIES - 1)..=length).filter_map(|at| Entry::of(strong, at)).collect(),
+            last_index: length,
             file: lines.iter().rev().take(MAX_ITEMS).rev().map(|line| short(line)).collect(),
             lock: services.lock(NAME).first().map(|lock| Lock {
                 holder: short(&lock.owner),
@@ -152,8 +158,8 @@ impl NodeState {
     /// Extracts the node and its new state from a state-change event; `None` for any other event.
     #[must_use]
     pub fn in_event(event: &Event) -> Option<(u32, Self)> {
-        let note = event.about.note.as_ref().filter(|_| event.is(Kind::Tell, Self::EVENT_NAME))?;
-        event.node.zip(serde_json::from_str(note).ok())
+        let node = event.node.filter(|_| event.is_a(Kind::Tell, Name::State))?;
+        Some((node, serde_json::from_str(event.remark()).ok()?))
     }
 
     /// Whether it leads the log.
@@ -172,6 +178,23 @@ impl NodeState {
         }
     }
 
+    /// One line for each of the last log indexes up to `end`, the end of the longest log, so that all logs line up.
+    #[must_use]
+    pub fn log_window(&self, end: u64) -> Vec<Line> {
+        let start = end.saturating_sub(MAX_ENTRIES) + 1;
+        let gap = |index: u64| {
+            let (text, status) = match self.last_index {
+                last if index <= last => (String::new(), "compacted"),
+                last if index == start && last + 1 < start => (format!("ends at #{last}"), "missing"),
+                _ => (String::new(), "missing"),
+            };
+            Line { key: format!("#{index}"), text, status }
+        };
+        let line =
+            |index| self.entries.iter().find(|entry| entry.index == index).map_or_else(|| gap(index), Entry::line);
+        (start..=end).map(line).collect()
+    }
+
     /// The node's fields for a topic, by name.
     #[must_use]
     pub fn fields(&self, topic: Topic) -> Vec<(&'static str, Vec<Line>)> {
@@ -187,11 +210,11 @@ impl NodeState {
                 ("epoch", lines(&self.epoch)),
             ],
             Topic::Board => vec![("posts", posts(|id| format!("#{id}")))],
-            Topic::Eventual => vec![("posts", posts(format_stamp))],
+            Topic::Eventual => vec![("posts", posts(str::to_owned))],
             Topic::Log => vec![("log", self.entries.iter().map(Entry::line).collect()), ("file", lines(&self.file))],
             Topic::Quorum => vec![
                 ("value", lines(register.map(|(value, _)| value))),
-                ("timestamp", lines(register.map(|(_, timestamp)| format_stamp(timestamp)))),
+                ("timestamp", lines(register.map(|(_, timestamp)| timestamp))),
             ],
             Topic::Mutex => vec![
                 ("holder", lines(lock.map(|lock| &lock.holder))),
@@ -223,7 +246,8 @@ impl Entry {
             _ if index <= log.committed => Progress::Committed,
             _ => Progress::Accepted,
         };
-        Some(Self { position: format!("({}, {index})", entry.epoch.round), command, progress })
+        let position = format!("({}, {index})", entry.epoch.round);
+        Some(Self { position, index, epoch: entry.epoch.to_string(), command, progress })
     }
 
     fn line(&self) -> Line {
@@ -232,17 +256,13 @@ impl Entry {
             Progress::Committed => "committed",
             Progress::Applied => "applied",
         };
-        Line { key: self.position.clone(), text: self.command.clone(), status }
+        let key = if self.epoch.is_empty() { self.position.clone() } else { format!("#{} {}", self.index, self.epoch) };
+        Line { key, text: self.command.clone(), status }
     }
 }
 
 fn lines(texts: impl IntoIterator<Item = impl ToString>) -> Vec<Line> {
     texts.into_iter().map(|text| Line { text: text.to_string(), ..Line::default() }).collect()
-}
-
-/// Formats `7.8000` as `(7, 8000)`.
-fn format_stamp(stamp: &str) -> String {
-    format!("({})", stamp.replace('.', ", "))
 }
 
 fn short(text: &str) -> String {

@@ -3,7 +3,6 @@
 //! After a form is submitted, a browser is redirected to the page (303), so that a reload does not submit it again. A
 //! client that does not accept HTML gets a status and one line of JSON.
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::atomic::AtomicBool;
 
@@ -20,6 +19,7 @@ use super::nodes::{Caller, Nodes};
 use super::stage::topic;
 use super::{Web, html, json, page, refusal, wants_html};
 use crate::api::{KeyAnswer, Proposed, Whose};
+use crate::control::network::{self, Change, Link};
 use crate::control::race::{Case, Observer, Race};
 use crate::control::scenario::Scenario;
 use crate::control::{self, Scope};
@@ -359,19 +359,6 @@ fn parse_value(text: &str) -> xmlrpc::Value {
     number.map_or_else(|| xmlrpc::Value::String(text.to_owned()), xmlrpc::Value::Int)
 }
 
-/// A call to one node.
-struct Call {
-    node: NodeId,
-    method: &'static str,
-    params: Vec<xmlrpc::Value>,
-}
-
-impl Call {
-    fn new(node: NodeId, method: &'static str, params: impl IntoIterator<Item = u32>) -> Self {
-        Self { node, method, params: params.into_iter().map(|number| xmlrpc::Value::Int(number.into())).collect() }
-    }
-}
-
 /// Plays a scenario or a race, or lets one node propose without resetting the acceptors.
 fn race(web: &Web, caller: &Caller, form: &Form) -> Result<Success, Failure> {
     let nodes = &*web.nodes;
@@ -435,10 +422,22 @@ fn lab(nodes: &Nodes, caller: &Caller, form: &Form) -> Result<Success, Failure> 
             }
             node => control::crash(&lab, node)?,
         },
+        Some("heal") => network::heal(&lab).map(|_| "All links are healed.".to_owned())?,
+        Some(mode @ ("textbook" | "default")) => {
+            for node in nodes.all() {
+                match nodes.call::<_, IgnoredAny>(node, caller, "bully.mode", &(mode,)) {
+                    Err(error) if !error.is_refused() => return Err(control::Error::Call(node, error).into()),
+                    _ => {}
+                }
+            }
+            format!("The lab runs the {mode} election.")
+        }
+        Some("elect") => {
+            nodes.call_local(caller, "bully.elect", &()).map(|IgnoredAny| "Election requested.".to_owned())?
+        }
         _ => {
-            let (calls, message) = plan_lab_calls(nodes, form)?;
-            call_all(nodes, caller, calls)?;
-            message
+            let (links, change, message) = link_change(nodes, form)?;
+            [vec![message], network::change(&lab, &links, change)?].concat().join(" ")
         }
     }))
 }
@@ -459,56 +458,40 @@ fn node(nodes: &Nodes, form: &Form, field: &str) -> Result<NodeId, Failure> {
     node.ok_or_else(|| bad_request(&format!("The field {field} must name a member of this cluster; nothing was done.")))
 }
 
-/// Translates a form about links or an election into the RPC calls to make, and a confirmation for the user.
-fn plan_lab_calls(nodes: &Nodes, form: &Form) -> Result<(Vec<Call>, String), Failure> {
-    let members = Vec::from_iter(nodes.all());
-    let link = |field: &str| node(nodes, form, field);
+/// Translates a form about links into the change to make, and a confirmation for the user.
+fn link_change(nodes: &Nodes, form: &Form) -> Result<(Vec<Link>, Change, String), Failure> {
+    let field = |field: &str| node(nodes, form, field);
+    let links_of = |node| network::between(&[vec![node], Vec::from_iter(nodes.all())]);
     Ok(match form.value("do") {
-        Some("partition") => partition(&members, form)?,
-        Some("isolate") => {
-            let node = link("node")?;
-            (link_calls("lab.link.cut", &[node], &members), format!("{node} is cut off."))
+        Some("partition") => {
+            let is_chosen = |node: &NodeId| form.value(&format!("side-{node}")).is_some();
+            let (one, other): (Vec<NodeId>, Vec<NodeId>) = nodes.all().into_iter().partition(is_chosen);
+            if one.is_empty() || other.is_empty() {
+                return Err(bad_request("Select at least one node, but not all; nothing was done."));
+            }
+            let names = Vec::from_iter(one.iter().map(ToString::to_string)).join(", ");
+            (network::between(&[one, other]), Change::Cut, format!("Cut off: {names}."))
         }
+        Some("isolate") => field("node").map(|node| (links_of(node), Change::Cut, format!("{node} is cut off.")))?,
         Some("rejoin") => {
-            let node = link("node")?;
-            (link_calls("lab.link.heal", &[node], &members), format!("The links of {node} are healed."))
+            field("node").map(|node| (links_of(node), Change::Heal, format!("The links of {node} are healed.")))?
         }
-        Some("sever") => match (link("from")?, link("to")?) {
-            (from, to) if from == to => {
+        Some("sever") => {
+            let (from, to) = (field("from")?, field("to")?);
+            if from == to {
                 return Err(bad_request("A link needs two different nodes; nothing was done."));
             }
-            (from, to) => {
-                (link_calls("lab.link.cut", &[from], &[to]), format!("The link between {from} and {to} is cut."))
-            }
-        },
-        Some("heal") => {
-            let heal = |&node: &NodeId| Call::new(node, "lab.link.heal", []);
-            (members.iter().map(heal).collect(), "All links are healed.".to_owned())
-        }
-        Some(mode @ ("textbook" | "default")) => {
-            let switch = |&node: &NodeId| Call {
-                node,
-                method: "bully.mode",
-                params: vec![xmlrpc::Value::String(mode.to_owned())],
-            };
-            (members.iter().map(switch).collect(), format!("The lab runs the {mode} election."))
-        }
-        Some("elect") => {
-            (vec![Call::new(nodes.handle.node_info.id, "bully.elect", [])], "Election requested.".to_owned())
+            (vec![(from, to), (to, from)], Change::Cut, format!("The link between {from} and {to} is cut."))
         }
         Some(fault @ ("cut" | "delay" | "drop" | "mend")) => {
-            let (from, to) = (link("from")?, link("to")?);
-            let (method, how, effect) = match fault {
-                "cut" => ("lab.link.cut", None, "is cut"),
-                "delay" => ("lab.link.delay", Some(200), "is delayed by 200 ms"),
-                "drop" => ("lab.link.drop", Some(30), "loses 30 % of the messages"),
-                _ => ("lab.link.heal", None, "is healed"),
+            let (from, to) = (field("from")?, field("to")?);
+            let (change, effect) = match fault {
+                "cut" => (Change::Cut, "is cut"),
+                "delay" => (Change::Delay { ms: 200 }, "is delayed by 200 ms"),
+                "drop" => (Change::Drop { percent: 30 }, "loses 30 % of the messages"),
+                _ => (Change::Heal, "is healed"),
             };
-            let params = [Some(to.number()), how];
-            (
-                vec![Call::new(from, method, params.into_iter().flatten())],
-                format!("The link from {from} to {to} {effect}."),
-            )
+            (vec![(from, to)], change, format!("The link from {from} to {to} {effect}."))
         }
         _ => {
             return Err(bad_request(
@@ -517,50 +500,6 @@ fn plan_lab_calls(nodes: &Nodes, form: &Form) -> Result<(Vec<Call>, String), Fai
             ));
         }
     })
-}
-
-/// A call for each link between two groups of nodes, in both directions.
-fn link_calls(method: &'static str, one: &[NodeId], other: &[NodeId]) -> Vec<Call> {
-    let pairs = one.iter().flat_map(|&a| other.iter().flat_map(move |&b| [(a, b), (b, a)]));
-    pairs.filter(|(from, to)| from != to).map(|(from, to)| Call::new(from, method, [to.number()])).collect()
-}
-
-/// Cuts the links in both directions between the chosen nodes and all others.
-fn partition(members: &[NodeId], form: &Form) -> Result<(Vec<Call>, String), Failure> {
-    let is_chosen = |node: &&NodeId| form.value(&format!("side-{node}")).is_some();
-    let (one, other): (Vec<NodeId>, Vec<NodeId>) = members.iter().partition(is_chosen);
-    if one.is_empty() || other.is_empty() {
-        return Err(bad_request("Select at least one node, but not all; nothing was done."));
-    }
-    let calls = link_calls("lab.link.cut", &one, &other);
-    let names: Vec<String> = one.iter().map(ToString::to_string).collect();
-    Ok((calls, format!("Cut off: {}.", names.join(", "))))
-}
-
-/// Makes all calls, and reports the nodes that failed.
-fn call_all(nodes: &Nodes, caller: &Caller, calls: Vec<Call>) -> Result<(), Failure> {
-    let mut failed = Vec::new();
-    let mut unreachable = BTreeSet::new();
-    for Call { node, method, params } in &calls {
-        // A node that did not respond gets no further calls.
-        if unreachable.contains(node) {
-            continue;
-        }
-        match nodes.call::<_, IgnoredAny>(*node, caller, method, params) {
-            Ok(_) => {}
-            Err(CallError::Fault(fault)) if calls.len() == 1 => return Err(fault.into()),
-            // Ignore a node that is down, because it has no links to cut or heal.
-            Err(error) if error.is_refused() && calls.len() > 1 => {}
-            Err(error) => {
-                unreachable.insert(*node);
-                failed.push(format!("{node}: {error}"));
-            }
-        }
-    }
-    if failed.is_empty() {
-        return Ok(());
-    }
-    Err(Failure { status: 502, why: format!("The action failed on some nodes. {}", failed.join("; ")) })
 }
 
 #[cfg(test)]

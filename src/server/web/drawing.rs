@@ -215,14 +215,13 @@ pub fn value(text: &str) -> Markup {
     html! { bdi class={ "value " (colour) } title=(short(text)) { (short(text)) } }
 }
 
-/// Renders a ballot as two boxes, for the round and the node. Copying the text still yields `round.node`, as the shell
-/// and the API write it.
+/// Renders a ballot, an epoch or a timestamp as `round.node`.
 #[must_use]
 pub fn ballot(text: &str) -> Markup {
     let Some((round, node)) = text.split_once('.') else { return html! { (text) } };
     html! {
         span class="ballot" title={ "round " (round) ", node " (node) } {
-            span class="round" { (round) } span class="sr" { "." } span class="owner" { (node) }
+            span class="round" { (round) } "." span class="owner" { (node) }
         }
     }
 }
@@ -255,14 +254,6 @@ pub fn diagram(picture: &Picture, marked: Option<usize>) -> Markup {
                 }
             }
         }
-    }
-}
-
-/// Writes the ballots of a diagram as `round|node`, to match [`ballot`].
-pub fn divide_ballots(picture: &mut Picture) {
-    for row in &mut picture.rows {
-        let words = split_ballots(&row.label, &picture.nodes);
-        row.label = words.map(|(ballot, rest)| ballot.unwrap_or_default().replace('.', "|") + rest).collect();
     }
 }
 

@@ -35,8 +35,6 @@ use crate::rpc::topics::States;
 const MAX_AGE: Duration = Duration::from_millis(100);
 /// The maximum age of the view of the other nodes.
 const MAX_PEER_AGE: Duration = Duration::from_millis(400);
-/// The maximum age of the view of the other nodes when a page is opened. If it is older, the page waits for a new one.
-const MAX_PEER_AGE_ON_LOAD: Duration = Duration::from_secs(2);
 /// The maximum number of open streams. Each holds one of the HTTP server's thousand threads.
 const MAX_STREAMS: usize = 64;
 /// The maximum duration of a stream. Then the page reconnects, and gets the changes that it has missed.
@@ -152,7 +150,7 @@ impl LiveView {
     /// # Errors
     /// This node does not respond, or the caller lacks the role.
     pub(super) fn snapshot(&self, caller: &Caller, instance: Option<Instance>) -> Result<View, Fault> {
-        self.poll_peers(caller, MAX_PEER_AGE_ON_LOAD);
+        self.poll_peers(caller);
         let mut state = self.refresh_state.lock();
         self.view(caller, &mut state, instance)
     }
@@ -273,20 +271,20 @@ impl LiveView {
 
     /// Starts a thread that polls the other nodes, unless their last responses are recent.
     fn poll_peers_in_background(self: &Arc<Self>, caller: &Caller) {
-        if self.are_peers_fresh(caller, MAX_PEER_AGE) || self.polling.is_locked() {
+        if self.are_peers_fresh(caller) || self.polling.is_locked() {
             return;
         }
         let (live_view, caller) = (Arc::clone(self), caller.clone());
-        let poll = move || live_view.poll_peers(&caller, MAX_PEER_AGE);
+        let poll = move || live_view.poll_peers(&caller);
         if let Err(error) = thread::Builder::new().name("page-poll".to_owned()).spawn(poll) {
             synod_base::warn!("cannot start the thread that polls peers for the web page: {error}");
         }
     }
 
-    /// Polls the other nodes, unless their last responses are younger than `age`. Concurrent callers share one poll.
-    fn poll_peers(&self, caller: &Caller, age: Duration) {
+    /// Polls the other nodes, unless their last responses are recent. Concurrent callers share one poll.
+    fn poll_peers(&self, caller: &Caller) {
         let _poll_guard = self.polling.lock();
-        if self.are_peers_fresh(caller, age) {
+        if self.are_peers_fresh(caller) {
             return;
         }
         let statuses: BTreeMap<NodeId, Option<Status>> = self.nodes.call_peers(caller, "status", &());
@@ -296,10 +294,12 @@ impl LiveView {
         let boards = self.nodes.call_each(&up, caller, "board.eventual.status");
         let rings = self.nodes.call_each(&up, caller, "dht.ring");
         let links = self.shows_links(caller).then(|| {
-            (
-                self.nodes.call_each(&up, caller, "lab.link.list"),
-                self.nodes.call_each::<States>(&up, caller, "lab.state"),
-            )
+            let mut links = self.nodes.call_each(&up, caller, "lab.link.list");
+            // The faults of a node's links outlast its process.
+            for &down in statuses.keys().filter(|node| !up.contains(node)) {
+                links.extend(self.nodes.call_local(caller, "lab.link.list", &(down,)).map(|rows| (down, rows)));
+            }
+            (links, self.nodes.call_each::<States>(&up, caller, "lab.state"))
         });
         let mut others = self.peers.lock();
         (others.at, others.statuses, others.boards, others.rings) = (Some(Instant::now()), statuses, boards, rings);
@@ -309,9 +309,9 @@ impl LiveView {
         }
     }
 
-    fn are_peers_fresh(&self, caller: &Caller, age: Duration) -> bool {
+    fn are_peers_fresh(&self, caller: &Caller) -> bool {
         let others = self.peers.lock();
-        let is_fresh = |at: Option<Instant>| at.is_some_and(|at| at.elapsed() < age);
+        let is_fresh = |at: Option<Instant>| at.is_some_and(|at| at.elapsed() < MAX_PEER_AGE);
         is_fresh(others.at) && (is_fresh(others.links_at) || !self.shows_links(caller))
     }
 

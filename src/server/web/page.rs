@@ -91,7 +91,7 @@ pub(super) fn live(page: &Page, selection: Option<&Selection<'_>>, view: &View, 
                     }
                 }
             }
-            p id="said" class="said" role="status" aria-live="polite" {}
+            @if selection.is_none() { p id="said" class="said" role="status" aria-live="polite" {} }
         }
     };
     document(&format!("node {node}: {}", page.title), head, body)

@@ -30,6 +30,8 @@ pub(super) enum Panel {
     Eventual,
     Acceptors,
     Faults,
+    /// The part of `Faults` that the stage's own controls lack.
+    Links,
     Locks,
     Elections,
     Sessions,
@@ -43,7 +45,7 @@ pub(super) enum Panel {
 }
 
 impl Panel {
-    pub(super) const ALL: [Self; 25] = [
+    pub(super) const ALL: [Self; 26] = [
         Self::Stage,
         Self::Controls,
         Self::Xray,
@@ -53,6 +55,7 @@ impl Panel {
         Self::Eventual,
         Self::Acceptors,
         Self::Faults,
+        Self::Links,
         Self::Locks,
         Self::Elections,
         Self::Sessions,
@@ -103,7 +106,8 @@ impl Panel {
                 "Accepts posts immediately, even during a partition. The nodes converge once they reconnect.",
             ),
             Self::Acceptors => ("acceptors", "Paxos instances", "Each instance chooses one value, permanently."),
-            Self::Faults => ("faults", "Fault injection", "A link fault lasts five minutes, or until healed."),
+            Self::Faults => ("faults", "Fault injection", "A link fault lasts ten minutes, or until healed."),
+            Self::Links => ("links", "Links now", ""),
             Self::Locks => ("locks", "Locks", ""),
             Self::Elections => {
                 ("elections", "Elections", "The exclusive holder of a lock is the leader of the election of that name.")
@@ -131,7 +135,7 @@ impl Panel {
     /// data.
     pub(super) const fn role(self) -> Role {
         match self {
-            Self::Stage | Self::Controls | Self::View(_) | Self::Xray | Self::Faults => Role::Admin,
+            Self::Stage | Self::Controls | Self::View(_) | Self::Xray | Self::Faults | Self::Links => Role::Admin,
             _ => Role::Reader,
         }
     }
@@ -177,6 +181,7 @@ pub(super) fn draw(panel: Panel, view: &View, token: &str) -> Markup {
         Panel::Eventual => boards::eventual(view, token),
         Panel::Acceptors => acceptors::draw(view, token),
         Panel::Faults => faults::draw(view, token),
+        Panel::Links => faults::links_only(view, token),
         Panel::Locks => tables::locks(view),
         Panel::Sessions => tables::sessions(view),
         Panel::Files => tables::files(view),

@@ -6,6 +6,7 @@
 
 pub(super) mod frame;
 mod moment;
+mod own;
 pub(super) mod run;
 pub(super) mod topic;
 pub(super) mod tracer;
@@ -72,8 +73,11 @@ pub(super) fn draw(selection: &Selection<'_>, view: &View, context: &Context<'_>
                 }
                 (shown.map_or_else(|| race_form(view, context.token), |it| topic::scenario_form(it, context.token)))
             }
-            p id="ending" { @if step.is_none_or(|step| step + 1 == selection.run.frames.len()) { (selection.run.ending) } }
-            p class="purpose" { (shown.map_or(PURPOSE, topics::Topic::purpose)) }
+            div class="banner" {
+                p id="said" class="said" role="status" aria-live="polite" {}
+                p id="ending" { @if step.is_none_or(|step| step + 1 == selection.run.frames.len()) { (selection.run.ending) } }
+                p class="purpose" { (shown.map_or(PURPOSE, topics::Topic::purpose)) }
+            }
             div id="past" { @if let Some(step) = step { (selection.run.frames[step]) } }
             (panels::container(selection.topic.fields().filter(|_| view.is_lab()).map_or(Panel::Stage, Panel::View), view, context.token))
             @if view.is_lab() { (panels::container(Panel::Controls, view, context.token)) }
@@ -94,7 +98,10 @@ pub(super) fn draw(selection: &Selection<'_>, view: &View, context: &Context<'_>
                 }
                 (selection.run.draw(step))
             }
-            (panels::section(if shown.is_some() { Panel::Faults } else { Panel::Xray }, view, context, Some(selection)))
+            @match shown {
+                Some(_) => (panels::section(Panel::Links, view, context, None)),
+                None => (panels::section(Panel::Xray, view, context, Some(selection))),
+            }
         }
     }
 }

@@ -32,7 +32,7 @@ pub(super) struct View {
     pub(super) services: Arc<Services>,
     /// `None` if the node has no eventual board.
     pub(super) eventual: Option<Eventual>,
-    /// The faulty links of each reachable node. Empty unless this is a lab.
+    /// The faulty links of each node. Empty unless this is a lab.
     pub(super) links: BTreeMap<NodeId, Vec<LinkRow>>,
     /// Each node's state for the stage's topic views. Empty unless this is a lab.
     pub(super) states: BTreeMap<NodeId, NodeState>,

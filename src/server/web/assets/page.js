@@ -16,7 +16,8 @@ const body = document.body;
 const at = (path) => new URL(path, location.origin).href;
 const isStale = () => Boolean(document.querySelector('.panel [data-stale]'));
 // The stream may never have seen a brief election during which this page was drawn, so such a page requests all panels.
-let after = isStale() ? '' : body.dataset.after;
+// So does the stage, which shows the brief states of every node.
+let after = isStale() || document.getElementById('stage') ? '' : body.dataset.after;
 
 // Answers may arrive out of order. For each element this map holds the number of the last request whose answer is
 // shown.
@@ -57,6 +58,7 @@ said.addEventListener('click', () => say('', false));
 function say(text, isBad) {
   said.textContent = text;
   said.classList.toggle('bad', isBad);
+  said.classList.toggle('floating', said.parentElement.getBoundingClientRect().top < 0);
   clearTimeout(quiet);
   // An error stays until the next message.
   if (!isBad) quiet = setTimeout(() => { said.textContent = ''; }, QUIET_MS);

@@ -9,6 +9,8 @@ const POLL_MS = 400;
 // At normal speed a step lasts this long. A turning point lasts longer, the more there is to read.
 const STEP_MS = 1000;
 const LETTER_MS = 8;
+// Operations that follow each other faster than this are not replayed, because they would hide the present.
+const BURST_MS = 1500;
 const KEYS = { ArrowLeft: 'back', ArrowRight: 'step', p: 'play' };
 
 const byId = (id) => document.getElementById(id);
@@ -177,7 +179,7 @@ export class Stage {
 
   async poll() {
     // Writes may follow each other without end; they must not take away a step that the user has stopped at.
-    const isKept = ['replication', 'bully'].includes(this.query.get('show')) && !this.isPlaying && !this.isNow;
+    const isKept = ['replication', 'bully', 'log'].includes(this.query.get('show')) && !this.isPlaying && !this.isNow;
     if (!document.hidden && !this.isRacing && !isKept) await this.renew();
     setTimeout(() => this.poll(), POLL_MS);
   }
@@ -196,7 +198,14 @@ export class Stage {
     old.outerHTML = html;
     this.read();
     if (old.querySelector('details')?.open) this.run.querySelector('details')?.setAttribute('open', '');
-    if (this.run.dataset.id !== old.dataset.id) {
+    const isNew = this.run.dataset.id !== old.dataset.id;
+    const isBurst = isNew && performance.now() - this.lastRunAt < BURST_MS;
+    if (isNew) this.lastRunAt = performance.now();
+    const isTyping = wasNow && document.activeElement.matches('.own:not(:has(:disabled)) input') && document.activeElement.value;
+    const wasOver = wasNow && !isNew && old.querySelector('[data-ending]')?.textContent;
+    if (this.run.dataset.own === 'true' && (isBurst || isTyping || wasOver)) {
+      this.showNow();
+    } else if (isNew) {
       this.isPlaying = true;
       this.rewind();
     } else if (wasNow) {

@@ -23,7 +23,7 @@ pub(super) fn replicated(view: &View, token: &str) -> Markup {
         id: row.id.to_string(),
         text: &row.text,
         author: row.author,
-        order: format!("{}.{}", row.epoch, row.counter),
+        order: format!("revision {}", row.counter),
         replication: view.committed_replication(row),
     });
     html! {
@@ -40,7 +40,7 @@ pub(super) fn eventual(view: &View, token: &str) -> Markup {
         id: row.id.clone(),
         text: &row.text,
         author: row.author,
-        order: format!("{}.{}", row.clock, row.server),
+        order: format!("timestamp {}.{}", row.clock, row.server),
         replication: view.eventual_replication(row),
     });
     html! {
@@ -108,7 +108,7 @@ fn item(board: &str, path: &str, post: &Post<'_>, token: &str) -> Markup {
         li class="post" data-key=(key) data-id=(id) {
             p class="text" { bdi { (text) } }
             p class="meta" {
-                span { "ID " (id) } " " span { "by " (author) } " " span { "order " (order) } " "
+                span { "ID " (id) } " " span { "by " (author) } " " span { (order) } " "
                 span class={ "reach " (replication) } { (icon(symbol)) " " (replication) }
             }
             details class="edit" {

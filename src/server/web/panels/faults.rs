@@ -9,15 +9,7 @@ use super::tables::{row, table};
 use crate::api::{LinkGroup, LinkRow};
 
 pub(super) fn draw(view: &View, token: &str) -> Markup {
-    let is_member = |node: NodeId| view.here.members.iter().any(|member| member.node == node);
-    let between_members = |(from, row): &(NodeId, &LinkRow)| is_member(*from) && is_member(row.to);
-    let failing: Vec<(u32, &LinkRow)> = view
-        .links
-        .iter()
-        .flat_map(|(from, rows)| rows.iter().map(|row| (*from, row)))
-        .filter(between_members)
-        .map(|(from, row)| (from.number(), row))
-        .collect();
+    let failing = failing(view);
     let buttons = html! {
         button name="do" value="heal" { "Heal all" } " "
         button class="plain" name="do" value="elect" { "Hold an election here" }
@@ -35,6 +27,21 @@ pub(super) fn draw(view: &View, token: &str) -> Markup {
         (link_form(view, token))
         @if !failing.is_empty() { div class="current" { (links(&failing)) } }
     }
+}
+
+pub(super) fn links_only(view: &View, token: &str) -> Markup {
+    let failing = failing(view);
+    html! {
+        div { @if failing.is_empty() { p class="about" { "All links are healthy." } } @else { (links(&failing)) } }
+        details { summary { "More faults" } (partition_form(view, token)) (link_form(view, token)) }
+    }
+}
+
+/// The faulty links between members, each with its sender.
+fn failing(view: &View) -> Vec<(u32, &LinkRow)> {
+    let is_member = |node: NodeId| view.here.members.iter().any(|member| member.node == node);
+    let all = view.links.iter().flat_map(|(from, rows)| rows.iter().map(|row| (*from, row)));
+    all.filter(|(from, row)| is_member(*from) && is_member(row.to)).map(|(from, row)| (from.number(), row)).collect()
 }
 
 /// A form that cuts some nodes off from the others.

@@ -45,7 +45,7 @@ pub(super) fn files(view: &View) -> Markup {
     let files = &view.services.files;
     let rows = html! {
         @for file in files.iter().take(ROWS_SHOWN) {
-            (row(&file.name, &file.name, &[&file.lines, &file.bytes, &format!("{}.{}", file.epoch, file.counter)]))
+            (row(&file.name, &file.name, &[&file.lines, &file.bytes, &format!("revision {}", file.counter)]))
         }
     };
     replica(view, "Text files", "There are no files.", &["File", "Lines", "Bytes", "Last change"], files.len(), rows)

@@ -20,6 +20,8 @@ use super::tracer::Topic;
 
 /// The largest cluster size for which healthy links are drawn.
 const MAX_MESH: usize = 9;
+/// A longer headline gets a smaller font.
+const MAX_HEADLINE: usize = 40;
 
 /// The frame of the acceptors' live state.
 pub(in crate::web) fn now(view: &View) -> Markup {
@@ -52,8 +54,12 @@ pub(in crate::web) fn topic_now(view: &View, shown: topics::Topic, token: &str) 
             .filter(|_| matches!(shown, topics::Topic::Board | topics::Topic::Eventual));
         card.fields.extend(state.map(|state| topic::board_forms(shown, card.cells.node, state, token)));
     };
-    let (what, hint) = topic::summary(shown, &now);
-    let facts = html! { @if shown == topics::Topic::Bully { (topic::election_form(&now, token)) } };
+    let progress = view.xray_input().progress();
+    let (what, hint) = topic::summary(shown, &now, view, &progress.unable);
+    let facts = html! {
+        @if !matches!(shown, topics::Topic::Eventual | topics::Topic::Quorum) { li { (progress.text) "." } }
+        @if shown == topics::Topic::Bully { (topic::election_form(&now, token)) }
+    };
     live_frame(view, None, fill, |nodes| caption(nodes, "Now", &what, &hint, facts))
 }
 
@@ -65,7 +71,7 @@ fn live_frame(
     caption: impl FnOnce(&[u32]) -> Markup,
 ) -> Markup {
     let cluster = view.xray_input();
-    let xray = cluster.xray();
+    let (xray, unable) = (cluster.xray(), cluster.progress().unable);
     let nodes: Vec<u32> = cluster.nodes().collect();
     let side_of = |node: u32| xray.sides.iter().position(|side| side.nodes.contains(&node));
     let headline = match (xray.sides.len(), xray.down.len(), invitation) {
@@ -93,16 +99,20 @@ fn live_frame(
         let note = match side.map(|side| xray.sides[side].nodes.len()) {
             Some(1) => "cut off",
             Some(size) if size < view.majority() => "minority",
+            _ if unable.contains(&node.number()) => "no majority",
             _ => "",
         };
         let (cells, is_acceptor) = (cells_now(view, node), view.acceptor_ids().contains(&node));
         let fields = if is_acceptor { acceptor_fields(&cells, &cells) } else { Vec::new() };
         let mut card = Card { cells, class, note, fields, is_acceptor, ..Card::default() };
         fill(&mut card);
+        // A leader notices the loss of its majority only after a timeout.
+        card.cells.leads &= !unable.contains(&node.number());
         card
     });
+    let sides = xray.sides.iter().map(|side| Vec::from_iter(side.nodes.iter().map(u32::to_string)).join(" "));
     html! {
-        div class="frame " {
+        div class="frame" data-sides=(Vec::from_iter(sides).join("|")) {
             (Scene { tone: "now", label: &headline, wires, cards: cards.collect(), inboxes: None })
             (caption(&nodes))
         }
@@ -143,7 +153,7 @@ pub(super) fn draw_step(
         ([node], true) => format!("{node} "),
         (nodes, true) => format!("Each of {} nodes ", nodes.len()),
     };
-    let remark = match step.messages.first().map(|message| message.fate) {
+    let remark = match step.messages.iter().map(|message| message.fate).min() {
         Some(Delivery::Held) => " · held back",
         Some(Delivery::Lost) => " · lost",
         _ if row.quorum.is_some() => " · majority",
@@ -193,9 +203,11 @@ pub(super) fn draw_step(
             li class="chosen" { (value(chosen)) " is chosen" @if !is_known { ", but no node has learned it yet" } "." }
         }
     };
+    let size = if row.label.len() > MAX_HEADLINE { " wordy" } else { "" };
     let (tone, label) = (format!("{:?}", row.tone).to_lowercase(), format!("{actor}{}{remark}", row.label));
     html! {
-        div class={ "frame " (class) } {
+        div class={ "frame " (class) (size) } {
+            p class="replay" { "Replay" }
             (Scene { tone: &tone, label: &label, wires: wires.collect(), cards: cards.collect(), inboxes: None })
             (caption(&nodes, &title, &step.what, &step.why, facts))
             @if let Some(question) = &step.question { (quiz(question, &nodes)) }

@@ -20,7 +20,6 @@ pub(super) const PANELS: [Panel; 3] = [Panel::Xray, Panel::Acceptors, Panel::Fau
 /// A panel after the step with this index.
 pub(super) fn draw(panel: Panel, run: &Run, at: usize) -> Markup {
     let (Some(step), topic) = (run.steps.get(at), run.topic) else { return Markup::default() };
-    let cut_off = run.moments.get(at).map_or(&[][..], |moment| &moment.setting.cut_off);
     let (all, down) = (nodes(step, |_| true), nodes(step, |cells| cells.down));
     html! {
         h3 { "At step " (at + 1) }
@@ -36,7 +35,6 @@ pub(super) fn draw(panel: Panel, run: &Run, at: usize) -> Markup {
             _ => {
                 ul class="about" {
                     @if !down.is_empty() { li { "Down: " (list(&down)) } }
-                    @if !cut_off.is_empty() { li { "Cut off: " (list(cut_off)) } }
                     @for lost in step.messages.iter().filter(|message| message.fate == Delivery::Lost) {
                         li { "A message from " (lost.from) " to " (lost.to) " is lost." }
                     }

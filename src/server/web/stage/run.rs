@@ -7,16 +7,17 @@ use std::time::{Duration, Instant};
 
 use maud::{Markup, html};
 use synod_lab::diagram::{Picture, Scope};
+use synod_lab::explain::operation::Operation;
 use synod_lab::explain::outcome::Outcome;
 use synod_lab::steps::{self, Step};
-use synod_lab::topics::{self, Caption, Moment, NodeState};
-use synod_lab::trace::{Event, Kind, Trace};
+use synod_lab::topics::{self, Caption};
+use synod_lab::trace::{Event, Kind, Name, Trace};
 use synod_protocol::types::Instance;
 
-use super::super::drawing::{ballot, diagram, divide_ballots, prose, value};
+use super::super::drawing::{ballot, diagram, prose, value};
 use super::super::nodes::{Caller, Nodes};
 use super::tracer::{Topic, Tracer};
-use super::{frame, moment};
+use super::{frame, moment, own};
 use crate::control::race::trace_in;
 
 /// How long fetched events are reused before the nodes are polled again. All open stage pages share the fetched events.
@@ -43,14 +44,21 @@ pub(in crate::web) struct Run {
     pub(in crate::web) version: String,
     /// Whether a client still waits for its response.
     is_open: bool,
+    origin: Origin,
     picture: Picture,
     pub(super) frames: Vec<Markup>,
     pub(super) steps: Vec<Step>,
-    /// The nodes' states after each step; empty for Paxos.
-    pub(super) moments: Vec<Moment>,
     pub(super) topic: Topic,
     /// The summary of the winning ballot and value.
     pub(super) ending: Markup,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    Race,
+    /// A user's own call in a topic's view.
+    Call,
+    Other,
 }
 
 impl Runs {
@@ -71,66 +79,80 @@ impl Runs {
         topic: Topic,
         instance: Option<&Instance>,
     ) -> Arc<Run> {
-        if self.refreshed_at.is_none_or(|at| at.elapsed() >= MAX_AGE) {
+        // The nodes always record their roles, which is all that the view of Bully shows.
+        let watched = topic.view().filter(|&topic| topic != topics::Topic::Bully);
+        if self.refreshed_at.is_none_or(|at| at.elapsed() >= MAX_AGE) || watched.is_some() && !self.tracer.is_watching {
+            self.tracer.is_watching = watched.is_some();
             self.tracer.refresh(nodes, caller);
             self.acceptors = nodes.acceptors(caller);
             self.refreshed_at = Some(Instant::now());
         }
         let replay = topic.view().and_then(|topic| nodes.handle.ring.topics().replay(topic));
         let ended_us = replay.as_ref().map_or(0, |(ended, _)| self.tracer.time_us(*ended));
-        let is_election = topic == Topic::View(topics::Topic::Bully);
-        let mut trace = self.tracer.trace(if is_election { Topic::Replication } else { topic });
+        let mut trace = self.tracer.trace(if topic == Topic::Paxos { topic } else { Topic::Replication });
+        let operation = topic.view().and_then(|topic| Operation::last_of(&trace, topic));
+        // A scenario's own calls must not displace it.
+        let operation =
+            operation.filter(|operation| trace.events[operation.start].time_us() > ended_us + self.tracer.error_us());
+        if let Some((shown, operation)) = watched.zip(operation.as_ref()) {
+            let call = &trace.events[operation.start];
+            let id = fingerprint((call.node, &call.text));
+            return self.cached(&own::trace(operation, &trace, shown), topic, id, Origin::Call);
+        }
+        let requested_us = operation.map(|operation| trace.events[operation.start].time_us());
+        trace.events.retain(|event| !matches!(event.name(), Name::ClientRequest | Name::ClientResponse));
         let start = match topic {
             Topic::Paxos => {
                 keep_instance(&mut trace.events, instance);
                 keep_acceptors(&mut trace, &self.acceptors);
-                trace.events.iter().position(|event| is_proposal(event) || is_race_mark(event))
+                trace.events.iter().position(|event| is_paxos_call(event) || is_race_mark(event))
             }
             Topic::Replication => last_burst(&trace.events),
+            Topic::View(_) if watched.is_some() => None,
             Topic::View(topic) => {
                 topics::focus(&mut trace.events, topic);
-                // A scenario stays on display until a new fault occurs, or an election begins after an idle period.
+                // A scenario stays on display until a fault, a requested election, or an election after an idle period.
                 let fault = trace
                     .events
                     .iter()
                     .position(|event| event.time_us() > ended_us && matches!(event.kind, Kind::Crash | Kind::Start));
-                last_burst(&trace.events).filter(|&at| trace.events[at].time_us() > ended_us + SILENCE_US).max(fault)
+                let requested = requested_us.and_then(|us| trace.events.iter().position(|event| event.time_us() >= us));
+                let burst = last_burst(&trace.events).filter(|&at| trace.events[at].time_us() > ended_us + SILENCE_US);
+                burst.max(fault).or(requested)
             }
         };
         if let (None, Some((_, scenario))) = (start, replay) {
-            let id = fingerprint(ended_us);
-            return self.cached(&scenario, topic, id.clone(), id, false);
+            return self.cached(&scenario, topic, fingerprint(ended_us), Origin::Other);
         }
         trace.events = start.map(|at| events_from(&trace.events, at)).unwrap_or_default();
         let first = trace.events.iter().find(|event| !event.clock.is_empty());
         // Identify a race by its ID instead of by its first event, because the apparent order of two proposers may
         // change between polls.
-        let race =
-            trace.events.iter().filter(|event| is_race_mark(event)).filter_map(|mark| mark.about.note.clone()).min();
-        let is_race = race.is_some();
+        let race = trace.events.iter().filter(|event| is_race_mark(event)).map(Event::remark).min();
+        let origin = if race.is_some() { Origin::Race } else { Origin::Other };
         let id = race.map_or_else(|| fingerprint(first.map(|event| (event.node, &event.clock))), fingerprint);
         end_before_faults(&mut trace.events);
         arrange_race(&mut trace);
+        self.cached(&trace, topic, id, origin)
+    }
+
+    fn cached(&mut self, trace: &Trace, topic: Topic, id: String, origin: Origin) -> Arc<Run> {
         // Exclude the events' times from the version, because they are estimates that change between polls.
         let events = Vec::from_iter(trace.events.iter().map(|event| (event.node, event.kind, &event.clock)));
         let version = fingerprint((&id, &trace.header.nodes, events));
-        self.cached(&trace, topic, id, version, is_race)
-    }
-
-    fn cached(&mut self, trace: &Trace, topic: Topic, id: String, version: String, is_race: bool) -> Arc<Run> {
         let known = self.cache.remove(&topic).filter(|run| run.version == version);
-        let run = known.unwrap_or_else(|| Arc::new(Run::of(trace, topic, id, version, is_race)));
+        let run = known.unwrap_or_else(|| Arc::new(Run::of(trace, topic, id, version, origin)));
         self.cache.insert(topic, Arc::clone(&run));
         run
     }
 }
 
 impl Run {
-    fn of(trace: &Trace, topic: Topic, id: String, version: String, is_race: bool) -> Self {
+    fn of(trace: &Trace, topic: Topic, id: String, version: String, origin: Origin) -> Self {
         let mut pending = PendingProposals::default();
         trace.events.iter().for_each(|event| _ = pending.track(event));
         let is_open = !pending.0.is_empty();
-        let mut picture = Picture::of(trace, Scope::Fitting, MAX_STEPS).until_answered();
+        let picture = Picture::of(trace, Scope::Fitting, MAX_STEPS).until_answered();
         let mut steps = steps::of(trace, &picture);
         let moments = topic.fields().map(|topic| topics::moments(trace, &picture, topic)).unwrap_or_default();
         for (step, moment) in steps.iter_mut().zip(&moments) {
@@ -145,22 +167,24 @@ impl Run {
             wanted.extend(proposals.filter_map(|event| event.node.zip(event.about.value.as_deref())));
             frames.push(frame::draw_step(&steps, &moments, at, row, &wanted, topic));
         }
-        divide_ballots(&mut picture);
         let conclusion = || moments.last()?.caption.as_ref().map(|caption| html! { (caption.what) });
-        let ending =
-            Outcome::of(trace).map(|outcome| ending(&outcome, is_race)).or_else(conclusion).unwrap_or_default();
-        Self { id, version, is_open, picture, frames, steps, moments, topic, ending }
+        let ending = Outcome::of(trace)
+            .map(|outcome| ending(&outcome, origin == Origin::Race))
+            .or_else(conclusion)
+            .unwrap_or_default();
+        Self { id, version, is_open, origin, picture, frames, steps, topic, ending }
     }
 
     /// Renders the diagram with one step marked, the same diagram as plain text, and the frames as templates for the
     /// page's script.
     pub(in crate::web) fn draw(&self, marked: Option<usize>) -> Markup {
         html! {
-            div id="run" data-id=(self.id) data-version=(self.version) data-open=(self.is_open) {
+            div id="run" data-id=(self.id) data-version=(self.version) data-open=(self.is_open)
+                data-own=(self.origin == Origin::Call) {
                 @if self.frames.is_empty() {
                     p class="empty" {
                         @if self.topic.view().is_some() {
-                            "Choose a scenario above. Its messages appear here, even if a shell plays it."
+                            "Choose a scenario above, or try it yourself. The messages appear here, also from a shell."
                         } @else {
                             "Nothing has happened yet. The next operation appears here, even if a shell starts it."
                         }
@@ -179,7 +203,7 @@ impl Run {
                     @for (at, frame) in self.frames.iter().enumerate() {
                         template {
                             (frame)
-                            @for panel in moment::PANELS {
+                            @for panel in moment::PANELS.into_iter().filter(|_| self.topic.view().is_none()) {
                                 div data-for=(panel.name()) { (moment::draw(panel, self, at)) }
                             }
                         }
@@ -204,12 +228,16 @@ fn ending(outcome: &Outcome, is_race: bool) -> Markup {
 }
 
 fn is_proposal(event: &Event) -> bool {
-    event.is(Kind::Call, "propose")
+    event.is_a(Kind::Call, Name::Propose)
+}
+
+fn is_paxos_call(event: &Event) -> bool {
+    is_proposal(event) || event.is_manual_call()
 }
 
 /// Whether the event is one of the marks that a race leaves in the traces of its proposers.
 fn is_race_mark(event: &Event) -> bool {
-    event.is(Kind::Note, "Mark")
+    event.is_a(Kind::Note, Name::Mark)
 }
 
 fn fingerprint(value: impl Hash) -> String {
@@ -245,7 +273,7 @@ impl PendingProposals {
             self.0.push(event.node);
         } else if matches!(event.kind, Kind::Crash | Kind::Start) {
             self.0.retain(|node| *node != event.node);
-        } else if event.is(Kind::Tell, "Answered") {
+        } else if event.is_a(Kind::Tell, Name::Answered) {
             let Some(at) = self.0.iter().position(|node| *node == event.node) else { return false };
             self.0.remove(at);
         }
@@ -255,7 +283,7 @@ impl PendingProposals {
 
 /// Keeps the events of one instance: the given one, or that of the last proposal.
 fn keep_instance(events: &mut Vec<Event>, instance: Option<&Instance>) {
-    let last = || events.iter().rfind(|event| is_proposal(event))?.about.instance.clone();
+    let last = || events.iter().rfind(|event| is_paxos_call(event))?.about.instance.clone();
     let instance = instance.map(ToString::to_string).or_else(last);
     let has_races = instance.as_deref() == Some(Instance::default().as_str());
     events.retain(|event| has_races || !is_race_mark(event));
@@ -266,7 +294,7 @@ fn keep_instance(events: &mut Vec<Event>, instance: Option<&Instance>) {
 
 /// Truncates a run at the first crash or start after all its proposals have completed.
 fn end_before_faults(events: &mut Vec<Event>) {
-    let Some(last) = events.iter().rposition(is_proposal) else { return };
+    let Some(last) = events.iter().rposition(is_paxos_call) else { return };
     let mut pending = PendingProposals::default();
     let end = events.iter().enumerate().position(|(at, event)| {
         let is_over = at > last && pending.0.is_empty();
@@ -294,20 +322,20 @@ fn last_burst(events: &[Event]) -> Option<usize> {
     Some(events[..=last].windows(2).rposition(is_silence).map_or(0, |before| before + 1))
 }
 
-/// Returns the events from `start` on. They are preceded by the context at that point: each node's last state, and a
-/// crash event for each node that is down.
+/// Returns the events from `start` on, after their [`context`].
 fn events_from(events: &[Event], start: usize) -> Vec<Event> {
-    let (before, after) = events.split_at(start);
-    let last_of_each: BTreeMap<_, _> = before.iter().map(|event| (event.node, event)).collect();
-    let states: BTreeMap<_, _> = before
-        .iter()
-        .filter(|event| event.is(Kind::Tell, NodeState::EVENT_NAME))
-        .map(|event| (event.node, event))
-        .collect();
-    states
-        .into_values()
-        .chain(last_of_each.into_values().filter(|event| event.kind == Kind::Crash))
-        .chain(after)
-        .cloned()
-        .collect()
+    [&context(&events[..start]), &events[start..]].concat()
+}
+
+/// What these events leave behind: the last state of each running node, and the crash of each other one.
+pub(super) fn context(events: &[Event]) -> Vec<Event> {
+    let mut last = BTreeMap::new();
+    for event in events {
+        if event.kind == Kind::Crash || event.name() == Name::State {
+            last.insert(event.node, event);
+        } else if event.kind == Kind::Start || last.get(&event.node).is_some_and(|it| it.kind == Kind::Crash) {
+            last.remove(&event.node);
+        }
+    }
+    last.into_values().cloned().collect()
 }

@@ -28,17 +28,28 @@ pub(super) fn scenario_form(topic: Topic, token: &str) -> Markup {
 /// Puts a node's state on its card, and marks what has changed since `before`.
 pub(super) fn fill(card: &mut Card<'_>, topic: Topic, now: &Moment, before: &Moment) {
     let node = card.cells.node;
-    let (state, earlier) = (now.states.get(&node), before.states.get(&node).map(|state| state.fields(topic)));
+    let end = now.states.values().map(|state| state.last_index).max().filter(|&end| topic == Topic::Log && end > 0);
+    let fields = |state: &NodeState| {
+        let mut fields = state.fields(topic);
+        if let Some(end) = end {
+            fields[0].1 = state.log_window(end);
+        }
+        fields
+    };
+    let (state, earlier) = (now.states.get(&node), before.states.get(&node).map(fields));
     card.is_acceptor = false;
     card.cells.leads = !matches!(topic, Topic::Eventual | Topic::Quorum) && state.is_some_and(NodeState::leads);
     // Repeat the node's name as a field, because a narrow screen lists the fields separately from the card's heading.
     card.fields = vec![Field { name: "node", content: Some(html! { (node) }), is_changed: false }];
-    for (at, (name, lines)) in state.cloned().unwrap_or_default().fields(topic).into_iter().enumerate() {
+    for (at, (name, lines)) in fields(&state.cloned().unwrap_or_default()).into_iter().enumerate() {
         let is_changed = state.is_some() && earlier.as_ref().is_some_and(|earlier| earlier[at].1 != lines);
-        let content = (state.is_some() && !lines.is_empty()).then(|| html! { @for it in &lines { (line(name, it)) } });
+        let content = match state {
+            Some(_) => (!lines.is_empty()).then(|| html! { @for it in &lines { (line(name, it)) } }),
+            None => Some(html! { span class="none" { "?" } }),
+        };
         card.fields.push(Field { name, content, is_changed });
     }
-    if topic == Topic::Quorum && now.setting != Setting::default() {
+    if topic == Topic::Quorum && !(now.setting.write_set.is_empty() && now.setting.read_set.is_empty()) {
         let content = quorum_sets(node, &now.setting);
         card.fields.push(Field { name: "quorum", content, is_changed: false });
     }
@@ -47,8 +58,9 @@ pub(super) fn fill(card: &mut Card<'_>, topic: Topic, now: &Moment, before: &Mom
 fn line(field: &str, Line { key, text, status }: &Line) -> Markup {
     html! {
         span class={ "line " @if !key.is_empty() { (field) " " (status) } } {
-            @if !key.is_empty() { small { (key) @if !status.is_empty() { " " i { (status) } } } " " }
-            @if field == "epoch" { (ballot(text)) } @else { bdi { (text) } }
+            @if !key.is_empty() { small { (key) } " " }
+            @if matches!(field, "epoch" | "timestamp") { (ballot(text)) } @else { bdi title=(text) { (text) } }
+            @if !status.is_empty() { " " i { (status) } }
         }
     }
 }
@@ -56,8 +68,8 @@ fn line(field: &str, Line { key, text, status }: &Line) -> Markup {
 fn quorum_sets(node: u32, setting: &Setting) -> Option<Markup> {
     let (class, text) = match (setting.write_set.contains(&node), setting.read_set.contains(&node)) {
         (true, true) => ("purple", "overlap"),
-        (true, false) => ("red", "write set"),
-        (false, true) => ("blue", "read set"),
+        (true, false) => ("orange", "write set"),
+        (false, true) => ("teal", "read set"),
         (false, false) => return None,
     };
     Some(html! { span class={ "value " (class) } { (text) } })
@@ -76,14 +88,23 @@ pub(super) fn live_state(view: &View) -> Moment {
 }
 
 /// The caption of the live state: whether the nodes agree, and a hint for the user.
-pub(super) fn summary(topic: Topic, now: &Moment) -> (String, String) {
+pub(super) fn summary(topic: Topic, now: &Moment, view: &View, unable: &[u32]) -> (String, String) {
     let agrees = now.states.values().map(|state| state.fields(topic)).is_sorted_by(|one, next| one == next);
-    let coordinators = now.states.iter().filter(|(_, state)| state.role == Role::Coordinator).map(|(node, _)| *node);
+    // Only the textbook's coordinator needs no majority.
+    let coordinators = now
+        .states
+        .iter()
+        .filter(|(node, state)| state.role == Role::Coordinator && (state.textbook || !unable.contains(node)));
+    let coordinators = coordinators.map(|(node, _)| *node);
+    // The cards have only the last posts, and an earlier one may have been changed.
+    let digests = BTreeSet::from_iter(view.eventual.iter().flat_map(|it| it.nodes.values()).map(|it| &it.digest));
+    let logs_agree = now.states.values().is_sorted_by(|one, next| one.entries.last() == next.entries.last());
     let what = match (topic, &Vec::from_iter(coordinators)[..]) {
         (Topic::Bully, []) => "There is no coordinator.".to_owned(),
         (Topic::Bully, [node]) => format!("{node} is the coordinator."),
         (Topic::Bully, nodes) => format!("There are {} coordinators: {}.", nodes.len(), list(nodes)),
-        _ if agrees => "All running nodes agree.".to_owned(),
+        (Topic::Board, _) if agrees && !logs_agree => "The last posts agree, but the logs differ.".to_owned(),
+        _ if agrees && (topic != Topic::Eventual || digests.len() < 2) => "All running nodes agree.".to_owned(),
         _ => "The nodes differ.".to_owned(),
     };
     let hint = match topic {
@@ -93,10 +114,12 @@ pub(super) fn summary(topic: Topic, now: &Moment) -> (String, String) {
         }
         Topic::Bully => "The default election: the newest log wins, and a working coordinator stays.".to_owned(),
         Topic::Board => "The last posts, in the leader's order. Cut off a node, and post on both sides.".to_owned(),
-        Topic::Eventual => "The last posts, by (clock, node). Cut off a node, and post on both sides.".to_owned(),
+        Topic::Eventual => {
+            "The last posts, by timestamp: clock.node. Cut off a node, and post on both sides.".to_owned()
+        }
         Topic::Log => {
             format!(
-                "The last entries as (epoch, log index), and the file '{NAME}'. In the shell: create {NAME}, then append {NAME} tea"
+                "The last log indexes, each with its epoch, and the file '{NAME}'. In the shell: create {NAME}, then append {NAME} tea"
             )
         }
         Topic::Quorum => format!("The register '{NAME}'. In the shell: register write {NAME} 5"),
@@ -105,13 +128,14 @@ pub(super) fn summary(topic: Topic, now: &Moment) -> (String, String) {
     (what, hint)
 }
 
-/// The buttons that select the election.
+/// The buttons that select the election, or start one.
 pub(super) fn election_form(now: &Moment, token: &str) -> Markup {
     let modes: BTreeSet<bool> = now.states.values().map(|state| state.textbook).collect();
     let buttons = html! {
         @for (is_textbook, mode, label) in [(true, "textbook", "Textbook election"), (false, "default", "Default election")] {
             button class="plain" name="do" value=(mode) aria-pressed=(modes.iter().eq([&is_textbook])) { (label) }
         }
+        button class="plain" name="do" value="elect" { "Hold an election here" }
     };
     html! { li { (post_form("modes", "/lab", token, buttons)) } }
 }

@@ -10,7 +10,7 @@ use std::time::Instant;
 use synod_lab::topics::{self, interleave};
 use synod_lab::trace::merge::{Part, merge};
 use synod_lab::trace::ring::Row;
-use synod_lab::trace::{Facts, Kind, Trace};
+use synod_lab::trace::{Facts, Family, Kind, Name, Trace};
 use synod_protocol::types::{Instance, NodeId};
 
 use super::super::nodes::{Caller, Nodes};
@@ -20,6 +20,8 @@ use crate::rpc::topics::States;
 
 /// The maximum number of events in one fetch from a node. It is also the number of events kept per node and topic.
 const CAPACITY: usize = 2000;
+/// How long the nodes keep recording their states for a view that is closed or hidden.
+const WATCH_MS: u32 = 60_000;
 /// The time of this node's start, in microseconds. It is not 0 because other nodes may have started earlier.
 const START_US: u64 = 1 << 50;
 
@@ -30,8 +32,7 @@ pub(in crate::web) enum Topic {
     Paxos,
     /// Elections, the log, the eventual board and the registers.
     Replication,
-    /// The last scenario of a topic other than Paxos. For the Bully topic, this also covers an election after the
-    /// scenario.
+    /// The last scenario of a topic other than Paxos, or a later operation of that topic.
     View(topics::Topic),
 }
 
@@ -46,16 +47,17 @@ impl Topic {
     }
 
     fn includes(self, row: &Row) -> bool {
-        let name = row.name.as_deref().unwrap_or_default();
-        // Periodic background messages.
-        let is_background = ["Learn", "dht.", "flood.", "index."].iter().any(|start| name.starts_with(start));
-        let is_paxos = row.about.instance.is_some() || ["Answered", "Mark"].contains(&name);
+        let is_background = matches!(row.name(), Name::Learn | Name::Learned)
+            || matches!(row.family(), Family::Dht | Family::Flood | Family::Index);
+        let is_paxos = row.about.instance.is_some() || matches!(row.name(), Name::Answered | Name::Mark);
         matches!(row.kind, Kind::Start | Kind::Crash) || (!is_background && is_paxos == (self == Self::Paxos))
     }
 }
 
 /// The events of all nodes since the last restart or reset.
 pub(super) struct Tracer {
+    /// Whether a refresh makes the nodes record every change of their state.
+    pub(super) is_watching: bool,
     started: Instant,
     traces: BTreeMap<NodeId, NodeTrace>,
 }
@@ -73,6 +75,8 @@ struct NodeTrace {
     /// The estimated start time of the node, on this node's clock. Network delay can only make an estimate too late, so
     /// the earliest estimate is kept.
     origin_us: u64,
+    /// The shortest round trip, which bounds the error of `origin_us`.
+    error_us: u64,
     /// The incarnation and the boot count, which identify the process.
     process_id: Option<(u64, u64)>,
     generation: Generation,
@@ -85,6 +89,7 @@ struct Fetched {
     next: u64,
     uptime_us: u64,
     origin_us: u64,
+    error_us: u64,
     process_id: Option<(u64, u64)>,
     generation: Generation,
     rows: Vec<Row>,
@@ -92,7 +97,7 @@ struct Fetched {
 
 impl Tracer {
     pub(super) fn new() -> Self {
-        Self { started: Instant::now(), traces: BTreeMap::new() }
+        Self { is_watching: false, started: Instant::now(), traces: BTreeMap::new() }
     }
 
     /// Fetches the new events of all nodes.
@@ -132,25 +137,47 @@ impl Tracer {
         START_US.saturating_add(u64::try_from(instant.duration_since(self.started).as_micros()).unwrap_or(0))
     }
 
+    /// By how much an event's time may be too late.
+    pub(super) fn error_us(&self) -> u64 {
+        self.traces.values().map(|trace| trace.error_us).max().unwrap_or(0)
+    }
+
     fn fetch(&self, nodes: &Nodes, caller: &Caller, node: NodeId, trace: &NodeTrace) -> Result<Fetched, CallError> {
+        let sent_us = self.time_us(Instant::now());
         // A response without events is fast, so it gives the best estimate of the clock offset.
         let TracePage { last, now_us: uptime_us, .. } = nodes.call(node, caller, "lab.trace", &(0, 0))?;
         let now_us = self.time_us(Instant::now());
-        let origin_us = now_us.saturating_sub(uptime_us);
+        let (origin_us, error_us) = (now_us.saturating_sub(uptime_us), now_us - sent_us);
+        let with_states = |mut rows: Vec<Row>, next: u64| {
+            let since = rows.first().map_or(next, |first| first.seq);
+            let states = if self.is_watching {
+                nodes.call(node, caller, "lab.state", &(since, WATCH_MS))
+            } else if nodes.handle.node_info.lab && !rows.is_empty() {
+                nodes.call(node, caller, "lab.state", &(since,))
+            } else {
+                return rows;
+            };
+            if let Ok(States { changes, .. }) = states {
+                interleave(&mut rows, &changes, next, uptime_us);
+            }
+            rows
+        };
         if last == trace.next && !trace.is_down && uptime_us >= trace.uptime_us {
             return Ok(Fetched {
                 next: last,
                 uptime_us,
                 origin_us: origin_us.min(trace.origin_us),
+                error_us: error_us.min(trace.error_us),
                 process_id: trace.process_id,
                 generation: trace.generation,
-                rows: Vec::new(),
+                rows: with_states(Vec::new(), last),
             });
         }
         let status = || nodes.call::<_, Status>(node, caller, "status", &(Instance::default(),));
         let process_id = status().map(|status| Some((status.memory.incarnation, status.memory.start)))?;
         let is_same_process = process_id == trace.process_id;
         let origin_us = if is_same_process { origin_us.min(trace.origin_us) } else { origin_us };
+        let error_us = if is_same_process { error_us.min(trace.error_us) } else { error_us };
         let mut next = last.saturating_sub(CAPACITY as u64).max(if is_same_process { trace.next } else { 0 });
         let mut rows: Vec<Row> = Vec::new();
         while next < last && rows.len() < CAPACITY {
@@ -158,16 +185,11 @@ impl Tracer {
             next = if page.events.is_empty() { last } else { page.next };
             rows.extend(page.events);
         }
-        // Fetch the state changes only in a lab, because production nodes refuse the call.
-        if let Some(first) = rows.first().filter(|_| nodes.handle.node_info.lab)
-            && let Ok(States { changes, .. }) = nodes.call(node, caller, "lab.state", &(first.seq,))
-        {
-            interleave(&mut rows, &changes, next, uptime_us);
-        }
+        let rows = with_states(rows, next);
         // Read the generation after the events, so that no fetched event belongs to a later generation than the one
         // recorded.
         let generation = status().map(|status| (status.generation, status.restarts, status.resets.unwrap_or(0)))?;
-        Ok(Fetched { next, uptime_us, origin_us, process_id, generation, rows })
+        Ok(Fetched { next, uptime_us, origin_us, error_us, process_id, generation, rows })
     }
 
     /// Adds a crash event for a node that refuses connections, because a crashed node cannot record one. The event is
@@ -197,15 +219,16 @@ impl Tracer {
 }
 
 impl NodeTrace {
-    fn add(&mut self, Fetched { next, uptime_us, origin_us, process_id, generation, rows }: Fetched) {
+    fn add(&mut self, Fetched { next, uptime_us, origin_us, error_us, process_id, generation, rows }: Fetched) {
         self.enter_generation(generation);
         let correction_us = self.origin_us.saturating_sub(origin_us);
         self.rows.values_mut().flatten().for_each(|row| row.us = row.us.saturating_sub(correction_us));
         (self.next, self.uptime_us, self.origin_us, self.process_id, self.is_down) =
             (next, uptime_us, origin_us, process_id, false);
+        self.error_us = error_us;
         for row in rows {
-            match (row.kind, row.name.as_deref()) {
-                (Kind::Tell, Some("Restarted")) => self.rows.clear(),
+            match (row.kind, row.name()) {
+                (Kind::Tell, Name::Restarted) => self.rows.clear(),
                 _ => self.push(&Row { us: origin_us.saturating_add(row.us), ..row }),
             }
         }
@@ -221,6 +244,12 @@ impl NodeTrace {
     fn push(&mut self, row: &Row) {
         for topic in [Topic::Paxos, Topic::Replication].into_iter().filter(|topic| topic.includes(row)) {
             let rows = self.rows.entry(topic).or_default();
+            // Every fetch repeats the last state.
+            let last_state =
+                || rows.iter().rfind(|it| it.name() == Name::State || matches!(it.kind, Kind::Crash | Kind::Start));
+            if row.name() == Name::State && last_state().is_some_and(|last| last.about == row.about) {
+                continue;
+            }
             if rows.len() == CAPACITY {
                 rows.pop_front();
             }

@@ -1,0 +1,65 @@
+//! Turns a user's own operation into a trace like a scenario's: its messages, the nodes' states, and captions.
+
+use std::collections::BTreeSet;
+
+use synod_lab::explain::call::{Request, Response};
+use synod_lab::explain::operation::Operation;
+use synod_lab::topics::{self, Caption, NAME, NodeState, Setting, Topic};
+use synod_lab::trace::{Event, Kind, Name, Trace};
+
+use super::run::context;
+
+pub(super) fn trace(operation: &Operation, whole: &Trace, topic: Topic) -> Trace {
+    let selected = operation.select(whole).events;
+    let (before, since) = whole.events.split_at(operation.start);
+    let earlier = selected.iter().take_while(|event| !since.contains(event)).count();
+    let (mut rest, mut events, mut reacting) = (&selected[earlier..], context(before), BTreeSet::new());
+    for event in since {
+        if rest.first() == Some(event) {
+            rest = &rest[1..];
+            reacting.insert(event.node);
+            events.push(opening(event, topic).unwrap_or_else(|| event.clone()));
+        } else if matches!(event.kind, Kind::Receive | Kind::Call) {
+            reacting.remove(&event.node);
+        } else if matches!(event.kind, Kind::Crash | Kind::Start) {
+            reacting.remove(&event.node);
+            events.extend((!rest.is_empty()).then(|| event.clone()));
+        } else if event.name() == Name::State && (!rest.is_empty() || reacting.contains(&event.node)) {
+            events.push(event.clone());
+        }
+    }
+
+    // The cards show one register and one lock, and the nodes record them only while a view is open.
+    let request = selected.iter().find_map(Request::of).unwrap_or_default();
+    let is_on_cards = request.object == NAME || !matches!(topic, Topic::Quorum | Topic::Mutex);
+    let unwatched = events.iter().filter_map(NodeState::in_event).filter(|(_, state)| !state.is_watched);
+    let unwatched = BTreeSet::from_iter(unwatched.map(|(node, _)| Some(node)));
+    events.retain(|event| event.name() != Name::State || is_on_cards && !unwatched.contains(&event.node));
+    topics::focus(&mut events, topic);
+
+    if let Some(response) = selected.iter().find_map(Response::of) {
+        let mut paragraphs = operation.explain(whole).into_iter().flatten();
+        let what = paragraphs.next().unwrap_or_default();
+        // The steps have explained a success. A refusal may have no messages at all.
+        let why = paragraphs.next().filter(|_| response.fault.is_some()).unwrap_or_default();
+        let label = match response.fault {
+            None => "the call is complete",
+            Some(_) if response.is_indefinite() => "the outcome is unknown",
+            Some(_) => "the call is refused",
+        };
+        let running = whole.header.nodes.len() - context(&events).iter().filter(|it| it.kind == Kind::Crash).count();
+        let reached = response.contacts.len();
+        let is_cut_off = reached < running && Some(2 * reached) <= response.members;
+        let setting =
+            Setting { cut_off: if is_cut_off { response.contacts } else { Vec::new() }, ..Setting::default() };
+        events.push(Caption { topic, what, why, setting }.event(None, label));
+    }
+    Trace { header: whole.header.clone(), events }
+}
+
+/// The caption of a client's request.
+fn opening(event: &Event, topic: Topic) -> Option<Event> {
+    let request = Request::of(event)?;
+    let what = format!("A client calls {} on {}.", request.name(), event.node?);
+    Some(Caption { topic, what, why: String::new(), setting: Setting::default() }.event(event.node, &request.label()))
+}
