@@ -30,7 +30,25 @@ struct Run<'a> {
 type Form = (&'static str, fn(&mut Run<'_>, &[&str]) -> bool);
 
 const FORMS: &[Form] = &[
-    ("<n> crashed", |r, w| r.trace.events.iter().any(|it| it.kind == Crash && it.node == Some(node(w[0])))),
+    ("<l> (crashed|started)", |r, w| {
+        let kind = if w[1] == "crashed" { Crash } else { Kind::Start };
+        each(w[0], |by| r.trace.events.iter().any(|it| it.kind == kind && it.node == Some(by)))
+    }),
+    ("<l> stepped down because ([a-z ]+)", |r, w| each(w[0], |by| r.reported(by, "StepsDown", w[1]))),
+    ("<l> stood at a client's request", |r, w| each(w[0], |by| r.reported(by, "Stands", "requested"))),
+    ("<l> challenged a leader of lower rank", |r, w| each(w[0], |by| r.reported(by, "Stands", "leader ranks lower"))),
+    ("<l> learned that <n> had given up its epoch", |r, w| {
+        each(w[0], |by| r.reported(by, "Looks", &format!("{} resigned", w[1])) || r.reported(by, "Looks", "removed"))
+    }),
+    ("<n> won without an election", |r, w| {
+        r.leader = node(w[0]);
+        r.at(r.leader, Receive, "log.lead").next().is_some()
+    }),
+    (r"<l> raised no objection to its rank \(first the log, then the ID\)", |r, w| {
+        each(w[0], |by| {
+            r.at(by, Send, "bully.answer").any(|it| it.peer == Some(r.leader) && is(&it.about.note, "yields"))
+        })
+    }),
     ("<l> lost contact with <n>", |r, w| {
         each(w[0], |by| r.at(by, Tell, "Looks").any(|it| it.ballot().is_some_and(|(_, old)| old == node(w[1]))))
     }),
@@ -73,9 +91,6 @@ const FORMS: &[Form] = &[
         (r.leader, r.epoch, r.entry) = (owner(w[0]), w[0].to_owned(), w[1].parse().unwrap());
         r.accepts().filter(|it| it.about.entries > Some(0)).filter_map(|it| it.about.counter).max() == Some(r.entry)
     }),
-    ("<n> had forwarded a request to <n>", |r, w| {
-        r.at(node(w[1]), Receive, "log.forward").any(|it| it.peer == Some(node(w[0])))
-    }),
     (
         "<n> sent the entry to <l> while writing it to its own disk, and <l> accepted it\
          (?:. That is <n> of <n>, a majority: the entry is committed)?",
@@ -114,7 +129,7 @@ fn every_sentence_about_a_random_election_or_write_is_true() {
     };
     let checked: Vec<usize> = (0..runs / ENDINGS as u64).into_par_iter().flat_map(check_seed).collect();
     eprintln!("{runs} endings, {} clauses", checked.len());
-    // Only real nodes record the loss of a leader.
+    // A trace of an earlier release has no causes.
     let real = recorded("leader_dies");
     let checked: BTreeSet<usize> =
         checked.into_iter().chain(check(&real, &leader::tell(&real).unwrap().join(" ")).unwrap()).collect();
@@ -124,16 +139,30 @@ fn every_sentence_about_a_random_election_or_write_is_true() {
     assert_eq!(unseen, [""; 0], "no run had these clauses");
 }
 
-/// A simulated run of the log. A real node records that it leads; here its first Coordinator message shows that.
+#[test]
+fn an_operation_is_never_explained_with_an_earlier_election() {
+    let mut whole = recorded("leader_dies");
+    let mut after = |events: &[&str]| {
+        let parse = |fields| serde_json::from_str(&format!(r#"{{{fields},"text":""}}"#)).unwrap();
+        let run = Trace { header: whole.header.clone(), events: events.iter().map(parse).collect() };
+        whole.events.extend(run.events.clone());
+        leader::explain(&run, &whole).join(" ")
+    };
+    let text = after(&[r#""node":8004,"kind":"start""#]);
+    assert!(text.starts_with("8004 started. 8003 remains the leader in epoch 2.8003."), "{text}");
+    let text = after(&[
+        r#""node":8004,"kind":"tell","name":"Stands","note":"a client requested an election""#,
+        r#""node":8004,"kind":"tell","name":"Coordinates","ballot":"3.8004""#,
+    ]);
+    assert!(text.starts_with("Cause of the election: 8004 stood at a client's request. 8004 won"), "{text}");
+    let text = after(&[r#""node":8004,"kind":"tell","name":"StepsDown","ballot":"3.8004""#]);
+    assert!(text.starts_with("8004 stepped down. No new leader"), "{text}");
+    let text = after(&[]);
+    assert!(text.starts_with("No new leader"), "{text}");
+}
+
 fn random_run(seed: u64) -> Trace {
-    let (_, mut trace) = sim::traced(seed, sim::Options { steps: 1500, ..sim::Protocol::Log.options() });
-    let mut epochs = BTreeSet::new();
-    for event in &mut trace.events {
-        if event.is(Send, "bully.coordinator") && epochs.insert(event.ballot()) {
-            (event.kind, event.name) = (Tell, Some("Coordinates".to_owned()));
-        }
-    }
-    trace
+    sim::traced(seed, sim::Options { steps: 1500, ..sim::Protocol::Log.options() }).1
 }
 
 /// The indexes of the forms that `text` matches, or its first false clause.
@@ -158,6 +187,10 @@ type Rank = (Option<(u64, u32)>, u64, u32);
 impl Run<'_> {
     fn at(&self, node: u32, kind: Kind, name: &str) -> impl Iterator<Item = &Event> {
         self.trace.events.iter().filter(move |it| it.node == Some(node) && it.is(kind, name))
+    }
+
+    fn reported(&self, node: u32, change: &str, cause: &str) -> bool {
+        self.at(node, Tell, change).any(|it| it.about.note.as_ref().is_some_and(|note| note.contains(cause)))
     }
 
     /// The messages of the epoch that the leader has received from a node.
