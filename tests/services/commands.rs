@@ -27,7 +27,7 @@ fn leader(session: &mut Session) -> u16 {
 #[track_caller]
 fn epoch_in(sentence: &str) -> u64 {
     let (_, rest) = sentence.split_once(" in epoch ").unwrap_or_else(|| panic!("{sentence}"));
-    rest.split([',', ':']).next().and_then(|epoch| epoch.parse().ok()).unwrap_or_else(|| panic!("{sentence}"))
+    rest.split('.').next().and_then(|epoch| epoch.parse().ok()).unwrap_or_else(|| panic!("{sentence}"))
 }
 
 #[test]

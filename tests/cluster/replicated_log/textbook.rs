@@ -1,4 +1,4 @@
-//! The textbook election on real nodes, driven from the shell.
+//! The textbook election and `elect` on real nodes, driven from the shell.
 
 use serde_json::{Value as Json, json};
 use synod::api::StrongStatus;
@@ -59,4 +59,28 @@ fn a_production_node_refuses_the_textbook_election() {
     let refusal = fault(nodes.client(0).call::<_, StrongStatus>("bully.mode", &("textbook",)));
     assert!(refusal.string.contains("lab"), "{refusal}");
     assert_eq!(nodes.call::<StrongStatus>(0, "bully.status", &()).textbook, None);
+}
+
+#[test]
+fn elect_reports_a_third_node_that_outranks_the_leader() {
+    let nodes = Nodes::lab(3);
+    let [low, middle, high] = [0, 1, 2].map(|node| nodes.ports.at(node));
+    let hold = |node, ms: u32| nodes.client(node).call::<_, StrongStatus>("bully.mode", &("default", ms));
+    assert_eq!(fault(hold(0, 60_001)).code, BAD_OPTION.code);
+    // With the timeouts held, the only election is the requested one.
+    wait_for("equal logs under the middle node", || {
+        let held = Vec::from_iter(nodes.all().map(|node| hold(node, 60_000).unwrap()));
+        if !held.iter().all(|status| status.leader.is_some_and(|leader| leader.number() == u32::from(middle))) {
+            nodes.all().for_each(|node| drop(hold(node, 0)));
+            _ = nodes.client(1).call::<_, Json>("cluster.transfer", &(middle,));
+            return false;
+        }
+        held.iter().all(|status| status.eligible && status.hears.len() == 2 && status.applied == held[1].length)
+    });
+    // The leader's refusal arrives long before the highest node learns of the election.
+    nodes.call::<Json>(0, "lab.link.delay", &(high, 100));
+    for outcome in ["won and is", "remains"] {
+        let ran = Shell::connect(low).commands([format!("elect {low}")]);
+        assert!(ran.stdout.contains(&format!("{high} {outcome} the leader in epoch ")), "{ran:?}");
+    }
 }

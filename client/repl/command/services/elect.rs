@@ -2,15 +2,12 @@
 
 pub(super) mod textbook;
 
-use std::thread;
-use std::time::Instant;
-
 use serde_json::json;
 use synod::api::StrongStatus;
 use synod::rpc::client::CallError;
 
-use self::textbook::Election;
-use super::leader::{ELECTION_TIMEOUT, POLL, leader_views, plurality};
+use self::textbook::{Election, TIMEOUT};
+use super::leader::ELECTION_TIMEOUT;
 use crate::repl::command::{Arguments, Command, Definition, Ended, Failed, Lab, Port, Status, UsageError};
 
 pub(crate) const COMMAND: Definition = Definition {
@@ -75,7 +72,9 @@ fn switch(lab: &mut Lab, &mode: &&'static str) -> Ended {
 /// Starts an election at exactly this node.
 fn elect(lab: &mut Lab, &port: &Port) -> Ended {
     let client = lab.member(port)?.service.clone();
-    let before = plurality(&leader_views(lab));
+    // An election that an earlier command caused must not pass for this one.
+    let before = Election::watch_for(lab, ELECTION_TIMEOUT, |_| false).leader();
+    lab.begin_run();
     let status: StrongStatus = client.call("bully.elect", &()).map_err(|error| Failed::of(port, &error))?;
     let is_textbook = status.messages.is_some();
     if !status.eligible && !is_textbook {
@@ -91,26 +90,20 @@ fn elect(lab: &mut Lab, &port: &Port) -> Ended {
     if is_textbook {
         return Election::watch(lab).report(Some(port.number()), &mut lab.console);
     }
-    let majority = lab.cluster.ports().len() / 2 + 1;
-    let deadline = Instant::now() + ELECTION_TIMEOUT;
-    loop {
-        // The election is over when the node itself knows a leader again.
-        let over = client.call::<_, StrongStatus>("bully.status", &()).is_ok_and(|status| status.leader.is_some());
-        let settled = plurality(&leader_views(lab)).filter(|(.., count)| over && *count >= majority);
-        if let Some((leader, epoch, count)) = settled {
-            lab.console.put_all(json!({ "leader": leader, "epoch": epoch }));
-            let same = before.is_some_and(|before| (before.0, before.1) == (leader, epoch));
-            lab.console.say_good(if same {
-                format!("{leader} remains the leader in epoch {epoch}: it is up, and {port} does not outrank it.")
-            } else {
-                format!("{leader} won and is the leader in epoch {epoch}, according to {count} nodes.")
-            });
-            return Ok(Status::Done);
-        }
-        if Instant::now() > deadline || lab.is_interrupted() {
-            let text = "outcome unknown: no majority agrees on a leader yet; check again with 'leader'";
-            return Err(Failed::new(Status::Unknown, text));
-        }
-        thread::sleep(POLL);
-    }
+    // The leader rejects a lower candidate at once, but a third node of higher rank may still take over.
+    let election = Election::watch_for(lab, TIMEOUT, |election| election.has_challenger(port.number()));
+    let Some(epoch) = election.leader() else {
+        let text = "outcome unknown: no majority agrees on a leader yet; check again with 'leader'";
+        return Err(Failed::new(Status::Unknown, text));
+    };
+    let leader = epoch.node;
+    lab.console.put_all(json!({ "leader": leader, "epoch": epoch.round }));
+    lab.console.say_good(if before != Some(epoch) {
+        election.describe_victory(epoch)
+    } else if election.has_challenger(port.number()) {
+        format!("{leader} remains the leader in epoch {epoch}: no candidate has displaced it.")
+    } else {
+        format!("{leader} remains the leader in epoch {epoch}: neither {port} nor a node in its reach outranks it.")
+    });
+    Ok(Status::Done)
 }

@@ -115,7 +115,7 @@ fn leader(lab: &mut Lab, (): &()) -> Ended {
             election.report_coordinators(&mut lab.console);
         }
         let advice = match progress.spare {
-            Some(_) => "an election is under way: retry shortly",
+            Some(_) => "retry shortly; slow or lossy links can prevent an election, and 'faults' lists a lab's",
             None if progress.unable.len() > total / 2 => "'heal' any partition",
             None => "start the nodes that are down",
         };
@@ -127,6 +127,7 @@ fn leader(lab: &mut Lab, (): &()) -> Ended {
         .say_good(format!("{leader} is the leader in epoch {epoch}.{leader}, according to {count} of {total} nodes."));
     for (port, view) in &leader_views {
         match view {
+            LeaderView::Down if lab.cluster.is_paused(*port) => lab.console.say_bad(format!("Node {port} is paused.")),
             LeaderView::Down => lab.console.say_bad(format!("Node {port} is down.")),
             LeaderView::Closed => {
                 lab.console.say_bad(format!("Node {port} is up but not accessible; 'status' shows why."))
@@ -151,7 +152,7 @@ fn leader(lab: &mut Lab, (): &()) -> Ended {
 
 /// One node's view of the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum LeaderView {
+enum LeaderView {
     Leader(Leadership),
     NoLeader,
     /// The node is running, but not accessible to this caller.
@@ -160,10 +161,6 @@ pub(super) enum LeaderView {
 }
 
 type LeaderViews = BTreeMap<Port, LeaderView>;
-
-pub(super) fn leader_views(lab: &Lab) -> LeaderViews {
-    views_of(statuses(lab))
-}
 
 pub(super) fn statuses(lab: &Lab) -> Vec<(Port, Result<StrongStatus, CallError>)> {
     lab.ask_all(|member| member.quick.call("bully.status", &()))
@@ -185,7 +182,7 @@ pub(crate) fn leadership_of(status: &StrongStatus) -> Option<Leadership> {
 
 /// The leader and epoch that most nodes report, and the number of those nodes; the higher epoch breaks ties. A leader
 /// that does not respond is ignored, even if some nodes still report it.
-pub(super) fn plurality(leader_views: &LeaderViews) -> Option<(u32, u64, usize)> {
+fn plurality(leader_views: &LeaderViews) -> Option<(u32, u64, usize)> {
     let responds =
         |leader: u32| Port::new(leader).is_none_or(|port| leader_views.get(&port) != Some(&LeaderView::Down));
     let mut count: BTreeMap<Leadership, usize> = BTreeMap::new();

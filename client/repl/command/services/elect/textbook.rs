@@ -1,4 +1,4 @@
-//! Waits for the textbook election, and reports its coordinators and message counts.
+//! Waits for an election of either kind to end, and reports the textbook's coordinators and message counts.
 
 use std::collections::BTreeMap;
 use std::thread;
@@ -6,69 +6,125 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 use synod::api::StrongStatus;
-use synod::protocol::types::NodeId;
+use synod::protocol::types::{Ballot, NodeId};
 
 use crate::console::Console;
-use crate::repl::command::services::leader::statuses;
+use crate::repl::command::lab::status::progress;
+use crate::repl::command::services::leader::{ELECTION_TIMEOUT, statuses};
 use crate::repl::command::{Ended, Failed, Lab, Status};
 
 /// How long to wait for the election. This is long enough even if the first winner crashes.
-const TIMEOUT: Duration = Duration::from_secs(15);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(15);
 const POLL: Duration = Duration::from_millis(50);
 /// How long a result must hold. Nodes need 230 ms to notice that a link was cut.
 const STABLE: Duration = Duration::from_millis(400);
+/// How long a result must hold if some node may yet join the election.
+const STABLE_IF_APART: Duration = Duration::from_secs(2);
 
-/// The statuses of the running members, by ID.
-pub(crate) struct Election(BTreeMap<u32, StrongStatus>);
+pub(crate) struct Election {
+    /// The statuses of the running members, by ID.
+    nodes: BTreeMap<u32, StrongStatus>,
+}
 
 impl Election {
     /// Waits until the election has ended on every side of a partition, or until the timeout.
     pub(crate) fn watch(lab: &Lab) -> Self {
+        Self::watch_for(lab, TIMEOUT, |_| false)
+    }
+
+    /// A result for which `is_contested` holds is accepted only if no further election follows.
+    pub(super) fn watch_for(lab: &Lab, timeout: Duration, is_contested: impl Fn(&Self) -> bool) -> Self {
         let started = Instant::now();
-        let mut settled_since = None;
+        let (mut last, mut changed) = (Vec::new(), started);
         loop {
+            let unchanged_for = changed.elapsed();
             let running = statuses(lab).into_iter().filter_map(|(port, status)| Some((port.number(), status.ok()?)));
-            let election = Self(running.filter(|(_, status)| status.member).collect());
-            settled_since = election.is_settled().then(|| settled_since.unwrap_or_else(Instant::now));
-            let is_stable = settled_since.is_some_and(|since| since.elapsed() >= STABLE);
-            if is_stable || started.elapsed() > TIMEOUT || lab.is_interrupted() {
+            let election = Self { nodes: running.filter(|(_, status)| status.member).collect() };
+            let views = Vec::from_iter(election.nodes.values().map(|it| (it.epoch, it.coordinator, it.eligible)));
+            let is_any_apart = election.nodes.values().any(|status| election.is_apart(status));
+            if views != last || !election.is_settled() {
+                (last, changed) = (views, Instant::now());
+            } else if unchanged_for >= if is_any_apart { STABLE_IF_APART } else { STABLE }
+                && (unchanged_for >= ELECTION_TIMEOUT || !is_contested(&election) && election.has_noticed_faults(lab))
+            {
+                return election;
+            }
+            if started.elapsed() > timeout || lab.is_interrupted() {
                 return election;
             }
             thread::sleep(POLL);
         }
     }
 
-    /// Whether every node follows the highest node that it can reach. If that coordinator can lead the log, the node
-    /// must also know the coordinator's epoch.
+    /// Whether the nodes know which of them reach a majority. They notice a fault, or its end, only after a while.
+    fn has_noticed_faults(&self, lab: &Lab) -> bool {
+        let progress = progress(lab, &lab.statuses());
+        self.nodes
+            .iter()
+            .all(|(id, status)| !if status.eligible { &progress.unable } else { &progress.able }.contains(id))
+    }
+
+    /// Whether a node takes no part in elections, perhaps only because it has just started.
+    fn is_apart(&self, status: &StrongStatus) -> bool {
+        if self.nodes.values().any(|status| status.textbook.is_some()) {
+            status.messages.is_none()
+        } else {
+            !status.eligible && (status.hears.is_empty() || !status.votes)
+        }
+    }
+
+    /// Whether no node has a reason to start or continue an election.
     fn is_settled(&self) -> bool {
-        let is_idle = |status: &StrongStatus| status.textbook.is_some() && status.messages.is_none();
-        self.0.iter().filter(|(_, status)| !is_idle(status)).all(|(&id, status)| {
-            let reached = status.hears.iter().map(|peer| peer.number());
-            let highest = reached.filter(|peer| !self.0.get(peer).is_some_and(is_idle)).fold(id, u32::max);
-            let leader = status.leader.map(NodeId::number);
-            self.coordinator_of(id) == Some(highest)
-                && self.0.get(&highest).is_some_and(|winner| {
-                    if winner.eligible { leader >= Some(highest) } else { leader != Some(highest) }
-                })
+        let leads = |status: &StrongStatus| status.leader.is_some_and(|it| self.epoch_of(it.number()) == status.epoch);
+        self.nodes.iter().filter(|(_, status)| !self.is_apart(status)).all(|(&id, status)| {
+            if status.textbook.is_none() {
+                let has_role = matches!(status.state.as_str(), "following" | "coordinating");
+                return if status.eligible { has_role && leads(status) } else { self.epoch_of(id).is_none() };
+            }
+            // The node reaches exactly one coordinator, its own. That one leads the log if it has a majority.
+            let reached = self.coordinators().filter(|&node| node == id || reaches(status, node));
+            reached.eq(self.coordinator_of(id))
+                && self
+                    .coordinator_of(id)
+                    .and_then(|winner| self.nodes.get(&winner))
+                    .is_some_and(|winner| winner.eligible == (leads(status) && status.leader == status.coordinator))
         })
     }
 
+    /// The leader's epoch, if the election has ended with one.
+    pub(super) fn leader(&self) -> Option<Ballot> {
+        self.nodes.keys().filter_map(|&node| self.epoch_of(node)).max().filter(|_| self.is_settled())
+    }
+
+    /// Whether `starter`, or a node that it reaches, seems to outrank the leader.
+    pub(super) fn has_challenger(&self, starter: u32) -> bool {
+        let rank = |node: u32| self.nodes.get(&node).filter(|it| it.eligible).map(|it| (it.length, node));
+        let reached = self.nodes.get(&starter).into_iter().flat_map(|status| &status.hears).map(|peer| peer.number());
+        reached.chain([starter]).filter_map(rank).max() > self.leader().and_then(|epoch| rank(epoch.node.number()))
+    }
+
+    pub(super) fn describe_victory(&self, epoch: Ballot) -> String {
+        let count = self.nodes.values().filter(|status| status.epoch == Some(epoch)).count();
+        let noun = if count == 1 { "node" } else { "nodes" };
+        format!("{} won and is the leader in epoch {epoch}, according to {count} {noun}.", epoch.node)
+    }
+
     pub(crate) fn coordinator_of(&self, node: u32) -> Option<u32> {
-        self.0.get(&node)?.coordinator.map(NodeId::number)
+        self.nodes.get(&node)?.coordinator.map(NodeId::number)
     }
 
     /// The nodes that have elected this coordinator, including itself.
     fn side_of(&self, coordinator: u32) -> impl Iterator<Item = u32> {
-        self.0.keys().copied().filter(move |&node| self.coordinator_of(node) == Some(coordinator))
+        self.nodes.keys().copied().filter(move |&node| self.coordinator_of(node) == Some(coordinator))
     }
 
     fn coordinators(&self) -> impl Iterator<Item = u32> {
-        self.0.keys().copied().filter(|&node| self.coordinator_of(node) == Some(node))
+        self.nodes.keys().copied().filter(|&node| self.coordinator_of(node) == Some(node))
     }
 
     /// The epoch in which this node leads the log.
-    fn epoch_of(&self, node: u32) -> Option<u64> {
-        self.0.get(&node)?.epoch.filter(|epoch| epoch.node.number() == node).map(|epoch| epoch.round)
+    fn epoch_of(&self, node: u32) -> Option<Ballot> {
+        self.nodes.get(&node)?.epoch.filter(|epoch| epoch.node.number() == node)
     }
 
     /// Reports the winner in the partition of `starter`, the node that started the election; by default, in the
@@ -78,14 +134,12 @@ impl Election {
             Some(node) => self.coordinator_of(node),
             None => self.coordinators().max_by_key(|&node| self.epoch_of(node)),
         };
-        let winner = winner.ok_or_else(|| {
+        let winner = winner.filter(|_| self.is_settled()).ok_or_else(|| {
             Failed::new(Status::Unknown, "outcome unknown: the election has not ended yet; check again with 'leader'")
         })?;
         if let Some(epoch) = self.epoch_of(winner) {
-            let count = self.side_of(winner).count();
-            let noun = if count == 1 { "node" } else { "nodes" };
-            console.put_all(json!({ "leader": winner, "epoch": epoch }));
-            console.say_good(format!("{winner} won and is the leader in epoch {epoch}, according to {count} {noun}."));
+            console.put_all(json!({ "leader": winner, "epoch": epoch.round }));
+            console.say_good(self.describe_victory(epoch));
         }
         self.report_coordinators(console);
         self.report_messages(winner, console);
@@ -107,7 +161,7 @@ impl Election {
     /// Prints the total message counts of the winner's side.
     pub(crate) fn report_messages(&self, winner: u32, console: &mut Console) {
         let (mut election, mut ok, mut won, mut challengers, mut challenges) = (0u64, 0u64, 0u64, 0, None);
-        for (node, sent) in self.side_of(winner).filter_map(|node| Some((node, self.0.get(&node)?.messages?))) {
+        for (node, sent) in self.side_of(winner).filter_map(|node| Some((node, self.nodes.get(&node)?.messages?))) {
             election = election.saturating_add(sent.election);
             ok = ok.saturating_add(sent.ok);
             won = won.saturating_add(sent.won);
@@ -127,4 +181,8 @@ impl Election {
         console.put("messages", json!({ "election": election, "ok": ok, "won": won }));
         console.say(format!("Electing {winner} took {total} {noun}: {election} election, {ok} ok, {won} I won."));
     }
+}
+
+fn reaches(status: &StrongStatus, node: u32) -> bool {
+    status.hears.iter().any(|peer| peer.number() == node)
 }
