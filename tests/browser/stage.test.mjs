@@ -292,7 +292,7 @@ describe('faults on the stage', () => {
     assert.doesNotMatch(await page.locator('main').innerText(), /★/);
     await page.getByRole('link', { name: 'Last election or write' }).click();
     await page.locator('.leader:visible').waitFor();
-    await page.getByRole('button', { name: 'Hold an election here' }).click();
+    await page.locator('#faults').getByRole('button', { name: 'Hold an election here' }).click();
     await until('the election', async () => await find(page, 'Candidacy') >= 0);
     await page.getByRole('link', { name: 'Crash…' }).click();
     await button(page, `Crash ${cluster.ports[0]}`).waitFor();
