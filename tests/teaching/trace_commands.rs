@@ -287,7 +287,7 @@ fn explain_teaches_refusals_and_never_returns_to_an_earlier_operation() {
     };
     check(&format!("board post hi on {p4}"), &["did not succeed", "no call"]);
     check(&format!("start {p4}\nelect {p4}"), &[]);
-    check("create notes", &["files.create 'notes'", "it was refused", "already exists"]);
+    check("create notes", &["files.create 'notes'", "it was refused", "ALREADY EXISTS"]);
     Shell::connect(p1).commands(["put other 1"]).success();
     check("", &["kv.put 'other'", "the call completed"]);
     check(&format!("partition {p0},{p1} | {p2},{p3},{p4}"), &[]);
