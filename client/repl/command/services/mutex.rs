@@ -62,11 +62,13 @@ fn demo(lab: &mut Lab, &clients: &Option<u64>) -> Ended {
     if with != expected {
         return Err(Failed::refused(format!("{text} No update may be lost under a lock: this is a bug")));
     }
+    let why = "Without a lock, two clients can read the same number and overwrite each other.";
+    lab.report_operation(vec![format!("{why} {text}")]);
     lab.console.say_good(text);
     // The count needs only a majority of any cluster, so its success stands where the scenario cannot be played.
     match scenario::show(lab, "mutex-queue") {
         Ok(_) | Err(Error::Refused(_)) => {}
-        Err(error @ Error::Unknown(_)) => return Err(error.into()),
+        Err(error) if lab.is_interrupted() => return Err(error.into()),
         Err(error) => lab.console.tell(format!("Cannot play the scenario mutex-queue: {error}")),
     }
     Ok(Status::Done)

@@ -55,6 +55,7 @@ fn begin(run: &mut Run<'_>) -> Result<(NodeId, Vec<NodeId>), Error> {
     free_lock(run)?;
     let why = format!("The leader {leader} grants it, and the log copies its queue to all nodes.");
     run.begin(&format!("The lock '{NAME}' is free."), &why)?;
+    run.notices.push(format!("The lock '{NAME}' was released after the last step."));
     Ok((leader, followers))
 }
 

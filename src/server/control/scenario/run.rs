@@ -94,6 +94,9 @@ impl<'a> Run<'a> {
     /// the other nodes. Except in the Bully topic, the leader is a node that the scenario may crash. From now on no node
     /// suspects another, or starts an election, by itself.
     pub(super) fn prepare(&mut self) -> Result<(NodeId, Vec<NodeId>), Error> {
+        if control::network::heal(&self.lab)? > 0 {
+            self.notices.push("All links were healed before the scenario.".to_owned());
+        }
         control::end_faults(&self.lab)?;
         self.is_prepared = true;
         let before = self.lab.states()?;
@@ -127,6 +130,9 @@ impl<'a> Run<'a> {
             // An election may have begun just before the timeouts were held.
             Ok(self.agreement(self.lab.states()?).map(|it| it.leader).filter(|&still| still == leader))
         })?;
+        if self.has_leader() && before.iter().any(|(&node, state)| state.leads() && node != leader) {
+            self.notices.push(format!("{leader} was made the leader before the scenario."));
+        }
         Ok((leader, self.lab.others(&[leader])))
     }
 
