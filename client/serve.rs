@@ -7,7 +7,6 @@ mod notify;
 pub(crate) mod reload;
 mod running;
 
-use std::collections::BTreeMap;
 use std::io::{self, IsTerminal, Read};
 use std::net::{TcpListener, ToSocketAddrs};
 use std::os::fd::AsFd;
@@ -17,6 +16,7 @@ use std::thread;
 use std::time::Duration;
 
 use args::ServeArgs;
+use cluster_file::Listed;
 pub(crate) use cluster_file::members_in;
 use log::error;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGUSR1};
@@ -28,7 +28,7 @@ use synod::protocol::{paxos, strong};
 use synod::rpc::access::{Access, Secret};
 use synod::rpc::client::{Calling, PEER_TIMEOUT};
 use synod::rpc::http::ServerCertificate;
-use synod::server::{LocalSocket, Node, Settings};
+use synod::server::{DecidedFormat, LocalSocket, Node, Settings};
 
 use crate::cluster::args::LocalArgs;
 use crate::cluster::{Cluster, ClusterError};
@@ -55,7 +55,7 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
     let unavailable = |text: String| (Status::Unavailable, text);
     #[cfg(debug_assertions)]
     switch_mutant_on(args).map_err(usage)?;
-    let (listen, members) = resolve_addresses(args).map_err(usage)?;
+    let (listen, Listed { members, zero }) = resolve_addresses(args).map_err(usage)?;
     let id = NodeId::new(args.node_id()).ok_or_else(|| usage(format!("{} is not a valid node ID", args.node_id())))?;
     let listener = bind(&listen).map_err(unavailable)?;
     let signals = [SIGINT, SIGTERM, SIGHUP, SIGUSR1];
@@ -117,12 +117,9 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
         paxos,
         strong,
     };
-    let started = if lab {
-        Node::start_with_lessons(settings, listener, Some(crate::lessons::Pages::for_lab()))
-    } else {
-        Node::start_with_format(settings, listener, args.decided_format.map(Into::into).unwrap_or_default())
-    };
-    let node = started.map_err(|error| failure(&error))?;
+    let format = if lab { DecidedFormat::Unchanged } else { args.decided_format.map(Into::into).unwrap_or_default() };
+    let lessons = lab.then(crate::lessons::Pages::for_lab);
+    let node = Node::launch(settings, listener, format, lessons, zero).map_err(|error| failure(&error))?;
     running::run(args, &node, reloadable.as_ref(), &requests, reloads.as_ref()).map_err(|error| failure(&error))
 }
 
@@ -156,9 +153,9 @@ pub(crate) fn data_of(args: &ServeArgs) -> PathBuf {
 }
 
 /// This node's listen address, and the addresses of all members.
-fn resolve_addresses(args: &ServeArgs) -> Result<(String, BTreeMap<NodeId, String>), String> {
+fn resolve_addresses(args: &ServeArgs) -> Result<(String, Listed), String> {
     args.check_listen()?;
-    let mut members = args.listed_members()?;
+    let Listed { mut members, zero } = args.listed_members()?;
     for member in &args.members {
         let id = NodeId::new(member.id).ok_or_else(|| format!("{} is not a valid node ID", member.id))?;
         members.insert(id, member.address.clone());
@@ -170,7 +167,7 @@ fn resolve_addresses(args: &ServeArgs) -> Result<(String, BTreeMap<NodeId, Strin
     let listen = listen.ok_or_else(|| {
         format!("node {} has no address: pass --listen HOST:PORT, or list it with --member", args.node_id())
     })?;
-    Ok((listen, members))
+    Ok((listen, Listed { members, zero }))
 }
 
 fn bind(address: &str) -> Result<TcpListener, String> {

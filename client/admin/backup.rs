@@ -130,6 +130,7 @@ pub(crate) fn restore(args: &RestoreArgs) -> Status {
     let restore = || {
         let nodes = args.data.iter().map(|dir| parse_target(dir)).collect::<Result<Vec<_>, _>>()?;
         let listed = args.cluster.as_deref().map(members_in).transpose().map_err(BackupError::Directories)?;
+        let listed = listed.map(|listed| listed.members);
         let mut options = RestoreOptions::default();
         options.members.extend(listed.unwrap_or_default().into_keys());
         options.members.extend(args.members.iter().filter_map(|member| NodeId::new(member.id)));
@@ -349,10 +350,10 @@ fn verify(file: &Path) -> Result<String, BackupError> {
 }
 
 fn summary(file: &Path, head: &Head) -> String {
-    let Position { epoch, counter } = head.at;
+    let counter = head.at.counter;
     let time = head.time.to_zoned(TimeZone::system()).strftime("%Y-%m-%d %H:%M:%S");
     format!(
-        "{}: state at revision {counter} (epoch {epoch}), taken {time}; cluster generation {}; {} bytes\n{}",
+        "{}: state at revision {counter}, taken {time}; cluster generation {}; {} bytes\n{}",
         file.display(),
         head.generation,
         head.bytes(),

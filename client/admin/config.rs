@@ -236,7 +236,7 @@ fn show_node(args: &NodeConfigArgs, console: &mut Console) -> Result<(), String>
 /// Adds the values from the cluster file, and the defaults that depend on other settings.
 fn add_derived(node: &ServeArgs, settings: &mut Vec<Setting>) -> Result<(), String> {
     node.check_listen()?;
-    let mut listed = node.listed_members()?;
+    let mut listed = node.listed_members()?.members;
     // An option overrides the file.
     let as_member = node.members.iter().rfind(|member| member.id == node.node_id());
     let own = match as_member {

@@ -1,14 +1,13 @@
 //! The arguments of `synod serve`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-use synod::protocol::types::NodeId;
 use synod::rpc::client::UNIX;
 use synod::server::DecidedFormat;
 
-use super::cluster_file::{ID_OF_ZERO, members_in};
+use super::cluster_file::{ID_OF_ZERO, Listed, members_in};
 use crate::address::{to_address, to_listen_address, to_number};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -161,12 +160,12 @@ impl ServeArgs {
     }
 
     /// The members in the cluster file, if there is one. Refuses `--id 0` unless the file lists that member.
-    pub(crate) fn listed_members(&self) -> Result<BTreeMap<NodeId, String>, String> {
-        let members = self.cluster.as_deref().map(members_in).transpose()?.unwrap_or_default();
-        if self.id == 0 && !members.keys().any(|id| id.number() == ID_OF_ZERO) {
+    pub(crate) fn listed_members(&self) -> Result<Listed, String> {
+        let listed = self.cluster.as_deref().map(members_in).transpose()?.unwrap_or_default();
+        if self.id == 0 && !listed.members.keys().any(|id| id.number() == ID_OF_ZERO) {
             return Err("--id 0 needs a five-column --cluster list with the number 0; other IDs start at 1".to_owned());
         }
-        Ok(members)
+        Ok(listed)
     }
 
     /// The address that `--listen` names.

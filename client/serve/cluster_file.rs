@@ -28,8 +28,16 @@ type Entry = (usize, String, String);
 /// A line number and an error message.
 type LineError = (usize, String);
 
-/// The members that a cluster file lists, and their addresses.
-pub(crate) fn members_in(file: &Path) -> Result<BTreeMap<NodeId, String>, String> {
+/// The content of a cluster file.
+#[derive(Default)]
+pub(crate) struct Listed {
+    /// The members and their addresses.
+    pub(crate) members: BTreeMap<NodeId, String>,
+    /// The ID of the server numbered 0, which ranks lowest in elections.
+    pub(crate) zero: Option<NodeId>,
+}
+
+pub(crate) fn members_in(file: &Path) -> Result<Listed, String> {
     let text = synod_base::text::read(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
     parse(&text).map_err(|(line, why)| format!("{}, line {line}: {why}", file.display()))
 }
@@ -50,7 +58,7 @@ impl Addresses {
     }
 }
 
-fn parse(text: &str) -> Result<BTreeMap<NodeId, String>, LineError> {
+fn parse(text: &str) -> Result<Listed, LineError> {
     let is_toml = content_lines(text).next().is_none_or(|(_, line)| line.starts_with('[') || line.contains('='));
     let entries = if is_toml { toml_entries(text)? } else { column_entries(text)? };
     let is_zero = |number: &str| !is_toml && to_number(number) == Some(0);
@@ -69,7 +77,7 @@ fn parse(text: &str) -> Result<BTreeMap<NodeId, String>, LineError> {
             return Err((line, format!("member {number} is listed twice")));
         }
     }
-    Ok(members)
+    Ok(Listed { members, zero: NodeId::new(ID_OF_ZERO).filter(|_| has_zero) })
 }
 
 /// The numbered lines, without comments and blank ones.

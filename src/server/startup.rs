@@ -147,17 +147,7 @@ impl Node {
     /// # Errors
     /// The settings contradict each other, the state cannot be read, or a thread cannot be started.
     pub fn start(settings: Settings, listener: TcpListener) -> Result<Self, NodeError> {
-        Self::start_with_lessons(settings, listener, None)
-    }
-
-    /// Like [`Node::start`], and also serves the lesson pages: the tour, the explorer and the museum.
-    #[doc(hidden)]
-    pub fn start_with_lessons(
-        settings: Settings,
-        listener: TcpListener,
-        lessons: Option<Box<dyn crate::site::Lessons>>,
-    ) -> Result<Self, NodeError> {
-        Self::launch(settings, listener, DecidedFormat::Unchanged, lessons)
+        Self::start_with_format(settings, listener, DecidedFormat::Unchanged)
     }
 
     /// Like [`Node::start`], with a format for the decided files.
@@ -169,14 +159,17 @@ impl Node {
         listener: TcpListener,
         format: DecidedFormat,
     ) -> Result<Self, NodeError> {
-        Self::launch(settings, listener, format, None)
+        Self::launch(settings, listener, format, None, None)
     }
 
-    fn launch(
+    /// Like [`Node::start_with_format`], with the lesson pages, and the node that runs as server 0 of a server list.
+    #[doc(hidden)]
+    pub fn launch(
         mut settings: Settings,
         listener: TcpListener,
         format: DecidedFormat,
         lessons: Option<Box<dyn crate::site::Lessons>>,
+        zero: Option<NodeId>,
     ) -> Result<Self, NodeError> {
         let io = |doing| move |source| NodeError::Io { doing, source };
         let address = listener.local_addr().map_err(io("reading the bound address"))?;
@@ -196,7 +189,7 @@ impl Node {
             has_sockets: true,
             spawn: thread_spawner(id),
         };
-        let (handle, driver) = assemble(settings, format, address, platform)?;
+        let (handle, driver) = assemble(settings, format, zero, address, platform)?;
         let inputs = Arc::clone(&handle.inputs);
         let web =
             Arc::new(Web::new(handle.clone(), &calling, open_metrics, lessons).map_err(io("preparing the web pages"))?);

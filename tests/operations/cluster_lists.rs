@@ -52,6 +52,33 @@ fn a_cluster_runs_from_a_list_that_is_numbered_from_0() {
 }
 
 #[test]
+fn number_0_ranks_lowest_in_the_directory_in_which_node_1000_ranked_highest() {
+    let (dir, ports) = (tempfile::tempdir().unwrap(), Ports::take(3));
+    let dir = dir.path();
+    let shell = |line: &str| run(dir, &format!("--connect localhost:{} {line}", ports.at(1)));
+    let leader_of = |port| {
+        let status: Status = security::client(&address_of(port), TIMEOUT).call("status", &()).ok()?;
+        Some(status.log?.epoch?.node.number())
+    };
+    for (numbers, winner) in [([1000, 1, 2], 1000), ([0, 1, 2], 2)] {
+        let line = |at: usize| format!("{} localhost 1 2 {}\n", numbers[at], ports.at(at));
+        fs::write(dir.join("servers.txt"), (0..3).map(line).collect::<String>()).unwrap();
+        let _nodes = [0, 1, 2].map(|at| {
+            let serve =
+                format!("serve --lab --id {} --cluster servers.txt --data {at} --until-stdin-closes", numbers[at]);
+            Process(synod(dir, &serve).stdin(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap())
+        });
+        wait_for("all nodes to be ready", || ports.all().into_iter().all(is_ready));
+        let has_won = || ports.all().into_iter().all(|port| leader_of(port) == Some(winner));
+        // The number decides only once the logs are equal.
+        wait_for("the default election", || shell("elect 1").stdout.contains(&format!("\n{winner} ")) && has_won());
+        shell("elect textbook").assert_exit(0);
+        shell("elect 1").assert_exit(0);
+        wait_for("the textbook election", has_won);
+    }
+}
+
+#[test]
 fn every_form_of_the_list_gives_the_same_settings() {
     let dir = tempfile::tempdir().unwrap();
     for list in [

@@ -49,6 +49,7 @@ pub(super) struct Platform<'a> {
 pub(super) fn assemble(
     settings: Settings,
     format: DecidedFormat,
+    zero: Option<NodeId>,
     address: SocketAddr,
     platform: Platform<'_>,
 ) -> Result<(Arc<Handle>, Driver), NodeError> {
@@ -113,7 +114,7 @@ pub(super) fn assemble(
 
     let seed = random()?;
     let options = host::Options { lab, paxos, strong: Some(strong), registry: registry::Options::all() };
-    let host = Host::new(id, contacts, options, durable, seed);
+    let host = Host::new(id, contacts, options, durable, seed).with_zero(zero);
     let inputs = Arc::new(CombiningQueue::default());
     let ring = Arc::new(Ring::new(trace));
     let peers = Peers::start(id, &members, &calling, inputs.clone(), (random()?, ring.clone()), platform.has_sockets);
