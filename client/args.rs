@@ -6,7 +6,7 @@ mod tests;
 pub(crate) mod variables;
 
 use std::env;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::io::{self, Write as _};
 use std::process;
 
@@ -15,6 +15,7 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 use synod::formats::Versions;
+use synod::lab::explain::wrap;
 
 use crate::admin::backup::{self, BackupArgs, RestoreArgs};
 use crate::admin::certs::{self, CertsAction};
@@ -183,6 +184,21 @@ impl Args {
         })
     }
 
+    /// The parser of these arguments. Clap has one layout for `-h` and `--help`, and only the former is a summary.
+    pub(crate) fn command_for(words: &[impl AsRef<OsStr>]) -> clap::Command {
+        let command = Self::command();
+        if words.iter().any(|word| word.as_ref() == "--help") {
+            return command;
+        }
+        let about = command.get_about().map(ToString::to_string).unwrap_or_default();
+        let names = Vec::from_iter(command.get_subcommands().map(clap::Command::get_name)).join(" ");
+        let (about, names) = (wrap(&about, 79).join("\n"), wrap(&names, 77).join("\n  "));
+        command.override_help(format!(
+            "{about}\n\nUsage: synod [OPTIONS] [COMMAND]\n\nCommands:\n  {names}\n\n{EXAMPLES}\n\
+             'synod --help' lists all options, and 'synod help COMMAND' explains a command."
+        ))
+    }
+
     /// Parses arguments, of which the first is the program's name.
     fn read<T: Into<OsString> + Clone>(words: impl IntoIterator<Item = T>) -> Result<Self, clap::Error> {
         let mut words: Vec<OsString> = words.into_iter().map(Into::into).collect();
@@ -191,7 +207,7 @@ impl Args {
         {
             words.swap(1, 2);
         }
-        let command = Self::command();
+        let command = Self::command_for(&words);
         let shell_command = shell_command::extract(&command, &mut words).map_err(usage_error)?;
         let matches = command.try_get_matches_from(words)?;
         let mut args = Self::from_arg_matches(&matches)?;
@@ -300,7 +316,7 @@ fn usage_error(message: String) -> clap::Error {
 
 const EXAMPLES: &str = "\
 Examples:
-  synod                                       open the shell on nodes 8000 to 8004
+  synod                                       open a shell on nodes 8000-8004
   synod put color blue                        run one shell command and exit
   synod -c 'set value 5 on 8000' -c status    run two commands and exit
   synod -f demo.synod --keep-going            run a script, ignoring errors

@@ -242,6 +242,10 @@ impl Cluster {
         self.acceptors.iter().copied().collect()
     }
 
+    pub(crate) const fn is_production(&self) -> bool {
+        self.routes.is_production
+    }
+
     /// The initial members.
     pub(crate) fn initial_members(&self) -> Vec<Port> {
         self.initial.iter().copied().collect()

@@ -15,7 +15,7 @@ const COLUMNS: usize = 100;
 
 /// The help that `synod` prints for these arguments.
 fn help_output(words: &[&str]) -> String {
-    let command = Args::command().term_width(COLUMNS);
+    let command = Args::command_for(words).term_width(COLUMNS);
     let help = command.try_get_matches_from([&["synod"], words].concat()).expect_err("help ends the program");
     format!("== synod {}\n{help}\n", words.join(" "))
 }
@@ -35,6 +35,12 @@ fn help_matches_golden_file() {
         "help.txt",
         &format!("{}{subcommands}== help\n{}\n{shell}", help_output(&["-h"]), overview() + &full_help()),
     );
+}
+
+#[test]
+fn short_help_fits_one_screen() {
+    let help = help_output(&["-h"]);
+    assert!(help.trim_end().lines().count() < 24 && help.lines().all(|line| line.len() < 80), "{help}");
 }
 
 #[test]

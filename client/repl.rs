@@ -177,7 +177,10 @@ fn history_file() -> Option<PathBuf> {
 
 impl Executor for Lab {
     fn run(&mut self, command: &Command) -> Status {
-        let command = command.reading_for(&self.cluster);
+        let (named, command) = (command.on, command.reading_for(&self.cluster));
+        if let Some(port) = named.filter(|_| command.on.is_none() && !self.cluster.is_production()) {
+            self.console.warn(&format!("there is no node {port}, so 'on {port}' is data; to confirm, use quotes"));
+        }
         self.console.yields_stdout = command.runs_program;
         for port in self.cluster.reap() {
             self.record_crash(port, Instant::now());

@@ -13,7 +13,7 @@ use synod::rpc::client::{Calling, Client};
 use synod_client::environment::{self, Fence};
 pub(crate) use synod_client::environment::{LOCK, TOKEN};
 pub(crate) use synod_client::failover::ATTEMPT;
-use synod_client::failover::{Attempt, Effect, Failover, Failure, KeepWaiting, RESPONSE_TIMEOUT, Response};
+use synod_client::failover::{Attempt, Effect, Failover, Failure, KeepWaiting, Pinned, RESPONSE_TIMEOUT, Response};
 
 use crate::cluster::failed::Failed;
 use crate::cluster::wait::Wait;
@@ -168,11 +168,22 @@ impl Caller {
         port: Option<Port>,
         calls: impl FnOnce(&mut Self) -> Result<T, Failed>,
     ) -> Result<T, Failed> {
-        let Some(port) = port else { return calls(self) };
-        let pinned = self.failover.pin(port.node()).ok_or_else(|| Failed::unknown_node(port, &self.ports()))?;
+        let pinned = self.pin(port)?;
         let result = calls(self);
-        self.failover.unpin(pinned);
+        self.unpin(pinned);
         result
+    }
+
+    /// Sends all calls to this node, if one is given, until [`Self::unpin`].
+    pub(crate) fn pin(&mut self, port: Option<Port>) -> Result<Option<Pinned>, Failed> {
+        let Some(port) = port else { return Ok(None) };
+        self.failover.pin(port.node()).map(Some).ok_or_else(|| Failed::unknown_node(port, &self.ports()))
+    }
+
+    pub(crate) fn unpin(&mut self, pinned: Option<Pinned>) {
+        if let Some(pinned) = pinned {
+            self.failover.unpin(pinned);
+        }
     }
 
     fn run<T>(
@@ -223,9 +234,12 @@ fn port_of(node: NodeId) -> Port {
 fn unreachable(ports: &[Port], attempt: Option<Attempt>, effect: Effect) -> Failed {
     let cause = attempt.map(|Attempt { node, error }| format!(" (node {node}: {error})")).unwrap_or_default();
     let first = ports.first().map_or_else(|| "<port>".to_owned(), Port::to_string);
+    let (what, them) = match ports {
+        [only] => (format!("node {only} is not reachable"), "it"),
+        _ => (format!("none of the nodes {} is reachable", listed(ports)), "them"),
+    };
     let text = format!(
-        "unavailable: none of the nodes {} is reachable{cause}; nothing was {}; start them ('start {first}') and retry",
-        listed(ports),
+        "unavailable: {what}{cause}; nothing was {}; start {them} ('start {first}') and retry",
         if effect == Effect::Write { "written" } else { "read" }
     );
     Failed::new(Status::Unavailable, text)
@@ -266,8 +280,8 @@ fn in_doubt(first: Failed, request: &str) -> Failed {
     let heal = first.text.split("; ").skip(1).find(|clause| clause.contains("'heal'"));
     let heal = heal.map_or_else(String::new, |advice| format!("; {advice}"));
     let text = format!(
-        "outcome unknown: {cause}; retries with the same request ID were inconclusive; the write is applied at most \
-         once; check with 'outcome {request}' once a majority is reachable{heal}"
+        "outcome unknown: {cause}; the write is applied at most once; check with 'outcome {request}' once a \
+         majority is reachable{heal}"
     );
     Failed { status: Status::Unknown, text, ..first }
 }

@@ -38,6 +38,7 @@ use values::{and, word_of};
 use warnings::Warning;
 use words::Word;
 
+use crate::cluster::Cluster;
 // Imported here so that each command can take them from this module.
 use crate::cluster::caller::Answered;
 use crate::cluster::failed::{Ended, Failed};
@@ -69,6 +70,8 @@ pub(crate) struct Definition {
     /// The number of words that precede free text. Within free text, quotes are ordinary characters, unless the text
     /// starts with a quote.
     pub(crate) text_at: usize,
+    /// Whether a final `on <port>`, which `parse` does not see, sends the command's service calls to that node.
+    pub(crate) takes_node: bool,
 }
 
 impl Definition {
@@ -83,6 +86,7 @@ impl Definition {
         complete: |_| Vec::new(),
         missing: |definition, words| definition.parameters(words.len()),
         text_at: usize::MAX,
+        takes_node: false,
     };
 
     /// The command's canonical name, which is the first word of its usage line.
@@ -169,6 +173,10 @@ pub(crate) struct Command {
     pub(crate) runs_program: bool,
     /// Warnings about likely mistakes in the typed line. They are printed before the command runs.
     pub(crate) warnings: Vec<Warning>,
+    /// See [`Definition::takes_node`].
+    pub(crate) on: Option<Port>,
+    /// The other reading of a line such as `put motd listening on 8080`, in which `on <port>` is data.
+    as_data: Option<Box<Self>>,
 }
 
 /// The action of a command.
@@ -232,7 +240,15 @@ impl Command {
             reads_stdin: false,
             runs_program: false,
             warnings: Vec::new(),
+            on: None,
+            as_data: None,
         }
+    }
+
+    /// The reading to run. Words that may be data select only a lab's node: production IDs such as 1 are common in text.
+    pub(crate) fn reading_for(&self, cluster: &Cluster) -> &Self {
+        let is_lab_node = !cluster.is_production() && self.on.is_some_and(|port| cluster.member(port).is_some());
+        self.as_data.as_deref().filter(|_| !is_lab_node).unwrap_or(self)
     }
 
     /// Overrides whether nodes are required; a trace from a file needs none.

@@ -61,7 +61,7 @@ fn all_nodes_refuse_the_same_writes_also_after_a_restart() {
         assert!(ran.success().iter().any(|line| line.starts_with(alarm)), "{}", ran.stdout);
     }
     let ran = shell(&["limits keys 20", "put more 5", "limits", "status"]);
-    assert!(ran.success()[0].starts_with("The limit is set on all nodes (epoch "), "{}", ran.stdout);
+    assert!(ran.success()[0].starts_with("The limit is set on all nodes (revision "), "{}", ran.stdout);
     assert!(!ran.stdout.contains("Nearly full"), "{}", ran.stdout);
 }
 

@@ -7,10 +7,10 @@ use synod::api::{FingerRow, KeyAnswer, OverlayOptions, RingAnswer};
 use synod::protocol::faults::{KEY_TOO_LONG, NO_KEY, NOT_REACHED, TOO_LARGE};
 use synod::protocol::types::{NodeId, Value};
 use synod::protocol::values::shown;
-use synod::rpc::client::{CallError, Client};
+use synod::rpc::client::CallError;
 
-use crate::support::nodes::{Nodes, TIMEOUT, address_of, fault};
-use crate::support::shell::Sandbox;
+use crate::support::nodes::{Nodes, fault};
+use crate::support::shell::{Sandbox, Shell};
 use crate::support::{until, wait_for};
 
 type Called = Result<KeyAnswer, CallError>;
@@ -34,14 +34,10 @@ fn ring(nodes: &Nodes, on: usize) -> RingAnswer {
 /// Waits until each of these nodes sees a ring of exactly these nodes.
 #[track_caller]
 fn until_one_ring(nodes: &Nodes, members: &[usize]) {
-    until_ring_of(members.iter().map(|&node| id(nodes, node)).collect(), members, |node| ring(nodes, node));
-}
-
-#[track_caller]
-fn until_ring_of(all: BTreeSet<NodeId>, members: &[usize], ring: impl Fn(usize) -> RingAnswer) {
+    let all: BTreeSet<NodeId> = members.iter().map(|&node| id(nodes, node)).collect();
     wait_for("one ring", || {
         members.iter().all(|&node| {
-            let ring = ring(node);
+            let ring = ring(nodes, node);
             let seen: BTreeSet<NodeId> = ring.points.iter().map(|point| point.node).collect();
             let next = |own: &synod::api::OwnRow| own.successors.iter().copied().collect::<BTreeSet<_>>();
             let others = all.len() > 1;
@@ -203,11 +199,6 @@ fn the_shell_shows_routes_and_the_ring() {
     let sandbox = Sandbox::new();
     let port = |index| sandbox.port(index);
     let mut session = sandbox.shell().session();
-    session.send("status", "5 of 5 nodes are up");
-    // Chord finds a key reliably only once the nodes have joined.
-    let all = (0..5).map(|node| NodeId::new(port(node).into()).unwrap()).collect();
-    let ring = |node| Client::new(&address_of(port(node)), TIMEOUT).call("dht.ring", &()).unwrap();
-    until_ring_of(all, &[0, 1, 2, 3, 4], ring);
     session.send(&format!("dht set color blue {}", port(1)), "Key 'color' is 'blue' (");
     let lines = session.send(&format!("dht get color {}", port(3)), "Route: ");
     assert_eq!(lines[0], "blue");
@@ -240,4 +231,13 @@ fn the_shell_shows_routes_and_the_ring() {
     ran.assert_exit(1);
     assert!(ran.stderr.contains("nothing was changed"), "{}", ran.stderr);
     session.close();
+}
+
+#[test]
+fn the_shell_doubts_a_miss_while_the_ring_is_split() {
+    let nodes = Nodes::lab(2);
+    let run = |line: &str| Shell::connect(nodes.ports.first()).commands([line]);
+    wait_for("a plain miss", || run("dht get k").stderr.contains("not found by dht. Route"));
+    run(&format!("partition {} | {}", nodes.ports.at(0), nodes.ports.at(1))).assert_exit(0);
+    wait_for("a doubtful miss", || run("dht get k").stderr.contains("but it may exist"));
 }

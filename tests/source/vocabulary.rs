@@ -40,7 +40,7 @@ const RETIRED: &[(&str, &str)] = &[
 const STANDARD: &str = concat!(
     r"in[- ]memory|(?:of|resident|shar(?:ed|ing)|much|more|less|heap|peak) memory",
     r"|memory (?:use|usage|limit|grow\w*|allocat\w*|cap)",
-    "|in place|strong (?:eventual|consistency|(?:black)?board)|(?:atomic|prometheus|lamport) counters?",
+    "|in place|board strong|strong (?:eventual|consistency|(?:black)?board)|(?:atomic|prometheus|lamport) counters?",
 );
 
 /// Items of public traits, which cannot be renamed, and Prometheus' name of a metric type.

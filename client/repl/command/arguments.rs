@@ -203,8 +203,7 @@ impl<'a> Arguments<'a> {
             let node = split_node(rest).filter(|(value, _)| !value.contains(char::is_whitespace));
             if let Some((_, port)) = node.filter(|_| !words.is_past_options) {
                 let confirm = words.how_to_confirm(rest);
-                let text =
-                    format!("'on {port}' is part of the {what}, because this command selects no node; {confirm}");
+                let text = format!("'on {port}' is part of the {what}, and selects no node; {confirm}");
                 words.warnings.push(Warning { text, node: Some(port) });
             }
             words.bare_value(rest, what)
@@ -317,12 +316,12 @@ impl<'a> Arguments<'a> {
         }
     }
 
-    /// `on <port>`, or nothing.
+    /// `on <port>`, the port alone, or nothing.
     pub(super) fn on_node(&mut self) -> Result<Option<Port>, UsageError> {
         if self.is_at_end() {
             return Ok(None);
         }
-        self.keyword(&["on"])?;
+        self.takes("on");
         self.port("port").map(Some)
     }
 
@@ -422,6 +421,10 @@ impl<'a> Arguments<'a> {
 
     /// Parses a command whose only argument is a port.
     pub(super) fn only_port(&mut self, run: fn(&mut Lab, &Port) -> Ended) -> Result<Command, UsageError> {
+        // `leader on 8001` reads as a question, so it must not transfer the leadership.
+        if self.definition.name() != "leader" {
+            self.takes("on");
+        }
         let port = self.port("port")?;
         Ok(Command::new(format!("{} {port}", self.definition.name()), port, run))
     }
@@ -441,8 +444,8 @@ fn whole_milliseconds(time: Duration) -> Option<u64> {
 }
 
 /// Splits `<text> on <port>`.
-fn split_node(line: &str) -> Option<(&str, Port)> {
-    let (before, port) = line.rsplit_once(char::is_whitespace)?;
+pub(super) fn split_node(line: &str) -> Option<(&str, Port)> {
+    let (before, port) = line.trim_end().rsplit_once(char::is_whitespace)?;
     let (text, on) = before.trim_end().rsplit_once(char::is_whitespace)?;
     on.eq_ignore_ascii_case("on").then_some((text.trim(), Port::new(to_number(port)?)?))
 }

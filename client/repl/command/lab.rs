@@ -2,6 +2,7 @@
 
 pub(super) mod crash;
 pub(super) mod decisions;
+pub(crate) mod proposer;
 pub(super) mod restart;
 pub(super) mod retire;
 pub(super) mod set;

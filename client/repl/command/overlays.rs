@@ -28,11 +28,18 @@ struct Key {
     on: Option<Port>,
 }
 
+impl Key {
+    /// Returns `false` if the key is in a ring that remains unstable.
+    fn wait_for_ring(&self, lab: &Lab) -> bool {
+        self.overlay != "dht" || dht::wait_until_stable(lab)
+    }
+}
+
 /// Parses the arguments after one of [`KEY_VERBS`].
 fn parse_key_command(words: &mut Arguments<'_>, verb: &str) -> Result<Command, UsageError> {
     let (overlay, name) = (words.definition.name(), words.text("key")?);
     let value = if verb == "set" { Some(words.value("value")?) } else { None };
-    let on = optional_port(words)?;
+    let on = words.on_node()?;
     let spelling = format!("{overlay} {verb} {}{}{}", word_of(&name), and(value.as_ref()), and(on));
     let key = Key { overlay, name, on };
     let command = match value {
@@ -46,10 +53,6 @@ fn parse_key_command(words: &mut Arguments<'_>, verb: &str) -> Result<Command, U
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     let verb = words.keyword(&KEY_VERBS)?;
     parse_key_command(words, verb)
-}
-
-fn optional_port(words: &mut Arguments<'_>) -> Result<Option<Port>, UsageError> {
-    if words.is_at_end() { Ok(None) } else { words.port("port").map(Some) }
 }
 
 /// Completes the verb and the port.
@@ -78,6 +81,7 @@ fn missing(definition: &Definition, words: &[Word<'_>]) -> String {
 
 fn set(lab: &mut Lab, (key, value): &(Key, Literal)) -> Ended {
     let value = value.encoded()?;
+    key.wait_for_ring(lab);
     let done = call(lab, key.overlay, "set", &(&key.name, &value), key.on)?;
     let (key, value, route) = (one_line(&key.name), one_line(&shown(&value)), route(&done.answer.hops));
     let copies = pluralize(done.answer.copies, "copy", "copies");
@@ -86,11 +90,13 @@ fn set(lab: &mut Lab, (key, value): &(Key, Literal)) -> Ended {
 }
 
 fn get(lab: &mut Lab, key: &Key) -> Ended {
+    let is_stable = key.wait_for_ring(lab);
     let Answered { answer: got, .. } = call(lab, key.overlay, "get", &(&key.name,), key.on)?;
     lab.console.put("found", json!(got.found));
     let Some(value) = got.value else {
         let (key, overlay, route) = (one_line(&key.name), key.overlay, route(&got.hops));
-        return Err(Failed::refused(format!("key '{key}' not found by {overlay}. {route}")));
+        let doubt = if is_stable { "" } else { ", but it may exist: the nodes do not agree on one ring" };
+        return Err(Failed::refused(format!("key '{key}' not found by {overlay}{doubt}. {route}")));
     };
     lab.console.put_all(with_value(json!({}), &value));
     lab.console.say(shown(&value));
@@ -99,6 +105,7 @@ fn get(lab: &mut Lab, key: &Key) -> Ended {
 }
 
 fn remove(lab: &mut Lab, key: &Key) -> Ended {
+    key.wait_for_ring(lab);
     let done = call(lab, key.overlay, "remove", &(&key.name,), key.on)?;
     let (key, copies) = (one_line(&key.name), pluralize(done.answer.copies, "copy", "copies"));
     lab.console.say_good(format!("Key '{key}' was removed ({copies}). {}", route(&done.answer.hops)));
@@ -117,7 +124,7 @@ fn call<P: Serialize>(
     lab.console.put_all(json!({ "node": done.node.number(), "hops": done.answer.hops, "copies": done.answer.copies }));
     if KEY_VERBS.contains(&verb) {
         let lookup = format!("{} looked up the key. {}", done.node, route(&done.answer.hops));
-        lab.report_operation(vec![lookup, lookup_description(overlay).to_owned()], None);
+        lab.report_operation(vec![lookup, lookup_description(overlay).to_owned()]);
     }
     Ok(done)
 }

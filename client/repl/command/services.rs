@@ -92,9 +92,9 @@ pub(super) fn put_wrote(console: &mut Console, done: &Answered<Wrote>) {
     console.put_all(json!({ "node": done.node.number(), "epoch": done.answer.epoch, "counter": done.answer.counter }));
 }
 
-/// The epoch and revision of a write, for messages.
+/// The revision of a write, for messages. The result has only the round of its epoch, which two leaders can share.
 pub(super) fn log_position(wrote: &Wrote) -> String {
-    format!("epoch {}, revision {}", wrote.epoch, wrote.counter)
+    format!("revision {}", wrote.counter)
 }
 
 /// A value as one line of text.

@@ -27,14 +27,33 @@ const COMMANDS: Synonyms = &[
 
 /// Synonyms for the manual's section headings.
 pub(super) const SECTIONS: Synonyms = &[
-    ("Leader election", &["bully", "bully algorithm", "bully election", "coordinator", "split brain"]),
-    ("Log replication", &["replication", "replicated log", "raft", "zab", "multi-paxos", "atomic broadcast"]),
+    ("The protocol", &["paxos", "basic paxos"]),
+    (
+        "Leader election",
+        &["bully", "election", "elections", "bully algorithm", "bully election", "coordinator", "split brain"],
+    ),
+    (
+        "Log replication",
+        &["log", "log and files", "replication", "replicated log", "raft", "zab", "multi-paxos", "atomic broadcast"],
+    ),
     (
         "The two blackboards",
-        &["blackboard", "blackboards", "eventual", "eventual consistency", "strong", "strong consistency", "cap"],
+        &[
+            "board",
+            "boards",
+            "strong board",
+            "eventual board",
+            "blackboard",
+            "blackboards",
+            "eventual",
+            "eventual consistency",
+            "strong",
+            "strong consistency",
+            "cap",
+        ],
     ),
-    ("Mutual exclusion", &["critical section", "distributed lock"]),
-    ("Quorum registers", &["abd", "read quorum", "write quorum"]),
+    ("Mutual exclusion", &["mutex", "critical section", "distributed lock"]),
+    ("Quorum registers", &["quorum", "quorums", "abd", "read quorum", "write quorum"]),
     ("Two-phase commit", &["2pc", "two phase commit", "atomic commit"]),
     ("Logical clocks", &["lamport clock", "vector clock"]),
 ];

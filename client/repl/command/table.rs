@@ -2,16 +2,20 @@
 
 use strsim::osa_distance;
 
+use super::arguments::split_node;
 use super::values::is_bare;
 use super::words::{Words, is_option, quote};
 use super::{
-    Arguments, Command, Definition, UsageError, failures, lab, overlays, races, services, shell, shown, traces,
+    Arguments, Command, Definition, UsageError, Work, failures, lab, overlays, races, services, shell, shown, traces,
 };
 
 /// Every command, in the order of `help`, whose groups are contiguous ranges of this list.
 pub(crate) const COMMANDS: &[&Definition] = &[
     // Single-decree Paxos, races and node control.
     &lab::set::COMMAND,
+    &lab::proposer::PREPARE,
+    &lab::proposer::ACCEPT,
+    &lab::proposer::COMMIT,
     &races::race::COMMAND,
     &races::a_wins::COMMAND,
     &races::b_wins::COMMAND,
@@ -91,6 +95,10 @@ pub(crate) const COMMANDS: &[&Definition] = &[
     &shell::exit::COMMAND,
 ];
 
+/// The listings that cover every node, and so also the one that `on <port>` names.
+pub(super) const OF_EVERY_NODE: [&str; 8] =
+    ["status", "leader", "members", "xray", "faults", "clock", "accounts", "board eventual status"];
+
 /// Parses one line; `None` if it is blank or a comment that starts with `#`.
 pub(crate) fn parse(line: &str) -> Result<Option<Command>, UsageError> {
     parse_line(line, None)
@@ -129,11 +137,33 @@ fn parse_line<'a>(line: &'a str, removed: Option<&'a [(usize, &'a str)]>) -> Res
         return Ok(None);
     };
     let definition = find(first.raw).ok_or_else(|| unknown_command(first.raw))?;
-    let mut words = Arguments::new(words, definition, removed);
+    let whole = parse_arguments(Arguments::new(words.clone(), definition, removed));
+    let Some((before, port)) = split_node(line) else { return whole.map(Some) };
+    if whole.is_ok() && (!definition.takes_node || words.any(|word| word.raw == "--")) {
+        return whole.map(Some);
+    }
+    let mut words = Words::new(before);
+    words.next();
+    match parse_arguments(Arguments::new(words, definition, removed)) {
+        Ok(command) if definition.takes_node && matches!(command.work, Work::Lab(_)) => {
+            let (spelling, as_data) = (format!("{command} on {port}"), whole.ok().map(Box::new));
+            Ok(Some(Command { spelling, on: Some(port), as_data, ..command }))
+        }
+        Ok(command) if OF_EVERY_NODE.contains(&&*command.spelling) => Ok(Some(Command { on: Some(port), ..command })),
+        Ok(command) => Err(UsageError::new(
+            format!("'{}' has no node to choose; leave out 'on {port}'", shown(&command.spelling)),
+            format!("usage: {}", definition.usage),
+        )),
+        Err(_) => whole.map(Some),
+    }
+}
+
+fn parse_arguments(mut words: Arguments<'_>) -> Result<Command, UsageError> {
+    let definition = words.definition;
     let command = (definition.parse)(&mut words)?;
     words.end(&format!("for '{}'", definition.name()))?;
     let Arguments { reads_stdin, runs_program, warnings, .. } = words;
-    Ok(Some(Command { reads_stdin, runs_program, warnings, ..command }))
+    Ok(Command { reads_stdin, runs_program, warnings, ..command })
 }
 
 /// The command whose name or alias is `word`, ignoring case.

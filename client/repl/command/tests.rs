@@ -3,6 +3,7 @@
 mod guide;
 mod lines;
 mod mistakes;
+mod nodes;
 mod options;
 mod warnings;
 
@@ -13,11 +14,11 @@ use super::table::{COMMANDS, find, parse};
 use super::words::quote;
 use super::*;
 
-/// The command without its warnings, which depend on how it was typed.
+/// The command without its warnings and second reading, which depend on how it was typed.
 #[track_caller]
 fn parsed(line: &str) -> Command {
     match parse(line) {
-        Ok(Some(command)) => Command { warnings: Vec::new(), ..command },
+        Ok(Some(command)) => Command { warnings: Vec::new(), as_data: None, ..command },
         other => panic!("{line:?}: {other:?}"),
     }
 }
@@ -122,6 +123,8 @@ fn help_examples_use_the_actual_ports() {
 /// Lines with arguments: `T` is any text, `V` any value, `P` a port, `N` a number, and `S` a number of seconds.
 const PATTERNS: &[&str] = &[
     "set value V on P",
+    "accept 1 V on P --force",
+    "commit 2.8000 V",
     "A_wins P P V V",
     "B_wins P P V V --diagram",
     "BB_wins P P V V",
@@ -302,7 +305,7 @@ proptest! {
     fn almost_valid_lines_round_trip_or_fail_with_a_message(line in near_misses()) {
         match parse(&line) {
             Ok(Some(command)) => {
-                let command = Command { warnings: Vec::new(), ..command };
+                let command = Command { warnings: Vec::new(), as_data: None, ..command };
                 prop_assert_eq!(format!("{:?}", parsed(&command.to_string())), format!("{command:?}"));
             }
             Ok(None) => {}

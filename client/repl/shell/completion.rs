@@ -36,7 +36,12 @@ fn candidates(typed: &Typed<'_>) -> Vec<String> {
         let space = |parameters: String| if parameters.is_empty() { "" } else { " " };
         return help::names(typed).map(|(command, name)| format!("{name}{}", space(command.parameters(1)))).collect();
     };
-    find(first.raw).map_or_else(Vec::new, |command| (command.complete)(typed))
+    let Some(command) = find(first.raw) else { return Vec::new() };
+    let takes_node = command.takes_node || command.forms.iter().any(|(form, _)| form.contains("port"));
+    match typed.words {
+        [.., last] if takes_node && last.is("on") => typed.any_port(),
+        _ => (command.complete)(typed),
+    }
 }
 
 /// The rest of the usage line, shown after the cursor if that is at the end of the line.

@@ -266,7 +266,10 @@ fn check_completion(line: &str, start: usize, candidates: &[&str]) {
 
 #[test]
 fn completion_offers_commands_keywords_ports_and_names() {
-    check_completion("a|", 0, &["A_wins ", "append ", "accounts "]);
+    check_completion("a|", 0, &["accept ", "A_wins ", "append ", "accounts "]);
+    check_completion("accept 1 red |", 13, &["on "]);
+    check_completion("prepare 1 on 8001,|", 13, &["8001,8000", "8001,8002"]);
+    check_completion("get k on |", 9, &["8000", "8001", "8002"]);
     check_completion("  B|", 2, &["B_wins ", "BB_wins ", "board "]);
     check_completion(
         "s|",
@@ -278,7 +281,7 @@ fn completion_offers_commands_keywords_ports_and_names() {
     check_completion("se| value", 0, &["set ", "service ", "session "]);
     check_completion("set |", 4, &["value ", "diagram "]);
     check_completion("set diagram o|", 12, &["on", "off"]);
-    check_completion("explain |", 8, &["roles", "adopt", "ballots", "majority", "livelock"]);
+    check_completion("explain b|", 8, &["ballots", "bully", "board"]);
     check_completion("trace s|", 6, &["save ", "show"]);
     check_completion("set V|", 4, &["value "]);
     check_completion("set value |", 10, &[]);
@@ -302,7 +305,7 @@ fn completion_offers_commands_keywords_ports_and_names() {
         &["livelock", "Licelock", "leader", "ls", "list", "limits", "lock", "locks", "leaderless", "log"],
     );
     check_completion("elect 800|", 6, &["8000", "8001", "8002"]);
-    check_completion("board |", 6, &["post ", "modify ", "delete ", "show", "eventual ", "diff"]);
+    check_completion("board |", 6, &["post ", "modify ", "delete ", "show", "strong ", "eventual ", "diff"]);
     check_completion("board eventual |", 15, &["post ", "modify ", "delete ", "show", "status"]);
     check_completion("register s|", 9, &["stale"]);
     check_completion("BOARD m|", 6, &["modify "]);

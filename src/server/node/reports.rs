@@ -114,7 +114,7 @@ fn leader_line(strong: &Strong, me: NodeId, before: Option<(NodeId, Ballot)>) ->
     let members = strong.log().membership().addresses();
     if let Some((leader, epoch)) = strong.leader() {
         let whose = if leader == me { " (this node)" } else { "" };
-        return format!("{}{whose} is the leader in epoch {}", describe_node(leader, members), epoch.round);
+        return format!("{}{whose} is the leader in epoch {epoch}", describe_node(leader, members));
     }
     let Some((leader, _)) = before else { return "no leader is known".to_owned() };
     let status = strong.bully().status();

@@ -41,7 +41,11 @@ struct Query {
 }
 
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
-    let mut query = Query { prefix: words.optional_text("prefix")?.unwrap_or_default(), ..Query::default() };
+    // Keywords come in pairs with their values, so an odd word is the prefix.
+    let starts_with_node =
+        words.peek().is_some_and(|word| word.is("on")) && words.words.clone().count().is_multiple_of(2);
+    let prefix = if starts_with_node { None } else { words.optional_text("prefix")? };
+    let mut query = Query { prefix: prefix.unwrap_or_default(), ..Query::default() };
     let mut spelling = String::new();
     while !words.is_at_end() {
         let keyword = words.keyword(&KEYWORDS)?;

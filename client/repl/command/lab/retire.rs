@@ -21,6 +21,7 @@ Watch for: 'jobs/1' also covers 'jobs/10'. End the prefix with a separator.
 Examples:
   retire jobs/2026-11/ --yes",
     parse,
+    takes_node: true,
     ..Definition::COMMON
 };
 

@@ -1,10 +1,15 @@
 //! `dht`: stores keys in a distributed hash table (Chord), and shows its ring.
 
+use std::collections::BTreeMap;
+use std::thread;
+use std::time::{Duration, Instant};
+
 use serde_json::json;
 use synod::api::{FingerRow, RingAnswer};
+use synod::control::network::faults_of;
 use synod::protocol::types::NodeId;
 
-use super::{call, complete, missing, optional_port, parse_key_command, pluralize};
+use super::{call, complete, missing, parse_key_command, pluralize};
 use crate::repl::command::{Answered, Arguments, Command, Definition, Ended, Lab, Port, Status, UsageError, and};
 
 pub(crate) const COMMAND: Definition = Definition {
@@ -53,8 +58,47 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
         _ => return parse_key_command(words, verb),
     };
     // The node that joins or leaves must be named.
-    let on = if ["join", "leave"].contains(&verb) { Some(words.port("port")?) } else { optional_port(words)? };
+    let on = words.on_node()?;
+    if on.is_none() && ["join", "leave"].contains(&verb) {
+        return Err(words.error("the port is missing"));
+    }
     Ok(Command::new(format!("dht {verb}{}", and(on)), on, run))
+}
+
+/// Waits while nodes that have just started form their ring, and returns whether it is stable. Until then they disagree
+/// on a key's owners, so that a read can miss a write.
+pub(super) fn wait_until_stable(lab: &Lab) -> bool {
+    const STARTUP: Duration = Duration::from_secs(30);
+    let ports = Vec::from_iter(lab.cluster.candidates(None).map(|(port, _)| port));
+    if is_stable(lab, &ports) {
+        return true;
+    }
+    // A partition would last through the wait.
+    if ports.iter().any(|port| faults_of(&lab.cluster, port.node()).is_ok_and(|faults| !faults.is_empty())) {
+        return false;
+    }
+    let uptime_ms = lab.statuses().into_iter().filter_map(|(_, status)| Some(status.ok()?.uptime_ms)).max();
+    let deadline = Instant::now() + STARTUP.saturating_sub(uptime_ms.map_or(STARTUP, Duration::from_millis));
+    while Instant::now() < deadline && !lab.is_interrupted() {
+        thread::sleep(Duration::from_millis(100));
+        if is_stable(lab, &ports) {
+            return true;
+        }
+    }
+    false
+}
+
+/// Whether no node is joining, and each successor list follows the ring of the responding nodes.
+fn is_stable(lab: &Lab, ports: &[Port]) -> bool {
+    let rings = lab.ask_each(ports, |member| member.quick.call::<_, RingAnswer>("dht.ring", &()).ok());
+    let rings = || rings.iter().filter_map(|(port, ring)| Some((port.node(), ring.as_ref()?)));
+    let points = rings().flat_map(|(node, ring)| ring.own.iter().map(move |own| (own.position, (node, own))));
+    let points = BTreeMap::from_iter(points);
+    rings().all(|(_, ring)| ring.state != "joining")
+        && points.values().enumerate().all(|(at, (_, own))| {
+            let next = points.values().cycle().skip(at + 1).map(|(node, _)| node);
+            next.take(own.successors.len().max(1)).eq(&own.successors)
+        })
 }
 
 fn join(lab: &mut Lab, &on: &Option<Port>) -> Ended {

@@ -21,5 +21,6 @@ Examples:
         Ok(append.beginning_a_run())
     },
     complete: |typed| typed.known_with_space(1, Kind::File),
+    takes_node: true,
     ..Definition::COMMON
 };

@@ -23,6 +23,7 @@ pub(crate) const COMMAND: Definition = Definition {
         ("board modify <id> <text> [on <port>]", "edit a post"),
         ("board delete <id> [on <port>]", "delete a post"),
         ("board show [on <port>]", "show the replicated board"),
+        ("board strong <verb> [...]", "the same four verbs"),
         ("board eventual post <text> [on <port>]", "post a message at one node"),
         ("board eventual modify <id> <text> [on <port>]", "edit a post"),
         ("board eventual delete <id> [on <port>]", "delete a post permanently"),
@@ -52,6 +53,7 @@ Examples:
                 ("post", "<text>"),
                 ("modify", "<id> <text>"),
                 ("delete", "<id>"),
+                ("strong", "post|modify|delete|show [...]"),
                 ("eventual", "post|modify|delete|show|status [...]"),
             ],
         )
@@ -60,7 +62,9 @@ Examples:
 };
 
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
-    Ok(match words.keyword(&["post", "modify", "delete", "show", "eventual", "diff"])? {
+    let verbs = ["post", "modify", "delete", "show", "eventual", "diff"];
+    let verbs = if words.takes("strong") { &verbs[..4] } else { &verbs };
+    Ok(match words.keyword(verbs)? {
         "post" => {
             let (text, port) = words.rest_and_node("text", Arguments::bare_text)?;
             let text = text.into_text();
@@ -99,7 +103,8 @@ fn complete(typed: &Typed<'_>) -> Vec<String> {
         [_, word] if word.is("eventual") => {
             ["post ", "modify ", "delete ", "show", "status"].map(str::to_owned).to_vec()
         }
-        _ => typed.first(&["post ", "modify ", "delete ", "show", "eventual ", "diff"]),
+        [_, word] if word.is("strong") => ["post ", "modify ", "delete ", "show"].map(str::to_owned).to_vec(),
+        _ => typed.first(&["post ", "modify ", "delete ", "show", "strong ", "eventual ", "diff"]),
     }
 }
 
@@ -126,10 +131,9 @@ fn show(lab: &mut Lab, &on: &Option<Port>) -> Ended {
         Ok::<Vec<PostRow>, Failed>(lab.caller.on(on, |caller| caller.read("board.strong.list", options))?.answer)
     })?;
     lab.console.put("posts", json!(posts));
-    let rows = posts.iter().map(|post| {
-        let position = format!("{} {}", post.epoch, post.counter);
-        [post.id.to_string(), position, post.author.to_string(), one_line(&post.text)]
-    });
-    lab.console.table(["post", "posted", "author", "text"], &[0], rows, "The board is empty.");
+    let rows = posts
+        .iter()
+        .map(|post| [post.id.to_string(), post.counter.to_string(), post.author.to_string(), one_line(&post.text)]);
+    lab.console.table(["post", "revision", "author", "text"], &[0], rows, "The board is empty.");
     Ok(Status::Done)
 }

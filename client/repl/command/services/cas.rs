@@ -16,5 +16,6 @@ Examples:
   cas color 1 green",
     parse: |words| super::put::parse(words, true),
     complete: |typed| typed.known_with_space(1, Kind::Key),
+    takes_node: true,
     ..Definition::COMMON
 };

@@ -19,6 +19,7 @@ Example:
         let counter = words.number("revision")?;
         Ok(Command::new(format!("compact {counter}"), counter, compact).beginning_a_run())
     },
+    takes_node: true,
     ..Definition::COMMON
 };
 

@@ -19,5 +19,6 @@ Examples:
             words.only_text("file name", |lab, name| change_file(lab, "files.create", |options| (name, options)));
         create.map(Command::beginning_a_run)
     },
+    takes_node: true,
     ..Definition::COMMON
 };

@@ -23,6 +23,7 @@ Examples:
   del --prefix limits/",
     parse: |words| parse(words).map(Command::beginning_a_run),
     complete: |typed| typed.known(1, Kind::Key),
+    takes_node: true,
     ..Definition::COMMON
 };
 

@@ -15,5 +15,6 @@ Example:
         delete.map(Command::beginning_a_run)
     },
     complete: |typed| typed.known(1, Kind::File),
+    takes_node: true,
     ..Definition::COMMON
 };

@@ -50,6 +50,7 @@ Examples:
         ];
         definition.missing_after_verb(words, &verbs)
     },
+    takes_node: true,
     ..Definition::COMMON
 };
 

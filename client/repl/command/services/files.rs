@@ -9,7 +9,7 @@ pub(crate) const COMMAND: Definition = Definition {
     usage: "files history [since]",
     summary: "list the changes to files",
     help: "\
-Prints one line per change: the command, the leader's epoch and the revision.
+Prints one line per change: the command, its epoch's round and the revision.
 The order is the same on every node. If you give a revision, only later changes
 are listed.
 
@@ -21,6 +21,7 @@ Example:
         Ok(Command::new(format!("files history{}", and(since)), since, history))
     },
     complete: |typed| typed.first(&["history"]),
+    takes_node: true,
     ..Definition::COMMON
 };
 

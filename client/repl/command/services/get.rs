@@ -30,6 +30,7 @@ Examples:
   get color within 0.5",
     parse,
     complete: |typed| typed.known(1, Kind::Key),
+    takes_node: true,
     ..Definition::COMMON
 };
 

@@ -22,6 +22,7 @@ Examples:
   incr stock -3",
     parse,
     complete: |typed| typed.known(1, Kind::Key),
+    takes_node: true,
     ..Definition::COMMON
 };
 

@@ -42,6 +42,7 @@ Examples:
         typed.first(&["keys ", "bytes ", "value ", "history_ms ", "history_bytes ", "instances ", "instance_bytes "])
     },
     missing: |definition, words| definition.missing_after_verb(words, &NAMES.map(|name| (name, "<n>"))),
+    takes_node: true,
     ..Definition::COMMON
 };
 

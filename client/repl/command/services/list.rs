@@ -31,6 +31,7 @@ Examples:
   list \"\" from m until n newest",
     parse,
     complete: |typed| typed.known(1, Kind::Key),
+    takes_node: true,
     ..Definition::COMMON
 };
 

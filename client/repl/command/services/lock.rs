@@ -81,6 +81,7 @@ Examples:
         if has_program { String::new() } else { definition.parameters(words.len()) }
     },
     complete: |typed| typed.known(1, Kind::Lock),
+    takes_node: true,
     ..Definition::COMMON
 };
 
@@ -186,7 +187,7 @@ fn misplaced_owner(name: &str, owner: &str) -> Option<String> {
     } else if ["/", "./", "../", "~/"].iter().any(|start| owner.starts_with(start)) {
         Some(format!("to run a program, write 'lock {name} -- {word}'"))
     } else {
-        owner.eq_ignore_ascii_case("on").then(|| "this command selects no node, so a port would be the TTL".to_owned())
+        owner.eq_ignore_ascii_case("on").then(|| "it selects no node here, so a port would be the TTL".to_owned())
     }
 }
 

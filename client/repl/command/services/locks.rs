@@ -16,6 +16,7 @@ waiters.
 Example:
   locks",
     parse: |_| Ok(Command::new("locks", (), locks)),
+    takes_node: true,
     ..Definition::COMMON
 };
 

@@ -17,6 +17,7 @@ gives its ID. Look it up here once a majority is up again.
 Example:
   outcome shell-5f3a91c20b7d/3",
     parse: |words| words.only_text("request ID", |lab, request| outcome(lab, request)),
+    takes_node: true,
     ..Definition::COMMON
 };
 

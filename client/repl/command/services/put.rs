@@ -38,6 +38,7 @@ Examples:
         true => definition.missing_after_verb(words, &[(TTL, "<s> <key> <v>")]),
         false => definition.parameters(words.len()),
     },
+    takes_node: true,
     ..Definition::COMMON
 };
 

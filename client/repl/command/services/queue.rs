@@ -48,6 +48,7 @@ Examples:
         let verbs = [("put", "<name> <v>"), ("take", "<name> [s]"), ("ack", "<name> <token>"), ("list", "<name>")];
         definition.missing_after_verb(words, &verbs)
     },
+    takes_node: true,
     ..Definition::COMMON
 };
 

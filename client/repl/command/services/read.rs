@@ -16,6 +16,7 @@ Example:
   read file.txt",
     parse: |words| words.only_text("file name", |lab, name| read(lab, name)),
     complete: |typed| typed.known(1, Kind::File),
+    takes_node: true,
     ..Definition::COMMON
 };
 

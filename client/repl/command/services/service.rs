@@ -34,6 +34,7 @@ Examples:
     missing: |definition, words| {
         definition.missing_after_verb(words, &[("register", "<name> <id> <address> <session>"), ("list", "<name>")])
     },
+    takes_node: true,
     ..Definition::COMMON
 };
 

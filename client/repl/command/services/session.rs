@@ -54,6 +54,7 @@ Examples:
         ];
         definition.missing_after_verb(words, &verbs)
     },
+    takes_node: true,
     ..Definition::COMMON
 };
 

@@ -29,6 +29,7 @@ Examples:
   txn '[]' '[{\"put\": \"a\", \"value\": 1}, {\"put\": \"b\", \"value\": 2}]'
   txn '[{\"key\": \"a\", \"value\": 1}]' '[{\"delete\": \"a\"}]' '[{\"get\": \"a\"}]'",
     parse,
+    takes_node: true,
     ..Definition::COMMON
 };
 
@@ -61,7 +62,7 @@ fn transact(lab: &mut Lab, ((compare, then, otherwise), checks): &(Lists, bool))
     lab.console.put_all(json!({ "succeeded": succeeded, "results": lines }));
     lab.console.put("typed_results", results.iter().map(json_of).collect());
     let held = if succeeded { "All comparisons held" } else { "Not all comparisons held" };
-    lab.console.say_good(format!("{held} (epoch {epoch}, revision {counter})."));
+    lab.console.say_good(format!("{held} (revision {counter})."));
     let notation = Notation::of(results.iter().filter_map(|result| result.value.as_ref()));
     results.iter().for_each(|result| lab.console.say(line_of(result, notation)));
     Ok(if *checks && !succeeded { Status::Refused } else { Status::Done })

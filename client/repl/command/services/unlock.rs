@@ -23,6 +23,7 @@ Examples:
         Ok(Command::new(spelling, (name, owner), unlock).beginning_a_run())
     },
     complete: |typed| typed.known(1, Kind::Lock),
+    takes_node: true,
     ..Definition::COMMON
 };
 

@@ -59,6 +59,7 @@ Examples:
   watch color 1 -- printenv SYNOD_WATCH_KEY",
     parse,
     complete: |typed| typed.known(1, Kind::Key),
+    takes_node: true,
     ..Definition::COMMON
 };
 
@@ -263,7 +264,7 @@ fn print_above(mut follow: Follow, timer: Timer, running: &WatchFlags, printer: 
 /// A change as a line of text.
 pub(crate) fn line_of(event: &EventRow, notation: Notation) -> String {
     let key = one_line(&event.key);
-    let (version, position) = (event.version, format!("epoch {}, revision {}", event.epoch, event.counter));
+    let (version, position) = (event.version, format!("revision {}", event.counter));
     match &event.value {
         Some(value) => format!("Key '{key}' is now {} (version {version}; {position}).", notation.quoted(value)),
         None => format!("Key '{key}' was deleted (version {version}; {position})."),

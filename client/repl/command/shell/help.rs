@@ -54,8 +54,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     let Some(first) = words.peek() else {
         return Ok(Command::of_shell("help", Work::Help(overview())));
     };
-    let topic = words.words.rest().trim_matches(|c: char| c.is_whitespace() || c == '"');
-    let topic = topic.split_whitespace().collect::<Vec<_>>().join(" ");
+    let topic = rest_as_topic(words);
     if let Some(command) = help_by_name(&topic).or_else(|| help_by_topic(&topic)) {
         words.words.finish();
         return Ok(command);
@@ -63,6 +62,11 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     // The caller reports the words after a known name as unexpected.
     words.words.next();
     help_by_name(first.raw).ok_or_else(|| unknown_command(&topic))
+}
+
+fn rest_as_topic(words: &Arguments<'_>) -> String {
+    let topic = words.words.rest().trim_matches(|c: char| c.is_whitespace() || c == '"');
+    topic.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 /// Help on the command, group or chapter of this name, in that order. A command may come with its verbs, as in
@@ -74,10 +78,13 @@ fn help_by_name(topic: &str) -> Option<Command> {
         None => find(&topic),
         Some((name, _)) => find(name).filter(|it| begins(it.usage) || it.forms.iter().any(|(form, _)| begins(form))),
     };
+    // A command or chapter does not hide the teaching topic of the same name.
+    let section = synonyms::heading(command.map_or(&*topic, |it| it.name())).map(manual::titled);
+    let (before, after) = section.map(|text| (format!("{text}\n"), format!("\n{text}"))).unwrap_or_default();
     let (name, work) = match (command, groups().find(|(name, _)| *name == topic), guide::chapter(&topic)) {
-        (Some(definition), ..) => (definition.name(), Work::Help(details(definition))),
+        (Some(definition), ..) => (definition.name(), Work::Help(details(definition) + &after)),
         (_, Some((name, commands)), _) => (name, Work::Say(rows(commands))),
-        (.., Some(chapter)) => (chapter.name, Work::Say(chapter.in_terminal())),
+        (.., Some(chapter)) => (chapter.name, Work::Say(before + &chapter.in_terminal())),
         _ if topic == "guide" => ("guide", Work::Say(chapters())),
         _ if topic == "all" => ("all", Work::Say(full_help())),
         _ => return None,
@@ -88,26 +95,30 @@ fn help_by_name(topic: &str) -> Option<Command> {
 /// Help on a topic. Tries, in order: the glossary entry and the manual section, the command for which the topic is a
 /// synonym, and a full-text search.
 fn help_by_topic(topic: &str) -> Option<Command> {
-    let term = guide::term(topic).map(|(term, _)| term);
-    let section = manual::titled(synonyms::heading(topic).unwrap_or(topic));
-    let text = match (term, section.is_empty()) {
-        (Some(term), true) => definition(term) + MORE_TERMS,
-        (Some(term), false) => format!("{}\n{section}", definition(term)),
-        (None, false) => section,
-        (None, true) => match synonyms::command(topic) {
-            Some(command) => return help_by_name(command.name()),
-            None => manual::search(topic)?,
-        },
-    };
-    Some(Command::of_shell(format!("help {}", term.unwrap_or(topic)), Work::Say(text)))
+    describe("help", topic).or_else(|| match synonyms::command(topic) {
+        Some(command) => help_by_name(command.name()),
+        None => Some(Command::of_shell(format!("help {topic}"), Work::Say(manual::search(topic)?))),
+    })
 }
 
-/// If the rest of the line is a glossary term, consumes it and returns the command that prints its definition.
+/// The command that prints a topic's glossary entry and manual section, if it has either.
+fn describe(verb: &str, topic: &str) -> Option<Command> {
+    let section = manual::titled(synonyms::heading(topic).unwrap_or(topic));
+    let (name, text) = match (guide::term(topic), section.is_empty()) {
+        (Some((term, _)), true) => (term, definition(term) + MORE_TERMS),
+        (Some((term, _)), false) => (topic, format!("{}\n{section}", definition(term))),
+        (None, false) => (topic, section),
+        (None, true) => return None,
+    };
+    Some(Command::of_shell(format!("{verb} {name}"), Work::Say(text)))
+}
+
+/// If the rest of the line is a term, topic, command or chapter, consumes it and returns the command that describes it.
 pub(crate) fn define(words: &mut Arguments<'_>) -> Option<Command> {
-    let (term, _) = guide::term(words.words.rest().trim().trim_matches('"'))?;
+    let topic = Some(rest_as_topic(words)).filter(|topic| !topic.is_empty())?;
+    let command = describe(words.definition.name(), &topic).or_else(|| help_by_name(&topic))?;
     words.words.finish();
-    let text = definition(term) + MORE_TERMS;
-    Some(Command::of_shell(format!("{} {term}", words.definition.name()), Work::Say(text)))
+    Some(command)
 }
 
 /// The glossary's entry, ending in a line feed; empty if there is none.
@@ -187,7 +198,8 @@ pub(crate) fn details(command: &Definition) -> String {
     let term =
         Some(definition(command.name())).filter(|term| !term.is_empty()).map_or_else(String::new, |term| term + "\n");
     let gap = if rows.is_empty() { "" } else { "\n" };
-    format!("{}\n  {}\n{aliases}\n{term}{rows}{gap}{}\n", command.usage, command.summary, command.help)
+    let node = if command.takes_node { "End with 'on <port>' to call only that node.\n" } else { "" };
+    format!("{}\n  {}\n{aliases}{node}\n{term}{rows}{gap}{}\n", command.usage, command.summary, command.help)
 }
 
 const MORE_TERMS: &str = "'help glossary' lists all terms; 'tutorial' teaches Paxos in five minutes.\n";

@@ -23,6 +23,7 @@ Examples:
         Ok(Command::new(format!("history {}", word_of(&key)), key, |lab, key| changes(lab, key)))
     },
     complete: |typed| typed.known(1, Kind::Key),
+    takes_node: true,
     ..Definition::COMMON
 };
 

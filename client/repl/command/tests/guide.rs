@@ -1,6 +1,7 @@
 //! Checks the commands and topics that the guide and the README mention.
 
 use synod::guide::CHAPTERS;
+use synod::lab::topics::Topic;
 
 use super::{check, parse_error, parsed};
 use crate::repl::command::shell::help::{details, full_help};
@@ -13,12 +14,12 @@ fn help_shows_a_chapter_unless_a_command_has_its_name() {
         assert!(full_help().contains(chapter.summary));
         let expected = find(chapter.name).map_or_else(|| chapter.in_terminal(), details);
         let Work::Say(text) = parsed(&format!("help {}", chapter.name)).work else { panic!("{}", chapter.name) };
-        assert_eq!(text, expected);
+        assert!(text.ends_with(&expected), "{}", chapter.name);
     }
 }
 
 fn help(topic: &str) -> String {
-    let Work::Say(text) = parsed(&format!("help {topic}")).work else { panic!("{topic}") };
+    let (Work::Say(text) | Work::Help(text)) = parsed(&format!("help {topic}")).work else { panic!("{topic}") };
     text
 }
 
@@ -36,6 +37,15 @@ fn help_finds_sections_and_commands_by_their_synonyms() {
         ("help board eventual", "help board"),
         ("help \"mutual  exclusion\"", "help mutual exclusion"),
     ]);
+}
+
+#[test]
+fn help_and_explain_open_every_topic_by_name_and_title() {
+    for name in Topic::ALL.into_iter().flat_map(|topic| [topic.name(), topic.title()]).chain(["Paxos"]) {
+        let heading = format!("{}\n---", synonyms::heading(name).unwrap_or(name));
+        let Work::Say(explained) = parsed(&format!("explain {name}")).work else { panic!("{name}") };
+        assert!(explained.contains(&heading) && help(name).contains(&heading), "{name}");
+    }
 }
 
 #[test]

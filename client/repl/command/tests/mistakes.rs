@@ -148,7 +148,7 @@ fn invalid_trace_commands_are_rejected() {
         "explain [question]",
         &[(
             "explain why",
-            "expected one of roles, adopt, ballots, majority, livelock, or a term from 'help glossary', got 'why'",
+            "expected one of roles, adopt, ballots, majority, livelock, a topic such as bully, or a term from 'help glossary', got 'why'",
         )],
     );
     check_errors(
@@ -206,7 +206,7 @@ fn invalid_file_and_board_commands_are_rejected() {
         &[
             ("board eventual", "expected one of 'post', 'modify', 'delete', 'show', 'status'"),
             ("board eventual post", r#"the text is missing; use "" for the empty string"#),
-            ("board eventual show 8001", "expected 'on'"),
+            ("board strong eventual", "expected one of 'post', 'modify', 'delete', 'show'"),
             ("board", "expected one of 'post', 'modify', 'delete', 'show', 'eventual', 'diff'"),
             ("board paint x", "expected one of 'post', 'modify', 'delete', 'show', 'eventual', 'diff'"),
             (r#"board "post" x"#, "expected one of 'post', 'modify', 'delete', 'show', 'eventual', 'diff'"),
@@ -215,7 +215,7 @@ fn invalid_file_and_board_commands_are_rejected() {
             ("board modify 1", r#"the text is missing; use "" for the empty string"#),
             ("board delete -1", "the post ID must be a number such as 3, not '-1'"),
             ("board delete 18446744073709551616", "the post ID must be a number such as 3, not '18446744073709551616'"),
-            ("board show all", "expected 'on'"),
+            ("board show all", "the port must be a number such as 8000, not 'all'"),
         ],
     );
 }

@@ -32,7 +32,8 @@ const NAMES: [&str; 13] = [
 ];
 
 fn warnings(line: &str) -> Vec<String> {
-    parse(line).expect(line).unwrap().warnings.into_iter().map(|warning| warning.text).collect()
+    let command = parse(line).expect(line).unwrap();
+    command.as_data.map_or(command.warnings, |data| data.warnings).into_iter().map(|warning| warning.text).collect()
 }
 
 fn subcommand_warnings(line: &str, removed: &[(usize, &str)]) -> Vec<String> {
@@ -50,7 +51,8 @@ fn check_warning(form: &str, text: &str, advice: &str) {
     let found = warnings(&bare);
     assert!(matches!(&found[..], [only] if only.contains(advice) && only.ends_with(&quote(text))), "{bare}: {found:?}");
     assert_eq!(warnings(&quoted), [""; 0], "{quoted}");
-    assert_eq!(parsed(&bare).to_string(), parsed(&quoted).to_string());
+    let command = parse(&bare).unwrap().unwrap();
+    assert_eq!(command.as_data.as_deref().unwrap_or(&command).to_string(), parsed(&quoted).to_string());
 }
 
 #[test]

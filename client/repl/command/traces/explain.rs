@@ -4,6 +4,7 @@ use serde_json::json;
 use synod::lab::explain::questions::{Question, answer};
 use synod::lab::explain::story::Story;
 use synod::lab::explain::{self, wrap};
+use synod::lab::topics::Topic;
 use synod::lab::trace::Trace;
 
 use super::{from, from_file};
@@ -25,11 +26,12 @@ what it had to recover. For the eventual board: which updates to an entry were
 concurrent, and which timestamp won.
 
 It also explains writes, reads, locks, registers, transfers, lookups and your
-own calls of prepare and accept, or reports that it cannot. Listings such as
-'status', and commands such as 'heal' and 'release', continue the last run.
+own 'prepare', 'accept' and 'commit', even if refused. Listings such as
+'status', and commands such as 'hold' and 'release', continue the last run.
 
 Name a topic to have it explained with your last run as the example: roles,
-adopt, ballots, majority or livelock. Other glossary terms are defined.
+adopt, ballots, majority or livelock. Other topics, such as bully, board, log,
+quorum or mutex, and the glossary's terms are explained from the guide.
 
 Add '--from FILE' at the end to explain a saved trace.
 
@@ -39,7 +41,9 @@ Examples:
   explain quorum
   explain --from run.jsonl",
     parse,
-    complete: |typed| typed.first(&Question::ALL.map(|(word, _)| word)),
+    complete: |typed| {
+        [typed.first(&Question::ALL.map(|(word, _)| word)), typed.first(&Topic::ALL.map(Topic::name))].concat()
+    },
     ..Definition::COMMON
 };
 
@@ -66,7 +70,7 @@ fn question(words: &Arguments<'_>, text: &str) -> Result<Question, UsageError> {
     found.map(|(_, question)| *question).ok_or_else(|| {
         let known: Vec<&str> = Question::ALL.iter().map(|(word, _)| *word).collect();
         words.error(&format!(
-            "expected one of {}, or a term from 'help glossary', got '{}'",
+            "expected one of {}, a topic such as bully, or a term from 'help glossary', got '{}'",
             known.join(", "),
             shown(text)
         ))
@@ -96,9 +100,9 @@ fn explain(lab: &mut Lab, (question, file): &(Option<Question>, Option<String>))
     Ok(Status::Done)
 }
 
-/// The trace that illustrates an answer: the last run, or all retained events if that run decided nothing.
+/// The trace that illustrates an answer: the last run if it was a race, or else all retained events.
 fn example_trace(lab: &Lab) -> Option<Trace> {
-    let last = lab.last_trace().ok().filter(|trace| Story::of(trace).is_some());
+    let last = lab.race_or(Lab::whole_trace).ok().filter(|trace| Story::of(trace).is_some());
     last.or_else(|| lab.whole_trace().ok())
 }
 
