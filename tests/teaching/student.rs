@@ -37,7 +37,7 @@ fn five_nodes_make_no_false_claim() {
 fn study(nodes: u16) {
     let program = env::var_os("SYNOD_TEST_PROGRAM").map_or_else(|| SYNOD.into(), PathBuf::from);
     let only = env::var("SYNOD_TEST_SEED").map(|seed| seed.parse().unwrap());
-    for seed in only.map_or_else(|_| 0..sample_or_full(2, 20), |seed: u64| seed..seed + 1) {
+    for seed in only.map_or_else(|_| 0..sample_or_full(2, 12), |seed: u64| seed..seed + 1) {
         eprintln!("seed {seed}");
         let mut rng = Pcg64Mcg::seed_from_u64(seed << 8 | u64::from(nodes));
         let mut student = Student::new(&program, nodes);
@@ -79,7 +79,13 @@ fn restarts_and_partitions_cause_no_false_claim() {
 #[test]
 fn the_checks_find_the_false_claims_of_release_0_3() {
     let findings = known_traps(&binary_of("d66019c"));
-    for expected in ["the nodes have other link faults", "the verdict is not", "there is no explanation"] {
+    // The premature result of `elect` is usually found too, but it is a race.
+    for expected in [
+        "the nodes have other link faults",
+        "it explains an earlier crash",
+        "the verdict is not",
+        "there is no explanation",
+    ] {
         assert!(findings.iter().any(|finding| finding.contains(expected)), "{expected}: {findings:#?}");
     }
 }

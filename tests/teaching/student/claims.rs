@@ -16,6 +16,7 @@ use crate::support::http::get;
 
 /// Matches `8000`, or `8000, 8001 and 8002`.
 const NODES: &str = r"((?:\d{4,5}, )*(?:\d{4,5} and )?\d{4,5})";
+const WINS: &str = "{} (?:won|took over|leads the log)";
 
 pub(super) struct Student {
     lab: Lab,
@@ -45,7 +46,7 @@ impl Student {
         action.note(&text, &mut self.notes);
         eprintln!("> {line}\n{}", summary.text);
         self.check_summary(action, &text, &summary);
-        // These two must be true at once, before the nodes have noticed a fault.
+        // These must be true at once, before the nodes have noticed a fault.
         let verdict = self.check_status();
         let explanation = self.lab.run("explain").text;
         eprintln!("  explain: {explanation}");
@@ -185,10 +186,13 @@ impl Student {
         for epoch in epochs_in(text, "(?:Prepare for|leads in|leader in|leads the log in|took over, with) epoch") {
             self.check_epoch(Some(epoch), before);
         }
-        let winners = nodes_in(text, "{} (?:won|took over|leads the log)");
+        let winners = nodes_in(text, WINS);
         self.require(notes.is_textbook || winners.is_empty() || before != now, "it explains an earlier election");
-        let is_replaced = now.is_some() && before.is_some_and(|(_, leader)| !notes.able().contains(&leader));
-        self.require(!is_replaced || winners.iter().any(|it| notes.able().contains(it)), "it names no new leader");
+        if now.is_some() && before.is_some_and(|(_, leader)| !notes.able().contains(&leader)) {
+            // Only now is the election known to be over.
+            let winners = nodes_in(&self.lab.run("explain").text, WINS);
+            self.require(winners.iter().any(|it| notes.able().contains(it)), "it names no new leader");
+        }
         let voters = nodes_in(text, "{} (?:stood for election|promised it)");
         self.require(voters.is_disjoint(&(&notes.down - &crashed)), "a node that is down took part");
         if let [winner] = Vec::from_iter(winners)[..] {
@@ -207,6 +211,9 @@ impl Student {
             Action::Propose(_) | Action::Post(_) => {
                 self.require(text.contains("majority") || !notes.is_clean(), "it gives no reason for the failure");
                 self.require(text.contains("unknown") == summary.is("unknown"), "it has another outcome");
+            }
+            Action::Elect(_) if !summary.is("done") => {
+                self.require(text.contains("majority"), "it gives no reason for the failure");
             }
             Action::EventualPost(_) => {
                 let id = summary.json["entry"]["id"].as_str().unwrap_or_default();

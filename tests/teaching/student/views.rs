@@ -10,7 +10,7 @@ use crate::support::http::get;
 pub(super) fn check(page: u16, notes: &Notes, leader: Option<Epoch>) -> Result<(), String> {
     let panel = |name: &str| get(page, &format!("/panel/{name}"), &[]).body;
     let sides = BTreeSet::from_iter(notes.up().into_iter().map(|node| notes.side(node))).len();
-    for view in ["stage", "stage-bully", "stage-board", "stage-eventual"] {
+    for view in ["stage", "stage-bully", "stage-board", "stage-eventual", "stage-log", "stage-quorum", "stage-mutex"] {
         let html = panel(view);
         let require = |holds: bool, what: &str| if holds { Ok(()) } else { Err(format!("{view} on {page}: {what}")) };
         let claim = if sides > 1 { format!("partitioned into {sides} sides") } else { "partitioned into".to_owned() };
@@ -24,7 +24,8 @@ pub(super) fn check(page: u16, notes: &Notes, leader: Option<Epoch>) -> Result<(
                 continue;
             }
             let leads = leader.is_some_and(|(_, leader)| leader == node);
-            require(view == "stage-eventual" || card.contains("★ leader") == leads, "wrong leader")?;
+            let is_leaderless = matches!(view, "stage-eventual" | "stage-quorum");
+            require(is_leaderless || card.contains("★ leader") == leads, "wrong leader")?;
             let shown = match view {
                 "stage" => learned_by(node),
                 "stage-board" => posts_of(node, "strong").pop(),
