@@ -47,7 +47,7 @@ fn slides(trace: &Trace, topic: Topic) -> Vec<String> {
     let mask = |found: &Captures<'_>| {
         trace.header.nodes.iter().map(u32::to_string).find(|node| *node == found[0]).unwrap_or_else(|| "#".to_owned())
     };
-    let slides = steps::of(trace, &picture).into_iter().zip(moments(trace, &picture, topic)).map(|(step, moment)| {
+    let slides = steps::of(trace, &picture).into_iter().zip(moments(trace, &picture)).map(|(step, moment)| {
         let (what, why) = moment.caption.map_or((step.what, step.why), |caption| (caption.what, caption.why));
         let mut messages = Vec::from_iter(step.messages.iter().map(|it| (it.from, it.to, &it.label, it.fate)));
         messages.sort();

@@ -20,7 +20,7 @@ pub struct Moment {
 
 /// The cluster's state after each row of a trace's diagram.
 #[must_use]
-pub fn moments(trace: &Trace, picture: &Picture, _: Topic) -> Vec<Moment> {
+pub fn moments(trace: &Trace, picture: &Picture) -> Vec<Moment> {
     let rows = || picture.rows.iter().enumerate();
     let row_of: BTreeMap<usize, usize> =
         rows().flat_map(|(index, row)| row.events.iter().map(move |&event| (event, index))).collect();

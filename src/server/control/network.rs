@@ -41,7 +41,7 @@ pub fn change(nodes: &impl Nodes, links: &[Link], change: Change) -> Result<Vec<
     Ok(skipped.into_iter().map(warning).collect())
 }
 
-/// Replaces all faults with a partition. A link that is cut before and after is never open in between.
+/// Cuts the links between groups, and then heals those within each. A link that stays cut is never open meanwhile.
 pub fn partition(nodes: &impl Nodes, groups: &[Vec<NodeId>]) -> Result<Vec<String>, Error> {
     let warnings = change(nodes, &between(groups), Change::Cut)?;
     for group in groups {

@@ -63,7 +63,8 @@ fn status(lab: &mut Lab, with_log: &bool) -> Ended {
             Ok(status) => status,
             Err(error) => {
                 let [promised, accepted, decided, generation] = [const { String::new() }; 4];
-                rows.push([port.to_string(), state_of(error).into(), promised, accepted, decided, generation]);
+                let state = if lab.cluster.is_paused(*port) { "paused" } else { state_of(error) };
+                rows.push([port.to_string(), state.into(), promised, accepted, decided, generation]);
                 nodes.push(json!({ "node": port.number(), "up": is_closed(error) }));
                 continue;
             }

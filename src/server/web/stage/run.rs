@@ -154,7 +154,7 @@ impl Run {
         let is_open = !pending.0.is_empty();
         let picture = Picture::of(trace, Scope::Fitting, MAX_STEPS).until_answered();
         let mut steps = steps::of(trace, &picture);
-        let moments = topic.fields().map(|topic| topics::moments(trace, &picture, topic)).unwrap_or_default();
+        let moments = topic.fields().map(|_| topics::moments(trace, &picture)).unwrap_or_default();
         for (step, moment) in steps.iter_mut().zip(&moments) {
             if let Some(Caption { what, why, .. }) = moment.caption.clone() {
                 (step.what, step.why) = (what, why);
