@@ -88,7 +88,7 @@ fn play_twice(topic: Topic) -> Vec<String> {
             }
             run(&format!("trace save {}", path.display()), "");
             let slides = slides(&Trace::read(&std::fs::read_to_string(&path).unwrap()).unwrap(), topic);
-            println!("{} ({} steps)\n{}", scenario.name, slides.len(), slides.join("\n"));
+            eprintln!("{} ({} steps)\n{}", scenario.name, slides.len(), slides.join("\n"));
             assert!(slides.len() <= MAX_STEPS, "{}", scenario.name);
             all.extend(slides);
         }
