@@ -86,6 +86,7 @@ pub const LIMITS: &[Limit] = &[
     bytes(&[], &["prefix", "also", "after", "from", "until"], "a prefix or bound", 2 * KEY_BYTES),
     ANY_STRING,
     elements(&["kv.watch"], &["also"], "a list of prefixes", 256),
+    elements(&["bully.mode"], &["suspects"], "a list of nodes", LOWEST),
     elements(&["kv.txn"], &["compare", "then", "otherwise"], "a transaction list", txn::MOST),
     elements(&["session.renew_all"], &["ids"], "a list of sessions", 10_000).with_fault(BAD_OPTION),
     ANY_ARRAY,
