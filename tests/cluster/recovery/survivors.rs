@@ -73,7 +73,6 @@ fn a_new_cluster_from_a_joined_member_has_its_address() {
     let members = [4, 5, 6].map(|node| json!({ "node": node, "address": cluster.address(node) }));
     assert_eq!(cluster.retry::<Json>(5, "cluster.members", &())["members"], json!(members));
     cluster.wait_for_handoff(&[4, 5, 6]);
-    cluster.wait_until_voting(&[6]);
     cluster.kill(&[5]);
     cluster.assert_intact(&[4, 6]);
 }

@@ -72,7 +72,7 @@ fn a_large_value_is_chosen_at_10_mbit_per_second() {
         proxied.nodes.call(0, "propose", &("x".repeat(1_000_000), "large", json!({ "deadline_ms": 60_000 })));
     for node in proxied.nodes.all() {
         wait_for("all to learn it", || {
-            proxied.nodes.client(node).get("/metrics").is_ok_and(|text| text.contains("synod_paxos_decisions_total 1"))
+            proxied.nodes.client(node).get("/metrics").unwrap().contains("synod_paxos_decisions_total 1")
         });
     }
     assert!(proxied.bytes.load(Ordering::Relaxed) < 40_000_000, "{:?}", proxied.bytes);
@@ -105,10 +105,7 @@ fn catch_up_reads_little_more_than_the_missed_values() {
     let before = read();
     nodes.start(2);
     wait_for("the catch-up", || {
-        nodes
-            .client(2)
-            .get("/metrics")
-            .is_ok_and(|text| text.contains(&format!("synod_paxos_decisions_total {MEGABYTES}")))
+        nodes.client(2).get("/metrics").unwrap().contains(&format!("synod_paxos_decisions_total {MEGABYTES}"))
     });
     assert!(read() - before < 10 * MEGABYTES, "{} MB", read() - before);
 }
