@@ -686,6 +686,25 @@ impl Eventual {
         }
     }
 
+    /// Whether `node` is no member, and this board has none of its operations.
+    pub(crate) fn is_new(&self, node: NodeId) -> bool {
+        !self.members.contains(node)
+            && self.board.durable().versions.of(node) == 0
+            && self.board.entries(None).all(|(id, entry)| id.server != node && entry.stamp.server != node)
+    }
+
+    /// Counts a peer to which this node [is new](Self::is_new) as if it had sent its full state, since it has no lost
+    /// operation to return. So that peer may fail as soon as this node is added. One peer must still send the board.
+    pub(crate) fn stop_awaiting(&mut self, peer: NodeId) {
+        self.newcomer.iter_mut().for_each(|received| _ = received.insert(peer));
+    }
+
+    /// The peers whose full state this member still waits for.
+    pub(crate) fn awaited(&self) -> impl Iterator<Item = NodeId> {
+        let received = self.newcomer.as_ref().filter(|_| self.is_member());
+        self.members.others(self.id).filter(move |peer| received.is_some_and(|received| !received.contains(peer)))
+    }
+
     /// Whether this node may have lost operations of its own.
     const fn may_have_lost_operations(&self) -> bool {
         self.lost.is_some() || self.pending_leaps > 0

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use super::{Host, Message, Out, Screening, Sender, State};
 use crate::cluster::Stored;
 use crate::durable::InstanceState;
+use crate::eventual::Eventual;
 use crate::log::members::Membership;
 use crate::paxos::learner;
 use crate::quorum::{Configuration, Members};
@@ -208,7 +209,18 @@ impl Host {
             Box::new(Referral { members, initial: self.proposed_members(), is_unused: self.is_unused() })
         });
         let retired = self.retired_prefixes_for(page.as_ref());
-        let response = InquiryResponse { part, incarnation, after, page, learned, referral, is_salvaged, retired };
+        let is_new_to_board = part == Part::Board && self.protocol::<Eventual>().is_some_and(|it| it.is_new(from));
+        let response = InquiryResponse {
+            part,
+            incarnation,
+            after,
+            page,
+            learned,
+            referral,
+            is_salvaged,
+            retired,
+            is_new_to_board,
+        };
         out.send(from, Recovery::Told(response));
     }
 
@@ -246,6 +258,9 @@ impl Host {
                 self.registered.of_part_mut(response.part).take(1).for_each(|protocol| protocol.inherit(page, out))
             }
             None => {}
+        }
+        if let Some(board) = self.protocol_mut::<Eventual>().filter(|_| response.is_new_to_board) {
+            board.stop_awaiting(from);
         }
         if response.part == Part::Log || response.referral.is_some() {
             self.apply_referral(from, &response, out);
@@ -349,11 +364,16 @@ impl Host {
     /// The status of this node's recovery.
     #[must_use]
     pub fn recovery_status(&self) -> Status {
-        self.recovery.status(|part| {
+        let mut status = self.recovery.status(|part| {
             let configuration = self.configuration_of(part);
             let lacking = configuration.sets().find(|members| !self.recovery.has_enough_responses(part, members));
             lacking.unwrap_or(&configuration.members).clone()
-        })
+        });
+        // The board itself is transferred by its own protocol.
+        if let Some(missing) = status.waits.get_mut(&Part::Board).filter(|missing| missing.silent.is_empty()) {
+            missing.silent.extend(self.protocol::<Eventual>().into_iter().flat_map(Eventual::awaited));
+        }
+        status
     }
 }
 

@@ -224,6 +224,8 @@ pub struct InquiryResponse {
     pub is_salvaged: bool,
     /// The retired prefixes, whose instances the sender may have deleted. Sent only with a page of Paxos instances.
     pub retired: Vec<Instance>,
+    /// Whether the requester is no member yet, and the sender's eventual board has none of its operations.
+    pub is_new_to_board: bool,
 }
 
 // Traces contain this `Debug` output, so it prints the type's former name, as earlier releases did.
@@ -380,6 +382,8 @@ struct Members {
     unused: Option<bool>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     salvaged: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    new_to_board: bool,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     retired: Vec<Instance>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -388,9 +392,10 @@ struct Members {
 
 impl From<InquiryResponse> for Members {
     fn from(response: InquiryResponse) -> Self {
-        let InquiryResponse { part, incarnation, after, page, learned, referral, is_salvaged, retired } = response;
+        let InquiryResponse { part, incarnation, after, page, learned, referral, is_salvaged, retired, .. } = response;
+        let new_to_board = response.is_new_to_board;
         let (part, incarnation, name, salvaged) = (Some(part), Some(incarnation), after, is_salvaged);
-        let mut fields = Self { part, incarnation, name, learned, salvaged, retired, ..Self::default() };
+        let mut fields = Self { part, incarnation, name, learned, salvaged, retired, new_to_board, ..Self::default() };
         if let Some(Referral { members, initial, is_unused }) = referral.map(|referral| *referral) {
             (fields.peers, fields.initial, fields.unused) = (members, initial, Some(is_unused));
         }
@@ -427,9 +432,9 @@ impl TryFrom<Members> for InquiryResponse {
         let referral = members.unused.map(|is_unused| {
             Box::new(Referral { members: members.peers.clone(), initial: members.initial.clone(), is_unused })
         });
-        let retired = std::mem::take(&mut members.retired);
+        let (retired, is_new_to_board) = (std::mem::take(&mut members.retired), members.new_to_board);
         let page = members.flag.map(|more| page(members, more).ok_or(missing)).transpose()?;
-        Ok(Self { part, incarnation, after, page, learned, referral, is_salvaged, retired })
+        Ok(Self { part, incarnation, after, page, learned, referral, is_salvaged, retired, is_new_to_board })
     }
 }
 

@@ -211,9 +211,12 @@ impl RecoveryStatus {
                 names(&self.blank_until)
             ));
         }
+        let members = host.strong().map_or_else(|| host.members(), |strong| strong.log().members());
+        let is_alone = members.others(me).next().is_none();
         for ForgottenRow { part, waits_for, needed } in &self.forgotten {
             let from = match &waits_for[..] {
-                [] => "there is no other member to recover it from".to_owned(),
+                [] if is_alone => "there is no other member to recover it from".to_owned(),
+                [] => "the other members have responded, but the transfer is not complete".to_owned(),
                 nodes => format!("recovery needs responses from {needed} other members, waiting for {}", names(nodes)),
             };
             parts.push(format!("may have lost its '{part}' state: {from}"));

@@ -248,6 +248,7 @@ fn recovery() -> Vec<Message> {
     let life = BootId { incarnation: 5 << 32, start: 3, nonce: u64::MAX >> 1, progress: 900 };
     let (incarnation, ballot) = (life.incarnation, ballot());
     let response = |part, page| InquiryResponse {
+        is_new_to_board: false,
         is_salvaged: false,
         retired: Vec::new(),
         part,

@@ -324,7 +324,17 @@ fn log_page(epoch: Option<Ballot>, length: u64, hash: u64) -> Page {
 /// An intact node's response to the first inquiry of incarnation 0.
 fn first_page(part: Part, page: Option<Page>) -> InquiryResponse {
     let (after, learned, referral, retired) = Default::default();
-    InquiryResponse { part, incarnation: 0, after, page, learned, referral, is_salvaged: false, retired }
+    InquiryResponse {
+        part,
+        incarnation: 0,
+        after,
+        page,
+        learned,
+        referral,
+        is_salvaged: false,
+        retired,
+        is_new_to_board: false,
+    }
 }
 
 /// A peer responds to all inquiries without any state.
