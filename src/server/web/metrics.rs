@@ -22,7 +22,8 @@ use crate::rpc::access::Counts;
 use crate::rpc::handle::Handle;
 
 pub(super) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
-const DRIVER_TIMEOUT: Duration = Duration::from_secs(1);
+/// Metrics matter most on a busy node, so this is nearly Prometheus's default scrape timeout.
+const DRIVER_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// All metrics. `streams` is the number of open event streams.
 ///
