@@ -162,6 +162,16 @@ impl Node {
         Self::launch(settings, listener, format, None, None)
     }
 
+    #[doc(hidden)]
+    #[deprecated(since = "0.4.0", note = "use `launch`")]
+    pub fn start_with_lessons(
+        settings: Settings,
+        listener: TcpListener,
+        lessons: Option<Box<dyn crate::site::Lessons>>,
+    ) -> Result<Self, NodeError> {
+        Self::launch(settings, listener, DecidedFormat::Unchanged, lessons, None)
+    }
+
     /// Like [`Node::start_with_format`], with the lesson pages, and the node that runs as server 0 of a server list.
     #[doc(hidden)]
     pub fn launch(
