@@ -48,6 +48,7 @@ from datetime import datetime, timedelta, timezone
 from enum import Enum
 from functools import partial
 from http.client import BadStatusLine, HTTPException, HTTPResponse
+from itertools import islice
 from numbers import Number
 from queue import Empty, SimpleQueue
 from types import FunctionType, MethodType
@@ -95,6 +96,8 @@ _GRACE = 3.0
 _REFRESH, _IDLE_REFRESH = 1.0, 3.0
 # Nodes refuse a larger request without reading it.
 _MAX_REQUEST_BYTES = 4 << 20
+# How many calls of `put_many` and `propose_many` share a request, and the size above which a call is sent alone.
+_GROUP, _MAX_SHARED_BYTES = 64, 16 << 10
 
 
 class SynodError(Exception):
@@ -366,6 +369,13 @@ def _encode(method: str, args: Sequence[Any]) -> bytes:
     params = _Marshaller("utf-8", False).dumps(tuple(args))
     call = f"<methodCall><methodName>{_escape(method)}</methodName>{params}</methodCall>"
     return f"<?xml version='1.0'?>\n{call}".encode()
+
+
+def _encode_element(method: str, args: Sequence[Any]) -> bytes:
+    """One call of a multicall."""
+    parts: list[str] = []
+    _Marshaller("utf-8", False)._struct({"methodName": method, "params": args}, parts.append)
+    return "".join(parts).encode()
 
 
 class _Address(NamedTuple):
@@ -752,14 +762,17 @@ class _Call:
         self.node: _Address | None = None
         self.answer: Any = None
 
-    def message(self, span: float) -> bytes:
+    def params(self, span: float) -> list[Any]:
         """For a node that has so many seconds."""
         args = self.args
         if self.has_options:
             deadline = max(1, int(1000 * (span - min(_MARGIN, span / 2))))
             deadline = min(deadline, self.options.get("deadline_ms", deadline))
             args = [*args, {**self.options, "deadline_ms": deadline}]
-        message = _encode(self.method, args)
+        return args
+
+    def message(self, span: float) -> bytes:
+        message = _encode(self.method, self.params(span))
         if len(message) > _MAX_REQUEST_BYTES:
             text = f"the request is too large: {len(message)} bytes, and the limit is {_MAX_REQUEST_BYTES}"
             raise self.doubt or DefiniteError(f"{text}; nothing was done; store a reference to a large value", 413)
@@ -866,6 +879,81 @@ class _Client:
     def next(self) -> str:
         self._last += 1
         return f"{self.name}/{self._last}"
+
+
+class _Group:
+    """Independent calls whose first attempts share one `system.multicall`. Each gets its result or error as `answer`.
+
+    A call that the multicall does not settle continues in a thread of its own, so it uses up no other call's timeout.
+    """
+
+    def __init__(self, cluster: Cluster, identity: _Identity, timeout: float) -> None:
+        self._cluster, self._identity = cluster, identity
+        self._until = time.monotonic() + timeout
+        # A node responds only when all calls have ended, so a stuck one must leave time for the others' retries.
+        self._span = min(_ATTEMPT, timeout / 2)
+
+    def run(self, calls: list[_Call]) -> None:
+        elements: dict[_Call, bytes] = {}
+        for call in calls:
+            try:
+                element = _encode_element(call.method, call.params(self._span))
+            except (TypeError, ValueError, OverflowError, RecursionError) as error:
+                call.answer = DefiniteError(f"{error}; nothing was sent")
+                continue
+            if len(element) <= _MAX_SHARED_BYTES:
+                elements[call] = element
+        if elements and not self._identity.replaced:
+            self._send_together(elements)
+        threads = []
+        for call in calls:
+            if call.answer is None:
+                thread = threading.Thread(target=self._send_alone, args=(call,), daemon=True)
+                try:
+                    thread.start()
+                    threads.append(thread)
+                except RuntimeError:
+                    self._send_alone(call)  # No thread can start at interpreter shutdown.
+        for thread in threads:
+            thread.join()
+
+    def _send_together(self, elements: dict[_Call, bytes]) -> None:
+        cluster, address = self._cluster, self._cluster._order(None)[0]
+        body = _encode("system.multicall", [[]]).replace(b"<data>", b"<data>" + b"".join(elements.values()))
+        hedge = _Hedge(cluster, address, self._identity, min(_HEDGE, self._span / 2))
+        try:
+            response = cluster._exchange(address, body, time.monotonic() + self._span, False, self._identity, hedge)
+            results = self._unwrap(response, len(elements))
+        except _EXCHANGE_ERRORS as error:
+            is_refused = isinstance(error, _Status) and 400 <= error.args[0] < 500
+            if is_refused or (isinstance(error, Fault) and error.faultCode in _DEFINITE):
+                return  # Nothing was done, and the cause may be a single call.
+            cluster._failed_at[address], cluster._refresh_at = time.monotonic(), 0.0
+            cluster._good = hedge.winner or cluster._good
+            results = [error] * len(elements)
+        for call, result in zip(elements, results):
+            try:
+                if isinstance(result, Exception):
+                    call.failed(address, result)
+                else:
+                    call.answer = result
+            except SynodError as final:
+                call.answer = final
+        if any(isinstance(result, dict) for result in results):
+            cluster._answered(address, self._until, False, self._identity)
+
+    @staticmethod
+    def _unwrap(response: Any, count: int) -> list[Any]:
+        with suppress(TypeError, LookupError):
+            if len(response) == count:
+                return [row[0] if isinstance(row, list) else Fault(**row) for row in response]
+        raise ExpatError("invalid response to a multicall")
+
+    def _send_alone(self, call: _Call) -> None:
+        try:
+            self._cluster._ask(call.method, (), timeout=self._until - time.monotonic(), identity=self._identity, resumed=call)
+        except SynodError as error:
+            call.answer = error
 
 
 class Cluster:
@@ -989,6 +1077,13 @@ class Cluster:
         answer = self.call("propose", value, instance, timeout=timeout)
         return Decision(answer["value"], answer["outcome"], answer["ballot"])
 
+    def propose_many(
+        self, proposals: Mapping[str, Any] | Iterable[tuple[str, Any]], *, timeout: float | None = None
+    ) -> list[Decision | SynodError]:
+        """Proposes concurrently, given a dict or pairs of instance and value. Errors and timeouts are as for `kv.put_many`."""
+        rows = self._many("propose", [(value, instance) for instance, value in _pairs(proposals)], {}, timeout, None)
+        return [row if isinstance(row, SynodError) else Decision(row["value"], row["outcome"], row["ballot"]) for row in rows]
+
     def decided(self, instance: str = "default", *, linearizable: bool = False, wait: float = 0.0) -> Any:
         """The value that was chosen, or None as long as the node that is asked has not heard of one.
 
@@ -1103,18 +1198,7 @@ class Cluster:
         node: _Address | None = None,
         identity: _Identity | None = None,
     ) -> dict[str, Any]:
-        options: dict[str, Any] = {}
-        # Tokens and session IDs mean something else in another cluster.
-        if isinstance(session, Session):
-            identity = session._lease.identity
-        if isinstance(fence, Lock):
-            identity = fence._lease.identity
-            if identity.replaced:
-                raise Fenced(f"lock {fence.name!r} is lost: {identity.replaced}; nothing was done", _OTHER_CLUSTER)
-            options.update(token=fence.token, lock=fence.name)
-        elif fence is not None:
-            options.update(token=fence)
-        options.update(_with_life(session=session, ttl=ttl, keep_ttl=keep_ttl))
+        options, identity = _write_options(fence, session, ttl, keep_ttl, identity)
         own = self._client()
         options["request"] = request or own.next()
         is_free = method not in _TAKING
@@ -1128,6 +1212,27 @@ class Cluster:
         if is_free:
             self._give_back(own)
         return answer
+
+    def _many(
+        self, method: str, rows: list[tuple[Any, Any]], options: dict[str, Any], timeout: float | None, identity: _Identity | None
+    ) -> list[Any]:
+        """The result or error of one call for each row of arguments."""
+        self._mind_fork()
+        identity = identity or self._identity
+        results: list[Any] = []
+        unsent = iter(rows)
+        while group := list(islice(unsent, _GROUP)):
+            clients = [self._client() if method in _WRITES else None for _ in group]
+            ids = [{"request": client.next()} if client else {} for client in clients]
+            calls = [_Call(method, args, {**options, **request}) for args, request in zip(group, ids)]
+            _Group(self, identity, self.timeout if timeout is None else timeout).run(calls)
+            for client, call in zip(clients, calls):
+                results.append(call.answer)
+                if client and not isinstance(call.answer, IndefiniteError):
+                    self._give_back(client)
+            if all(isinstance(call.answer, (Unavailable, IndefiniteError)) for call in calls):
+                results += [Unavailable("no node served the preceding calls; nothing was sent; retry") for _ in unsent]
+        return results
 
     def _client(self) -> _Client:
         self._mind_fork()
@@ -1164,6 +1269,7 @@ class Cluster:
         lease: float = float("inf"),
         identity: _Identity | None = None,
         wait: _Wait | None = None,
+        resumed: _Call | None = None,
     ) -> _Call:
         """Asks one node after the other, starting with `first`. It may take `poll` seconds to answer.
 
@@ -1172,7 +1278,7 @@ class Cluster:
         """
         self._mind_fork()
         identity = identity or self._identity
-        call = _Call(method, args, options or {})
+        call = resumed or _Call(method, args, options or {})
         timeout = self.timeout + poll if timeout is None else timeout
         until = min(time.monotonic() + timeout, wait.limit if wait else float("inf"))
         poll_until = time.monotonic() + poll
@@ -1401,6 +1507,29 @@ class Cluster:
         return _decode(answer)
 
 
+def _write_options(
+    fence: Lock | int | None, session: Session | int | None, ttl: float | None, keep_ttl: bool, identity: _Identity | None
+) -> tuple[dict[str, Any], _Identity | None]:
+    """The options of a write on the wire, and the only cluster in which they are valid."""
+    options: dict[str, Any] = {}
+    # Tokens and session IDs mean something else in another cluster.
+    if isinstance(session, Session):
+        identity = session._lease.identity
+    if isinstance(fence, Lock):
+        identity = fence._lease.identity
+        if identity.replaced:
+            raise Fenced(f"lock {fence.name!r} is lost: {identity.replaced}; nothing was done", _OTHER_CLUSTER)
+        options.update(token=fence.token, lock=fence.name)
+    elif fence is not None:
+        options.update(token=fence)
+    options.update(_with_life(session=session, ttl=ttl, keep_ttl=keep_ttl))
+    return options, identity
+
+
+def _pairs(entries: Mapping[str, Any] | Iterable[tuple[str, Any]]) -> list[tuple[str, Any]]:
+    return [(name, value) for name, value in (entries.items() if isinstance(entries, Mapping) else entries)]
+
+
 def _read_text(path: str | os.PathLike[str]) -> str:
     """Reads a UTF-8 or UTF-16 file, without its byte order mark."""
     with open(path, "rb") as file:
@@ -1538,6 +1667,29 @@ class Keys:
     def put(self, key: str, value: Any, **options: Unpack[KeyOptions]) -> int:
         """Sets a key, and returns its version."""
         return int(self._cluster._write("kv.put", (key, value), **options)["version"])
+
+    def put_many(
+        self,
+        entries: Mapping[str, Any] | Iterable[tuple[str, Any]],
+        *,
+        fence: Lock | int | None = None,
+        session: Session | int | None = None,
+        ttl: float | None = None,
+        keep_ttl: bool = False,
+        timeout: float | None = None,
+    ) -> builtins.list[int | SynodError]:
+        """Sets many keys concurrently. Returns the version or the error of each put, in order: errors are not raised.
+
+        The puts are independent, and take effect in any order; `txn` is atomic. They start in groups of 64, each with a
+        new timeout. If a whole group times out, the remaining puts fail unsent.
+        """
+        pairs = _pairs(entries)
+        try:
+            options, identity = _write_options(fence, session, ttl, keep_ttl, None)
+        except SynodError as error:
+            return [error] * len(pairs)
+        rows = self._cluster._many("kv.put", pairs, options, timeout, identity)
+        return [row if isinstance(row, SynodError) else int(row["version"]) for row in rows]
 
     def cas(self, key: str, version: int, value: Any, **options: Unpack[KeyOptions]) -> int:
         """Sets a key if it still has this version (0: if there is none), and returns the new one. Else: `Conflict`."""
