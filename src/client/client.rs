@@ -21,6 +21,7 @@ use crate::node::{self, Calling, UNIX};
 use crate::{Builder, Error, ErrorKind, Result};
 
 /// A client of a cluster. Threads may share it, and clones share its connections and its knowledge of the nodes.
+/// Concurrent proposals and calls on single keys share requests, but each has its own deadline and outcome.
 ///
 /// Every call can fail with an [`Error`]; the methods name only the kinds that are particular to them.
 #[derive(Clone)]
@@ -71,9 +72,10 @@ impl Client {
         Self { cancel: Some(flag), ..self.clone() }
     }
 
-    pub(crate) fn open(seeds: Vec<String>, calling: Calling, deadline: Duration, fence: Option<Fence>) -> Result<Self> {
+    #[doc(hidden)]
+    pub fn open(seeds: Vec<String>, calling: Calling, deadline: Duration, fence: Option<Fence>) -> Result<Self> {
         let mut root = Failover::new("rust").map_err(|why| Error::new(ErrorKind::Unavailable, why))?;
-        root.deadline = deadline;
+        (root.deadline, root.shares_requests) = (deadline, true);
         let expected = Arc::default();
         let connect = move |address: &str| node::Client::expecting(address, &calling, &expected);
         // The first call also pays for the TLS handshake, and for the node to hash the secret.
@@ -134,8 +136,12 @@ impl Client {
         &self,
         params: impl Fn(WriteOptions) -> P,
     ) -> Result<M::Answer> {
+        self.write::<M, P>(|options| params(self.with_fence(options)))
+    }
+
+    pub(crate) fn with_fence(&self, options: WriteOptions) -> WriteOptions {
         let (token, lock) = self.fence.clone().map_or((None, None), |fence| (Some(fence.token), fence.lock));
-        self.write::<M, P>(|options| params(WriteOptions { token, lock: lock.clone(), ..options }))
+        WriteOptions { token, lock, ..options }
     }
 }
 
@@ -179,7 +185,7 @@ impl Caller {
     }
 
     pub(crate) fn run<T>(&mut self, call: impl FnOnce(&mut Failover, KeepWaiting<'_>) -> Response<T>) -> Result<T> {
-        if self.is_cancelled() {
+        if self.is_cancelled() && self.failover().submitted.is_none() {
             return Err(Error::cancelled());
         }
         let cancel = self.cancel.clone();
@@ -204,7 +210,7 @@ impl Caller {
         self.run(|failover, wait| failover.find_current_node(wait).map(|()| (NodeId::GUEST, ())))
     }
 
-    /// Makes a call without a request ID. `params` receives the per-node deadline in ms.
+    /// Makes a call, and adds no request ID. `params` receives the per-node deadline in ms.
     pub(crate) fn call<M: Definition, P: Serialize>(
         &mut self,
         effect: Effect,

@@ -15,7 +15,9 @@ use synod_protocol::service::calls::ReadOptions;
 use synod_protocol::strong::methods::{Member, MembersAnswer};
 use synod_protocol::types::NodeId;
 
+use crate::failover::Effect;
 use crate::monitored::Monitored;
+use crate::multicall::Queue;
 use crate::node::{CallError, Client, UNIX};
 
 /// A cheap linearizable read that every user may make.
@@ -41,11 +43,12 @@ pub struct Endpoint {
     pub may_return: bool,
 }
 
-/// An endpoint with the state of its probe.
+/// An endpoint with the state of its probe, and its queued calls.
 #[derive(Debug)]
 pub(crate) struct Node {
     pub(crate) endpoint: Endpoint,
     probe: Arc<Mutex<Probe>>,
+    queues: [Arc<Queue>; 3],
 }
 
 #[derive(Debug, Default)]
@@ -82,6 +85,14 @@ impl Node {
         Arc::ptr_eq(&self.probe, &other.probe)
     }
 
+    pub(crate) const fn queue(&self, effect: Effect) -> &Arc<Queue> {
+        match effect {
+            Effect::Read => &self.queues[0],
+            Effect::Proposal => &self.queues[1],
+            Effect::Write | Effect::Unrepeatable => &self.queues[2],
+        }
+    }
+
     pub(crate) fn unserved_since(&self) -> Option<Instant> {
         self.probe.lock().unserved_since
     }
@@ -95,8 +106,9 @@ impl State {
             let key = (endpoint.node, endpoint.client.address());
             let is_same = |node: &Arc<Node>| (node.endpoint.node, node.endpoint.client.address()) == key;
             if !nodes.iter().any(is_same) {
-                let probe = old.iter().find(|node| is_same(node)).map(|node| Arc::clone(&node.probe));
-                nodes.push(Arc::new(Node { endpoint, probe: probe.unwrap_or_default() }));
+                let kept = old.iter().find(|node| is_same(node)).map(|node| (node.probe.clone(), node.queues.clone()));
+                let (probe, queues) = kept.unwrap_or_default();
+                nodes.push(Arc::new(Node { endpoint, probe, queues }));
             }
         }
         self.nodes = nodes.into();

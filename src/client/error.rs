@@ -8,6 +8,7 @@ use synod_protocol::faults::{
 };
 
 use crate::failover::{Attempt, Failure};
+use crate::multicall::INTERNAL_ERROR;
 use crate::node::CallError;
 
 /// The result of a call.
@@ -159,6 +160,7 @@ fn kind_of(fault_code: i32) -> ErrorKind {
         Some(OTHER_CLUSTER) => ErrorKind::OtherCluster,
         // XML-RPC's code for invalid parameters.
         None if fault_code == -32602 => ErrorKind::InvalidInput,
+        None if fault_code == INTERNAL_ERROR => ErrorKind::OutcomeUnknown,
         _ => ErrorKind::Rejected,
     }
 }
@@ -188,6 +190,7 @@ mod tests {
             let error = Error::from_failure(Failure::Final(attempt(kind)));
             assert_eq!((error.is_definite(), error.fault_code()), (kind.definite, Some(kind.code)), "{}", kind.name);
         }
+        assert_eq!(kind_of(INTERNAL_ERROR), ErrorKind::OutcomeUnknown);
     }
 
     #[test]

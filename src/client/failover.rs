@@ -28,6 +28,7 @@ use crate::endpoints::{Endpoints, Node, PROBE};
 use crate::hedge::{self, Watchdog};
 use crate::interrupt::{self, GivenUp};
 use crate::monitored::PING;
+use crate::multicall::{self, INTERNAL_ERROR, Ticket};
 use crate::node::{CallError, Client, HEAL, UNIX, decode};
 use crate::node_id;
 
@@ -64,6 +65,18 @@ pub struct Failover {
     forks: u64,
     failed_attempts: u64,
     is_pinned: bool,
+    /// Whether calls may share a request with those of other forks. All must then have the same deadline.
+    pub(crate) shares_requests: bool,
+    /// The first attempt of the next call, if it has already begun.
+    pub(crate) submitted: Option<Submitted>,
+}
+
+/// An attempt that was queued before its caller began to wait.
+#[derive(Debug)]
+pub(crate) struct Submitted {
+    pub(crate) node: Arc<Node>,
+    pub(crate) at: Instant,
+    pub(crate) ticket: Arc<Ticket>,
 }
 
 /// The retry semantics of a call.
@@ -136,6 +149,8 @@ impl Failover {
             forks: 0,
             failed_attempts: 0,
             is_pinned: false,
+            shares_requests: false,
+            submitted: None,
         })
     }
 
@@ -143,7 +158,7 @@ impl Failover {
     pub fn fork(&mut self) -> Self {
         self.forks += 1;
         let (endpoints, name) = (self.endpoints.clone(), format!("{}-{}", self.name, self.forks));
-        Self { endpoints, name, wait: None, sequence: 0, forks: 0, failed_attempts: 0, ..*self }
+        Self { endpoints, name, wait: None, sequence: 0, forks: 0, failed_attempts: 0, submitted: None, ..*self }
     }
 
     /// Replaces the endpoints, also those of the forks.
@@ -252,13 +267,47 @@ impl Failover {
         keep_waiting: KeepWaiting<'_>,
     ) -> Response<T> {
         let mut result = None;
-        let mut send = |client: &Client, deadline_ms| {
-            let body = encoded(&|body| to_call(method, &params(deadline_ms), body))?;
+        let began = self.submitted.as_ref().map_or_else(Instant::now, |submitted| submitted.at);
+        let mut ticket = self.submitted.as_ref().map(|submitted| Arc::clone(&submitted.ticket));
+        let mut shared_ms = self.shared_deadline_ms(method).filter(|_| effect != Effect::Unrepeatable);
+        let mut send = |node: &Node, deadline_ms: &dyn Fn() -> u32| {
+            let (client, queue) = (&node.endpoint.client, node.queue(effect));
+            let may_share = shared_ms.filter(|ms| ticket.is_none() && began.elapsed().as_millis() < (*ms / 2).into());
+            let permit = may_share.and_then(|_| queue.bypass());
+            if let (Some(ms), None) = (may_share, &permit) {
+                ticket = Ticket::new(method, params(ms));
+                queue.submit(client, ticket.as_slice());
+            }
+            match ticket.take().and_then(|ticket| ticket.wait()) {
+                // The other calls' results may have filled the response.
+                Some(Err(CallError::Fault(fault))) if fault.code == INTERNAL_ERROR => {
+                    shared_ms = None;
+                    if effect != Effect::Read {
+                        return Err(UNKNOWN.fault(fault.string).into());
+                    }
+                }
+                Some(value) => {
+                    result = Some(T::deserialize(value?).map_err(|error| CallError::Garbled(error.to_string()))?);
+                    return Ok(());
+                }
+                None => {}
+            }
+            let body = encoded(&|body| to_call(method, &params(deadline_ms()), body))?;
             result = Some(decode(&client.post(&body)?)??);
             Ok(())
         };
         let node = self.retry(method, effect, attempt, keep_waiting, &mut send)?;
         Ok((node, result.expect("the retry loop succeeds only after a successful attempt")))
+    }
+
+    /// The node's deadline for an attempt in a [`multicall`]; `None` if the call must be sent alone.
+    ///
+    /// A call joins a multicall only in the first half of this time. So a stuck call is retried alone, and the others of
+    /// its request keep half of their deadline.
+    pub(crate) fn shared_deadline_ms(&self, method: &str) -> Option<u32> {
+        let may_share = self.shares_requests && self.wait.is_none() && multicall::METHODS.contains(&method);
+        let deadline = (ATTEMPT / 2).min(self.deadline / 4);
+        u32::try_from(deadline.as_millis()).ok().filter(|_| may_share && deadline >= 2 * multicall::STALL)
     }
 
     /// Tries one endpoint after the other, and returns the node that responded.
@@ -270,27 +319,30 @@ impl Failover {
         keep_waiting: KeepWaiting<'_>,
         send: &mut SendCall<'_>,
     ) -> Result<NodeId, Failure> {
-        let began = Instant::now();
+        let (began, first) = self.submitted.take().map_or_else(|| (Instant::now(), None), |it| (it.at, Some(it.node)));
         let mut deadline = self.wait.map_or(self.deadline, |(since, limit)| limit.saturating_sub(since.elapsed()));
         let hedge_delay = hedge::DELAY.min(attempt / 4).min(deadline / 8);
         let mut reserve = RESERVE.min(deadline / 4);
         if effect == Effect::Unrepeatable && self.endpoints.all().len() > 1 {
             // Such a call cannot move away from a hung node, so it goes to one that has just responded.
-            let mut ping = |client: &Client, _| client.call::<_, IgnoredAny>(PING, &()).map(drop);
+            let mut ping =
+                |node: &Node, _: &dyn Fn() -> u32| node.endpoint.client.call::<_, IgnoredAny>(PING, &()).map(drop);
             self.retry(PING, Effect::Read, attempt, keep_waiting, &mut ping)?;
         }
-        let (mut failures, mut round, mut next) = (Failures::default(), Round::default(), self.first_node());
+        let (mut failures, mut round) = (Failures::default(), Round::default());
+        let mut next = first.or_else(|| self.first_node());
         let (failed_before, mut has_warned) = (self.failed_attempts, false);
         while let Some(current) = next {
             let (node, client) = (current.endpoint.node, &current.endpoint.client);
-            let left = deadline.saturating_sub(began.elapsed());
-            let deadline_ms = u32::try_from(attempt.min(left.saturating_sub(reserve)).as_millis()).unwrap_or(u32::MAX);
+            let left = || deadline.saturating_sub(began.elapsed());
+            let deadline_ms =
+                || u32::try_from(attempt.min(left().saturating_sub(reserve)).as_millis()).unwrap_or(u32::MAX);
             let (mut watchdog, mut better) = (Watchdog::new(&self.endpoints, &current, hedge_delay), None);
             let mut proceed = || {
                 better = watchdog.better_node();
                 (better.is_none() && keep_waiting(node)).then(|| watchdog.pause())
             };
-            let Err(error) = interrupt::within(left, &mut proceed, || send(client, deadline_ms)) else {
+            let Err(error) = interrupt::within(left(), &mut proceed, || send(&current, &deadline_ms)) else {
                 self.endpoints.on_served(&current, self.failed_attempts > failed_before);
                 return Ok(node);
             };
@@ -364,7 +416,7 @@ impl Failover {
         Err(failures.conclude())
     }
 
-    fn first_node(&self) -> Option<Arc<Node>> {
+    pub(crate) fn first_node(&self) -> Option<Arc<Node>> {
         if !self.prefers_first {
             return self.endpoints.preferred();
         }
@@ -422,7 +474,7 @@ pub struct Pinned(Arc<Endpoints>);
 
 /// A callback that makes one attempt with a deadline in ms, and stores the result itself. This hides the call's types from
 /// the retry loop, so the loop is compiled only once.
-type SendCall<'a> = dyn FnMut(&Client, u32) -> Result<(), CallError> + 'a;
+type SendCall<'a> = dyn FnMut(&Node, &dyn Fn() -> u32) -> Result<(), CallError> + 'a;
 
 /// Encodes a request, and refuses one that no node would read.
 fn encoded(encode: &dyn Fn(&mut Vec<u8>) -> Result<(), EncodeError>) -> Result<Vec<u8>, CallError> {

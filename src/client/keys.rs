@@ -10,6 +10,8 @@ use synod_protocol::service::kv::methods::{self, Cas, Delete, DeletePrefix, Even
 use synod_protocol::service::reply::Wrote;
 
 use crate::client::millis;
+use crate::failover::Effect;
+use crate::many::Item;
 use crate::value::{decode, encode};
 use crate::{Client, Error, ErrorKind, Result, Watch};
 
@@ -74,6 +76,30 @@ impl Client {
     /// Sets a key.
     pub fn put<T: Serialize + ?Sized>(&self, key: &str, value: &T) -> Result<Written> {
         self.put_with(key, value, |options| options)
+    }
+
+    /// Sets many keys concurrently, and returns the result of each put, in the order of the entries.
+    ///
+    /// The puts are independent, and take effect in any order; a [`Transaction`](crate::Transaction) is atomic. They
+    /// start in groups of 64, each with a new deadline. If a whole group times out, the remaining puts fail unsent.
+    ///
+    /// ```no_run
+    /// # let client = synod_client::Client::from_env()?;
+    /// for result in client.put_many([("width", 4), ("height", 3)]) {
+    ///     println!("version {}", result?.version);
+    /// }
+    /// # Ok::<(), synod_client::Error>(())
+    /// ```
+    #[must_use = "each put may have failed"]
+    pub fn put_many<K: AsRef<str>, T: Serialize>(
+        &self,
+        entries: impl IntoIterator<Item = (K, T)>,
+    ) -> Vec<Result<Written>> {
+        let params = |item: &Item, ms| {
+            let options = WriteOptions { request: item.request.clone(), deadline_ms: Some(ms), ..Default::default() };
+            (item.name.clone(), item.value.clone(), self.with_fence(options))
+        };
+        self.call_many::<Put, _, _>(Effect::Write, entries, params, |_, wrote| Ok(Written::of(&wrote)))
     }
 
     /// Sets a key that expires after `ttl`.

@@ -21,6 +21,7 @@
 //! | connect | [`Client::connect`], [`Client::from_env`], or a [`Builder`] for TLS and credentials |
 //! | choose one value | [`Client::propose`], [`Client::decided`] |
 //! | store keys | [`Client::put`], [`Client::get`], [`Client::list`], [`Transaction`], [`Client::watch`] |
+//! | make many calls at once | [`Client::propose_many`], [`Client::put_many`], or threads that share a client |
 //! | coordinate | [`Lock`], [`Session`] |
 //! | store text | [`Client::append_to_file`], [`Client::post`], [`Client::post_eventually`] |
 //! | call any other method | [`Client::call`] |
@@ -49,6 +50,8 @@ mod files;
 mod interrupt;
 mod keys;
 mod lock;
+mod many;
+mod multicall;
 mod paxos;
 mod session;
 mod transaction;

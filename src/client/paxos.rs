@@ -2,10 +2,11 @@
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use synod_protocol::paxos::methods::{AskDecided, DecidedOptions, Propose, ProposeOptions, Whose};
+use synod_protocol::paxos::methods::{AskDecided, DecidedOptions, Propose, ProposeOptions, Proposed, Whose};
 use synod_protocol::service::calls::Consistency;
 
 use crate::failover::Effect;
+use crate::many::Item;
 use crate::value::{decode, encode};
 use crate::{Client, Result};
 
@@ -23,9 +24,18 @@ impl Client {
     /// Proposes a value, and returns the chosen one. After an indefinite error, propose again.
     pub fn propose<T: Serialize + DeserializeOwned>(&self, instance: &str, value: &T) -> Result<Chosen<T>> {
         let value = encode(value)?;
-        let params = |ms| (&value, instance, ProposeOptions { deadline_ms: Some(ms), ..ProposeOptions::default() });
-        let proposed = self.caller().call::<Propose, _>(Effect::Proposal, params)?;
-        Ok(Chosen { value: decode(instance, &proposed.value)?, is_yours: proposed.outcome == Whose::Yours })
+        chosen(instance, self.caller().call::<Propose, _>(Effect::Proposal, |ms| (&value, instance, options(ms)))?)
+    }
+
+    /// Proposes a value for each instance concurrently, and returns the result of each proposal, in the given order.
+    /// Deadlines are as for [`Client::put_many`].
+    #[must_use = "each proposal may have failed"]
+    pub fn propose_many<K: AsRef<str>, T: Serialize + DeserializeOwned>(
+        &self,
+        proposals: impl IntoIterator<Item = (K, T)>,
+    ) -> Vec<Result<Chosen<T>>> {
+        let params = |item: &Item, ms| (item.value.clone(), item.name.clone(), options(ms));
+        self.call_many::<Propose, _, _>(Effect::Proposal, proposals, params, chosen)
     }
 
     /// Returns the chosen value; `None` if none was chosen before the call.
@@ -37,4 +47,12 @@ impl Client {
         })?;
         decided.value.map(|value| decode(instance, &value)).transpose()
     }
+}
+
+fn options(deadline_ms: u32) -> ProposeOptions {
+    ProposeOptions { deadline_ms: Some(deadline_ms), ..ProposeOptions::default() }
+}
+
+fn chosen<T: DeserializeOwned>(instance: &str, Proposed { value, outcome, .. }: Proposed) -> Result<Chosen<T>> {
+    Ok(Chosen { value: decode(instance, &value)?, is_yours: outcome == Whose::Yours })
 }

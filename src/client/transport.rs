@@ -15,13 +15,14 @@ use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
+use scoped_tls_hkt::scoped_thread_local;
 use socket2::{SockAddr, Socket, Type};
 use ureq::Error;
 use ureq::unversioned::transport::{
     Buffers, ConnectionDetails, Connector, LazyBuffers, NextTimeout, RustlsConnector, Transport,
 };
 
-use crate::interrupt;
+use crate::interrupt::{self, GivenUp};
 
 /// The capacity that a pooled connection keeps for requests, in bytes.
 const KEPT_CAPACITY: usize = 256 << 10;
@@ -43,6 +44,13 @@ pub(crate) fn tracked<T>(exchange: impl FnOnce() -> T) -> (T, bool) {
     // The callback of a pending call may make a call of its own.
     let outer = PHASE.replace(Phase::Unsent);
     (exchange(), PHASE.replace(outer) == Phase::Sent)
+}
+
+scoped_thread_local!(static GATE: for<'a> &'a (dyn Fn() -> bool + 'a));
+
+/// Runs an exchange whose request is sent only if `may_send` agrees, once the connection is open.
+pub(crate) fn gated<T>(may_send: &dyn Fn() -> bool, exchange: impl FnOnce() -> T) -> T {
+    GATE.set(may_send, exchange)
 }
 
 /// Opens connections to a node, with TLS if the URL requires it.
@@ -143,6 +151,9 @@ impl Connection {
     fn send(&mut self, timeout: NextTimeout) -> Result<(), Error> {
         // A request that is already late stays unsent, so that its failure is definite.
         interrupt::next_wait()?;
+        if PHASE.get() == Phase::Unsent && GATE.is_set() && !GATE.with(|may_send| may_send()) {
+            return Err(io::Error::other(GivenUp).into());
+        }
         let (began, mut bytes) = (Instant::now(), std::mem::take(&mut self.pending));
         let mut rest = bytes.as_slice();
         while !rest.is_empty() {
