@@ -285,10 +285,22 @@ impl Host {
         }
         self.strong.iter_mut().for_each(|strong| strong.on_tick(out));
         for protocol in self.registered.each_mut() {
-            self.strong.iter().for_each(|strong| protocol.meet(strong.log().members(), out));
+            if let Some(strong) = &self.strong {
+                protocol.meet(strong.log().members(), out);
+                protocol.set_quiet(strong.bully().is_quiet());
+            }
             protocol.on_tick(out);
         }
         self.check_invariants();
+    }
+
+    /// The number of ticks until the next one that must be on time, in a node without calls or unanswered messages. The
+    /// earlier ticks only run periodic maintenance, so the driver may postpone them until its next turn.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn idle_ticks(&self) -> u64 {
+        let is_idle = self.state() == State::Voting && self.paxos.running() == 0;
+        self.strong.as_ref().filter(|_| is_idle).map_or(1, Strong::idle_ticks)
     }
 
     /// Starts a client's call under a unique request ID. An [`Event::Done`](super::Event::Done) with that ID reports

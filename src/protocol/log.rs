@@ -107,7 +107,7 @@ pub struct Options {
     pub campaign_ticks: u64,
     /// The retransmission timeout, in ticks.
     pub resend_ticks: u64,
-    /// The interval at which an idle leader sends an empty Accept, in ticks.
+    /// The interval at which an idle leader sends an empty Accept, in ticks. Members of a stable cluster get fewer.
     pub idle_ticks: u64,
     /// How long the leader waits for a silent joining node, or tries to notify a removed node, in ticks.
     pub newcomer_ticks: u64,
@@ -212,6 +212,8 @@ pub struct Log {
     /// The options as configured.
     base_options: Options,
     latency_ticks: u64,
+    /// Whether the election reports a stable cluster.
+    is_quiet: bool,
     /// The first entry that this node appends if it becomes the leader of an empty log.
     first_entry: Command,
     /// The addresses of nodes that this node must reach in addition to the members.
@@ -258,6 +260,7 @@ impl Log {
             options,
             base_options: options,
             latency_ticks: 0,
+            is_quiet: false,
             first_entry: Command::Noop,
             contacts: BTreeMap::new(),
             overrides: BTreeMap::new(),
@@ -335,6 +338,10 @@ impl Log {
             newcomer_ticks: base.newcomer_ticks.saturating_add(10 * ticks),
             ..base
         };
+    }
+
+    pub(crate) const fn set_quiet(&mut self, is_quiet: bool) {
+        self.is_quiet = is_quiet;
     }
 
     /// The measured latency, in ticks.

@@ -31,6 +31,7 @@ pub mod items;
 pub mod methods;
 #[doc(hidden)]
 pub mod net;
+mod pace;
 mod record;
 pub mod ring;
 #[cfg(test)]
@@ -395,6 +396,11 @@ impl Steps for Overlay {
     fn meet(&mut self, members: &Members, _: &mut Out) {
         self.chord.meet(members);
         self.flood.meet(members);
+    }
+
+    fn set_quiet(&mut self, is_quiet: bool) {
+        self.chord.pace.set_quiet(is_quiet);
+        self.flood.pace.set_quiet(is_quiet);
     }
 
     fn set_initial_members(&mut self, initial: &Members) {

@@ -253,6 +253,7 @@ impl Strong {
         self.backup.on_tick(self.now_ticks);
         self.disk.yield_if_full(&self.log, self.now_ticks);
         self.bully.on_tick(out);
+        self.log.set_quiet(self.bully.is_quiet());
         self.log.on_tick(out);
         if self.log.leads().is_some() {
             self.append_expiry();
@@ -265,6 +266,16 @@ impl Strong {
             self.request_transfer(out);
         }
         self.tick_calls(out);
+    }
+
+    /// The number of ticks until the election acts or something expires; at least 1.
+    pub(super) fn idle_ticks(&self) -> u64 {
+        if self.applied < self.log.durable().length() {
+            return 1;
+        }
+        let deadlines = self.services.next_deadline().into_iter().chain(self.deadlines.next_check_ms());
+        let ticks = deadlines.map(|deadline| deadline.saturating_sub(self.shown_time_ms()) / TICK_MS);
+        ticks.filter(|_| self.log.leads().is_some()).fold(self.bully.idle_ticks(), u64::min).max(1)
     }
 
     /// Sets the monotonic clock. The driver calls this after it has received a batch of inputs, and before it steps

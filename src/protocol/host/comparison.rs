@@ -1,4 +1,5 @@
-//! Divergence detection: once a second, each node sends [`Digests`] of its replicated state to the members.
+//! Divergence detection: once a second, each node sends [`Digests`] of its replicated state to the members. While
+//! the cluster is stable and in agreement, it sends them to one member, in turn.
 //!
 //! Nodes are seldom at the same log index, so each keeps some recent digests, and the one that is ahead compares. It
 //! returns its verdict, which both keep until the next one. If the digests of the learned values differ, they read each
@@ -32,7 +33,12 @@ impl Host {
     pub(super) fn tick_comparison(&mut self, out: &mut Out) {
         let is_due = self.clock.now_ticks % COMPARE_TICKS == 1 && !self.paxos.is_recovering();
         let Some(digests) = is_due.then(|| self.digests()).flatten() else { return };
-        for member in self.current_members().others(self.id) {
+        let mut peers: Vec<NodeId> = self.current_members().others(self.id).collect();
+        let agrees = |peer| !self.disagreements.log.contains(peer) && !self.disagreements.instances.contains(peer);
+        if peers.len() > 1 && peers.iter().all(agrees) && self.strong.iter().all(|strong| strong.bully().is_quiet()) {
+            peers = vec![peers[(self.clock.now_ticks / COMPARE_TICKS % peers.len() as u64) as usize]];
+        }
+        for member in peers {
             out.send(member, Recovery::Compare { digests: Box::new(digests.clone()) });
         }
     }

@@ -32,6 +32,9 @@ pub(super) const MAX_LAG_ENTRIES: u64 = 512;
 /// it can sync its disk less often.
 pub(super) const LAZY_SEND_TICKS: u64 = 5;
 
+/// In a stable cluster, a member gets one empty Accept in this many intervals of `Options::idle_ticks`.
+const QUIET_IDLES: u64 = 5;
+
 /// How long a leadership transfer waits for the successor to catch up, in ticks.
 const CATCH_UP_TICKS: u64 = 100;
 
@@ -477,12 +480,15 @@ impl Log {
         for (&to, follower) in followers.iter_mut() {
             // The timeout counts from the oldest message in flight. Under load the newest message is always recent, so
             // counting from it would never detect a loss.
-            if follower.in_flight > 0 && follower.waiting_since + options.resend_ticks <= now {
+            let is_lost = follower.in_flight > 0 && follower.waiting_since + options.resend_ticks <= now;
+            if is_lost {
                 follower.in_flight = 0;
                 follower.sent = follower.matched.unwrap_or(follower.sent);
             }
             let has_update = follower.sent_committed < committed && follower.sent == length;
-            let idle = follower.sent_ticks + options.idle_ticks <= now;
+            // A learner has no other heartbeat.
+            let is_quiet = self.is_quiet && !is_lost && self.membership.members().contains(to);
+            let idle = follower.sent_ticks + options.idle_ticks * if is_quiet { QUIET_IDLES } else { 1 } <= now;
             if follower.matched.is_some() && follower.in_flight == 0 && follower.sent == length && (has_update || idle)
             {
                 let entries = Vec::new();

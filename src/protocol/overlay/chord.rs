@@ -35,6 +35,8 @@
 //!   contains a closer successor, or omits the node itself, there are two rings, for example after a partition. The
 //!   node then adopts the closer successor, or announces its position to the node returned, and stabilisation merges
 //!   the rings.
+//! - *Dormancy*: in a stable cluster, a node without keys slows its maintenance until its tables change or it takes part
+//!   in a call. A successor that is awake prompts it to stabilise.
 //!
 //! # Messages
 //!
@@ -42,7 +44,7 @@
 //! |---|---|---|---|
 //! | `Find` | a lookup's initiator | at each hop | `Found`: the owners; `Next`: closer points; `Outside` |
 //! | `Stabilise` | each virtual node | to its successor; to a ring that omits it | `Neighbours`, or `Outside` |
-//! | `Neighbours` | a successor | also unsolicited, when a node has joined in between | |
+//! | `Neighbours` | a successor | also unsolicited, after a join in between, or as a prompt | |
 //! | `Leaving` | a leaving node | immediately | |
 //! | `Fetch` | a request's initiator | to each owner | `Held` |
 //! | `Copies` | a node with newer versions | to write, repair or hand off | `Copied`, if it has an ID |
@@ -97,6 +99,7 @@ pub use table::{MAX_LIST, VirtualNode};
 
 use super::counter::DurableSequence;
 use super::items::Items;
+use super::pace::Pace;
 use super::ring::{Point, Position, points_of};
 use super::{DurableState, Failure, Namespace};
 use crate::Out;
@@ -188,6 +191,7 @@ pub struct Chord {
     /// Queued messages between this node's own virtual nodes.
     own: VecDeque<Message>,
     rng: Pcg64Mcg,
+    pub(super) pace: Pace,
     now: u64,
     /// The next tick at which a timer is due. Earlier ticks need no work, unless a message arrives.
     due: u64,
@@ -240,6 +244,7 @@ impl Chord {
             leases: BTreeMap::new(),
             own: VecDeque::new(),
             rng,
+            pace: Pace::default(),
             now: 0,
             due: 0,
             joined_at: 0,
@@ -272,6 +277,7 @@ impl Chord {
 
     /// Handles a message from a member.
     pub fn on_message(&mut self, from: NodeId, message: Message, out: &mut Out) {
+        self.pace.wake_if(!message.is_upkeep());
         // A node that sends a message is alive.
         if from != self.me && !matches!(message, Message::Leaving {} | Message::Outside { .. }) {
             self.suspects.remove(&from);
@@ -299,6 +305,12 @@ impl Chord {
 
     /// Advances time by one tick (10 ms).
     pub fn on_tick(&mut self, out: &mut Out) {
+        let is_changing = matches!(self.phase, Phase::Joining { .. } | Phase::Leaving { .. });
+        self.pace.wake_if(is_changing || !self.items.is_empty() || !self.operations.is_empty());
+        // Response timeouts always run at the full rate.
+        if self.pace.skips_tick() && self.lookups.is_empty() && self.virtuals.iter().all(|it| it.asked.is_none()) {
+            return;
+        }
         self.now += 1;
         if self.now < self.due {
             debug_assert!(self.now < self.next_due(), "something was due at {}", self.now);
@@ -363,6 +375,7 @@ impl Chord {
             Phase::Joined => {
                 let table = &mut self.virtuals[index];
                 table.predecessor = table.predecessor.filter(|(_, seen_at)| seen_at + SILENT_TICKS > self.now);
+                self.prompt_predecessor(index, out);
                 self.stabilise(index, out);
                 if let Some(exponent) = self.virtuals[index].next_finger() {
                     self.fix_finger(index, exponent, out);
@@ -515,6 +528,16 @@ impl Chord {
         self.send_to(successor.node, Message::Stabilise { of: successor.at, by }, out);
     }
 
+    /// Sends the neighbours to a predecessor that has missed its turn, because it may be dormant.
+    fn prompt_predecessor(&mut self, index: usize, out: &mut Out) {
+        if let Some((point, seen_at)) = self.virtuals[index].predecessor
+            && self.pace.is_enabled()
+            && seen_at + PERIOD_TICKS <= self.now
+        {
+            self.send_to(point.node, self.neighbours(index, point.at), out);
+        }
+    }
+
     /// Rebuilds a successor list from all known points.
     fn rebuild_successors(&mut self, index: usize) {
         let own = self.virtuals.iter().map(|table| Point { at: table.at, node: self.me });
@@ -542,6 +565,7 @@ impl Chord {
             self.virtuals[index].predecessor = Some((by, self.now));
         }
         if takes && before.is_none_or(|(point, _)| point != by) {
+            self.pace.wake_if(true);
             // Informs the previous predecessor at once that it has a new successor. Otherwise it would notice only when
             // it next stabilises.
             if let Some((point, _)) = before.filter(|(point, _)| point.node != by.node) {
@@ -579,7 +603,7 @@ impl Chord {
         }
         let (me, others) = (self.me, self.options.successors);
         let table = &mut self.virtuals[index];
-        table.asked = table.asked.filter(|(point, _)| *point != of);
+        let is_prompt = table.asked.take_if(|(point, _)| *point == of).is_none() && self.pace.is_dormant();
         if table.successors.first() != Some(&of) {
             // Ignores the response, because its sender is not the current successor.
             return;
@@ -590,14 +614,16 @@ impl Chord {
         });
         let replicas = table.replicas(me, self.options.replicas);
         let list = between.into_iter().chain([of]).chain(successors).take(MAX_LIST + 2);
-        if !table.set_list(me, list.filter(|point| !self.suspects.contains_key(&point.node)), others) {
+        let is_new = table.set_list(me, list.filter(|point| !self.suspects.contains_key(&point.node)), others);
+        self.pace.wake_if(is_new);
+        if !is_new && !is_prompt {
             return;
         }
         let has_changed = table.successors.first() != Some(&of);
         if table.replicas(me, self.options.replicas) != replicas {
             self.compare_replicas(index, out);
         }
-        if has_changed {
+        if has_changed || is_prompt {
             self.stabilise(index, out);
         }
     }
@@ -612,6 +638,7 @@ impl Chord {
         let (me, copies) = (self.me, self.options.replicas);
         let seen = |table: &VirtualNode| (table.successors.first().copied(), table.replicas(me, copies));
         let before: Vec<_> = self.virtuals.iter().map(seen).collect();
+        self.pace.wake_if(self.known_nodes().contains(&node));
         self.virtuals.iter_mut().for_each(|table| table.remove_node(node));
         if self.phase != Phase::Joined {
             return;

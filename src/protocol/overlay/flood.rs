@@ -43,6 +43,7 @@ use serde::{Deserialize, Serialize};
 
 use super::counter::DurableSequence;
 use super::items::Items;
+use super::pace::Pace;
 use super::{Answer, Call, DurableState, Failure, Item, Key, MAX_HOPS, Namespace, Record, Stamp, Version, done};
 use crate::Out;
 use crate::quorum::Members;
@@ -152,6 +153,7 @@ pub struct Flood {
     order: VecDeque<(NodeId, u64)>,
     calls: BTreeMap<u64, Running>,
     rng: Pcg64Mcg,
+    pub(super) pace: Pace,
     now: u64,
     next_hello: u64,
     next_id: u64,
@@ -200,6 +202,7 @@ impl Flood {
             order: VecDeque::new(),
             calls: BTreeMap::new(),
             rng,
+            pace: Pace::default(),
             now: 0,
             next_hello: 1,
             next_id,
@@ -244,6 +247,10 @@ impl Flood {
 
     /// Advances time by one tick (10 ms).
     pub fn on_tick(&mut self, out: &mut Out) {
+        self.pace.wake_if(!self.items.is_empty() || !self.calls.is_empty());
+        if self.pace.skips_tick() {
+            return;
+        }
         self.now += 1;
         if self.now >= self.next_hello {
             self.send_keepalives(out);

@@ -36,6 +36,10 @@ pub trait Steps: fmt::Debug {
     /// Sets the current members. Called before every tick, if the node has a replicated log.
     fn meet(&mut self, _members: &Members, _out: &mut Out) {}
 
+    /// Sets whether the leader and the live nodes have been stable for a while. Called like [`Steps::meet`].
+    #[doc(hidden)]
+    fn set_quiet(&mut self, _is_quiet: bool) {}
+
     /// The node has learned the initial members.
     fn set_initial_members(&mut self, _initial: &Members) {}
 

@@ -150,6 +150,11 @@ impl Deadlines {
         }
     }
 
+    /// No session expires before this log time.
+    pub(super) fn next_check_ms(&self) -> Option<u64> {
+        self.order.first().map(|(checked, _)| *checked)
+    }
+
     pub(super) fn first_expired(&mut self, now_ms: u64) -> Option<u64> {
         loop {
             let &(_, id) = self.order.first().filter(|(checked, _)| *checked <= now_ms)?;
