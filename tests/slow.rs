@@ -81,6 +81,7 @@ mod operations {
     mod diagnostic_log;
     mod directories;
     mod doctor;
+    mod idle;
     mod imports;
     mod operators;
     mod packaging;

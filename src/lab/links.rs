@@ -224,6 +224,13 @@ impl Links {
         due.into_values().collect()
     }
 
+    /// Whether no link is faulty and no message is delayed.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn is_clear(&self) -> bool {
+        !self.any.load(Ordering::Acquire)
+    }
+
     /// All faulty links.
     #[must_use]
     pub fn standing(&self) -> Vec<LinkStatus> {

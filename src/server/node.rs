@@ -65,6 +65,9 @@ pub(crate) trait Transport: Send + Sync {
     /// Sends the held and delayed messages that have become due. The driver calls this at every tick.
     fn release_due(&self);
 
+    /// Whether messages may be delayed, so that [`Transport::release_due`] must be called on time.
+    fn delays_messages(&self) -> bool;
+
     /// Sets the peers and their addresses.
     fn set_peers(&self, addresses: BTreeMap<NodeId, Arc<str>>);
 

@@ -79,7 +79,7 @@ mod driver {
         pub(crate) fn begin(&mut self) {}
 
         /// Schedules the next tick far in the future, so that no tick hides a lost wake-up.
-        pub(crate) fn next_tick(&self) -> Instant {
+        pub(crate) fn wake_at(&self) -> Instant {
             Instant::now() + Duration::from_secs(60)
         }
 

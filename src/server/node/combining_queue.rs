@@ -6,8 +6,8 @@
 //! This is flat combining (Hendler, Incze, Shavit, Tzafrir, "Flat combining and the synchronization-parallelism
 //! tradeoff", 2010).
 //!
-//! The driver's own thread runs the ticks. It also takes over when the backlog would occupy another thread for too
-//! long, and continues until the queue is empty.
+//! The driver's own thread runs the ticks. It also takes over when a turn has shortened its sleep, or when the backlog
+//! would occupy another thread for too long, and continues until the queue is empty.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -92,8 +92,13 @@ impl CombiningQueue {
             // If another thread holds the driver, it rechecks the queue after releasing the lock, so it will process
             // this input.
             let Some(mut driver) = self.driver.try_lock() else { return };
+            let planned = driver.as_ref().map(|driver| driver.wake_at());
             let after = self.turn(&mut driver);
+            let is_sooner = driver.as_ref().map(|driver| driver.wake_at()) < planned;
             drop(driver);
+            if is_sooner {
+                break;
+            }
             if after != Some(TurnOutcome::More) && (race!(LostInput) || self.is_empty()) {
                 return;
             }
@@ -107,15 +112,15 @@ impl CombiningQueue {
         driver.begin();
         *self.driver.lock() = Some(Box::new(driver));
         loop {
-            let next_tick = {
+            let wake_at = {
                 let mut driver = self.driver.lock();
                 while self.turn(&mut driver) == Some(TurnOutcome::More) {}
-                driver.as_ref().map(|driver| driver.next_tick())
+                driver.as_ref().map(|driver| driver.wake_at())
             };
             let mut queue = self.queue.lock();
-            let Some(next_tick) = next_tick else { return queue.outcome.take().unwrap_or(Err(NodeError::Panicked)) };
+            let Some(wake_at) = wake_at else { return queue.outcome.take().unwrap_or(Err(NodeError::Panicked)) };
             while queue.inputs.is_empty() && !queue.must_wake {
-                if self.wakeup.wait_until(&mut queue, next_tick).timed_out() {
+                if self.wakeup.wait_until(&mut queue, wake_at).timed_out() {
                     break;
                 }
             }

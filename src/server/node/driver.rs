@@ -4,6 +4,12 @@
 //! transaction, and then releases the messages and responses that depend on them. Only one thread at a time runs the
 //! driver (see `super::combining_queue`) and nothing else touches the protocols, so their state needs no locks.
 //!
+//! # Sleep
+//!
+//! After a second with nothing but periodic maintenance, the driver sleeps until the next heartbeat, suspicion, expiry
+//! or end of a watch. The next turn runs the postponed ticks *before* its inputs, so the protocols count the same time
+//! as without the sleep. Ticks that are late because of a stall run *after* the inputs, which may prevent a timeout.
+//!
 //! # Full disks
 //!
 //! See also [`synod_protocol::strong::disk_full`].
@@ -48,7 +54,7 @@ use synod_protocol::register::Register;
 use synod_protocol::strong::Strong;
 use synod_protocol::strong::snapshots::Due;
 use synod_protocol::types::{Ballot, Instance, NodeId, RequestId};
-use synod_protocol::{Effect, Event, Out, Record};
+use synod_protocol::{Effect, Event, Message, Out, Record, log, paxos};
 use synod_store::{Decision, Store, StoreError, local_time};
 
 use super::batch_queue::{BatchQueues, Demand};
@@ -67,6 +73,8 @@ pub const TICK: Duration = Duration::from_millis(10);
 /// After a stall, the driver catches up on at most this many ticks and skips the rest. Skipping ticks is safe, because
 /// it only makes timeouts longer.
 const MAX_LATE_TICKS: u32 = 5;
+/// After any work, this many ticks run on time. They cover the retransmissions, each of which counts as work again.
+const AWAKE_TICKS: u64 = 100;
 /// After this many ticks without an input the store may checkpoint its WAL.
 const IDLE_TICKS: u32 = 50;
 /// How often the driver refreshes the description of this node's lost state.
@@ -107,6 +115,10 @@ pub(crate) struct Driver {
     /// The instant from which the protocols' clock counts.
     began: Instant,
     next_tick: Instant,
+    /// How many ticks, starting with `next_tick`, may be postponed.
+    sleep_ticks: u32,
+    /// The tick of the last call, record or message that was not periodic maintenance.
+    last_work_ticks: u64,
     idle_ticks: u32,
     out: Out,
     actions: Vec<Action>,
@@ -195,6 +207,8 @@ impl Driver {
             now_ticks: 0,
             began: clock::now(),
             next_tick: clock::now(),
+            sleep_ticks: 0,
+            last_work_ticks: 0,
             idle_ticks: 0,
             out: Out::default(),
             actions: Vec::new(),
@@ -235,9 +249,21 @@ impl Driver {
         matches!(self.disk_space, DiskSpace::Exhausted { .. } | DiskSpace::Missing)
     }
 
-    /// The time of the next tick, when the next turn must run at the latest.
-    pub(crate) const fn next_tick(&self) -> Instant {
-        self.next_tick
+    /// When the next turn must run at the latest.
+    pub(crate) fn wake_at(&self) -> Instant {
+        self.next_tick + TICK * self.sleep_ticks
+    }
+
+    fn ticks_to_postpone(&self) -> u32 {
+        let is_idle = self.last_work_ticks + AWAKE_TICKS <= self.now_ticks
+            && self.waiting.is_empty()
+            && self.disk_space == DiskSpace::Enough
+            && !self.peers.delays_messages();
+        if !is_idle {
+            return 0;
+        }
+        let ticks = self.host.idle_ticks().min(self.watches.next_due().saturating_sub(self.now_ticks));
+        u32::try_from(ticks.saturating_sub(1)).unwrap_or(0)
     }
 
     /// Steps the protocols with these inputs and with the calls in the batch queues, and carries out the effects.
@@ -252,6 +278,7 @@ impl Driver {
             self.watches = Watches::default();
             self.enter_database_missing();
         }
+        self.sleep_ticks = self.ticks_to_postpone();
         Ok(match stopping || self.host.rejected_by().is_some() {
             true => TurnOutcome::Stop,
             false if self.batch_queues.listen(self.queues_to_drain(false)) => TurnOutcome::Wait,
@@ -264,6 +291,12 @@ impl Driver {
             self.idle_ticks = 0;
         }
         self.set_clock();
+        let before = self.now_ticks;
+        let slept = self.take_ticks(self.sleep_ticks);
+        if slept > 0 && self.has_just_lost_database() {
+            self.enter_database_missing();
+        }
+        self.advance(slept);
         while let Some(input) = batch.pop_front() {
             self.step(input);
         }
@@ -274,15 +307,13 @@ impl Driver {
         for input in batch.drain(..) {
             self.step(input);
         }
-        let before = self.now_ticks;
-        self.now_ticks += u64::from(due);
-        if !self.ignores_messages() {
-            self.advance(due);
-        }
+        self.advance(due);
+        self.flush();
+        let due = slept + due;
         self.publish_cluster_id();
         self.store.check_reads()?;
         self.perform(due > 0 || stopping)?;
-        if due > 0 && self.has_just_lost_database() {
+        if due > 0 && slept == 0 && self.has_just_lost_database() {
             self.enter_database_missing();
         }
         if self.disk_space == DiskSpace::Missing {
@@ -344,20 +375,27 @@ impl Driver {
         self.host.strong_mut().into_iter().for_each(|strong| strong.set_clock(clock_ms));
     }
 
-    /// Advances the protocols by `ticks`, and then flushes the messages and records that the protocols have batched.
     fn advance(&mut self, ticks: u32) {
-        if ticks > 0 {
-            let (round_trips, sync) = (self.peers.round_trips(), self.syncs.typical());
-            let latency =
-                |trip: Duration| u64::try_from((trip + sync).as_millis() / TICK.as_millis()).unwrap_or(u64::MAX);
-            self.host.set_latency(latency(round_trips.values().copied().max().unwrap_or_default()));
-            self.host.set_peer_latencies(|peer| round_trips.get(&peer).copied().map(latency));
+        self.now_ticks += u64::from(ticks);
+        if ticks == 0 || self.ignores_messages() {
+            return;
         }
+        let (round_trips, sync) = (self.peers.round_trips(), self.syncs.typical());
+        let latency = |trip: Duration| u64::try_from((trip + sync).as_millis() / TICK.as_millis()).unwrap_or(u64::MAX);
+        self.host.set_latency(latency(round_trips.values().copied().max().unwrap_or_default()));
+        self.host.set_peer_latencies(|peer| round_trips.get(&peer).copied().map(latency));
         for _ in 0..ticks {
             self.host.on_tick(&mut self.out);
             self.host.supervise(&mut self.out);
             self.collect(None);
             self.tracer.observe(&self.host);
+        }
+    }
+
+    /// Flushes the messages and records that the protocols have batched.
+    fn flush(&mut self) {
+        if self.ignores_messages() {
+            return;
         }
         // Flush twice, because the local acceptor's responses to the first flush may release more messages.
         for _ in 0..2 {
@@ -377,14 +415,19 @@ impl Driver {
     }
 
     fn ticks_due(&mut self) -> u32 {
-        let now = clock::now();
+        let due = self.take_ticks(MAX_LATE_TICKS);
+        if due == MAX_LATE_TICKS && self.next_tick <= clock::now() {
+            self.next_tick = clock::now() + TICK;
+        }
+        due
+    }
+
+    /// Counts the ticks whose time has come, up to `limit`.
+    fn take_ticks(&mut self, limit: u32) -> u32 {
         let mut due = 0;
-        while self.next_tick <= now && due < MAX_LATE_TICKS {
+        while due < limit && self.next_tick <= clock::now() {
             self.next_tick += TICK;
             due += 1;
-        }
-        if self.next_tick <= now {
-            self.next_tick = now + TICK;
         }
         due
     }
@@ -402,6 +445,7 @@ impl Driver {
             }
             Input::Ask { ask, deadline_ticks, end } => self.ask(ask, deadline_ticks, end),
             Input::Act(act) => {
+                self.last_work_ticks = self.now_ticks;
                 let then = act(Some((&mut self.host, &mut self.out)));
                 self.collect(None);
                 self.tracer.observe(&self.host);
@@ -457,6 +501,7 @@ impl Driver {
 
     /// Starts a client's call under a new request ID.
     fn ask(&mut self, ask: Ask, deadline_ticks: u64, end: Completion) {
+        self.last_work_ticks = self.now_ticks;
         self.next_request += 1;
         let request = RequestId(self.next_request);
         if let Ask::Propose(Proposal { instance, value, .. }) = &ask {
@@ -479,6 +524,9 @@ impl Driver {
     fn receive(&mut self, arrival: Arrival, reply: Option<Responder<PeerResponse>>) {
         let Arrival { sender, message, clock } = arrival;
         self.counters.messages_in += 1;
+        if !is_periodic(&message) {
+            self.last_work_ticks = self.now_ticks;
+        }
         match &clock {
             Some(clock) => self.clocks.receive(clock),
             None => self.clocks.tick(),
@@ -524,6 +572,9 @@ impl Driver {
         let mut response = self.empty_response();
         loop {
             for effect in self.out.drain() {
+                if !matches!(&effect, Effect::Send { message, .. } if is_periodic(message)) {
+                    self.last_work_ticks = self.now_ticks;
+                }
                 match effect {
                     Effect::Save(record) => {
                         if !matches!(record, Record::Recovery(_)) {
@@ -963,6 +1014,15 @@ impl Driver {
             _ => {}
         }
         Ok(())
+    }
+}
+
+/// Whether idle nodes exchange such messages too. One that carries news also causes a record, which counts as work.
+fn is_periodic(message: &Message) -> bool {
+    match message {
+        Message::Log(message) => message.is_idle() || matches!(message, log::Message::Accepted { .. }),
+        Message::Paxos(message) => matches!(message, paxos::Message::Learn(_) | paxos::Message::Learned(_)),
+        message => message.is_upkeep(),
     }
 }
 

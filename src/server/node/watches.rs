@@ -129,6 +129,11 @@ impl Watches {
         self.queue.push_back(id);
     }
 
+    /// The tick at which the next check is due.
+    pub(super) fn next_due(&self) -> u64 {
+        if self.queue.is_empty() { self.due.first().map_or(u64::MAX, |(tick, _)| *tick) } else { 0 }
+    }
+
     /// Queues the checks of the calls that wait for an instance.
     pub(super) fn on_decided(&mut self, instance: &str) {
         for id in self.topics.instances.get(instance).into_iter().flatten() {

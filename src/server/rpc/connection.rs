@@ -303,6 +303,8 @@ impl PeerConnection {
         if !self.shared.links.postpone(Late::Arrives(arrival), delay) {
             debug!("too many delayed messages: dropped a response from {}", self.peer.peer());
         }
+        // The driver may be asleep.
+        _ = self.shared.inputs.send(Input::Waiting);
         None
     }
 

@@ -295,6 +295,10 @@ impl Transport for Peers {
         }
     }
 
+    fn delays_messages(&self) -> bool {
+        !self.links().is_clear()
+    }
+
     fn round_trips(&self) -> BTreeMap<NodeId, Duration> {
         let of = |(node, connections): (&NodeId, &Connections)| {
             Some((*node, connections.peer.round_trip()? + self.links().delay_to(*node)))

@@ -113,7 +113,7 @@ impl SteppedNode {
         if self.has_backlog || !self.handle.inputs.is_empty() {
             return Duration::ZERO;
         }
-        self.driver.next_tick().saturating_duration_since(clock::now())
+        self.driver.wake_at().saturating_duration_since(clock::now())
     }
 
     /// Runs one turn of the driver. Before the turn, calls `observe` with each message that the driver is about to
@@ -185,6 +185,10 @@ impl Transport for TimedTransport {
 
     fn release_due(&self) {
         self.outbox.lock().push_back((clock::now(), None));
+    }
+
+    fn delays_messages(&self) -> bool {
+        self.peers.delays_messages()
     }
 
     fn admit(&self, outgoing: Outgoing) -> Option<Outgoing> {
