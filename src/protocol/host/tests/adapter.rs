@@ -22,6 +22,7 @@ pub(super) struct HostAdapter {
     pub(super) faults: f64,
     /// A filter: the network drops every message for which it returns `true`.
     pub(super) is_lost: Option<fn(&Message) -> bool>,
+    pub(super) eventual: Option<eventual::Options>,
 }
 
 impl Adapter for HostAdapter {
@@ -32,7 +33,8 @@ impl Adapter for HostAdapter {
         let disk = cluster.disks.entry(id).or_insert_with(Durable::empty);
         let context = StartContext { is_new, joins: !contacts.contains(id), random: cluster.rng.random(), progress: 0 };
         disk.begin(context).iter().for_each(|record| disk.apply(record));
-        let registry = registry::Options { register: Some(Default::default()), ..Default::default() };
+        let eventual = cluster.adapter.eventual;
+        let registry = registry::Options { register: Some(Default::default()), eventual, ..Default::default() };
         let (paxos, strong) = (paxos::Options::default().for_service(), Some(strong::Options::default().for_service()));
         let options = Options { lab: false, paxos, strong, registry };
         cluster.nodes.insert(id, Host::new(id, contacts, options, disk.clone(), cluster.rng.random()));

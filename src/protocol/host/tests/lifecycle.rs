@@ -379,3 +379,36 @@ fn churn(seed: u64) -> u64 {
     }
     views.len() as u64
 }
+
+/// Only a node that has posted in an earlier life depends on the board of the failed peer.
+#[test]
+fn new_member_posts_although_a_peer_fails_right_after_its_addition() {
+    let post = |cluster: &mut HostCluster| {
+        let mut is_accepted = false;
+        cluster
+            .step(node(3), |host, out| is_accepted = host.protocol_mut::<Eventual>().unwrap().post("a", out).is_ok());
+        cluster.run(20);
+        is_accepted
+    };
+    let mut cluster = HostCluster::empty(1);
+    cluster.adapter.eventual = Some(eventual::Options::default());
+    [1, 2].into_iter().for_each(|id| cluster.boot(id, &[1, 2]));
+    assert!(cluster.put(1, "used"));
+    for has_posted in [false, true] {
+        cluster.adapter.is_lost = Some(|message| matches!(message, Message::Registered(_)));
+        cluster.add(3, 1);
+        cluster.run(100);
+        cluster.stop(&[2]);
+        cluster.adapter.is_lost = None;
+        cluster.run(300);
+        assert_eq!(post(&mut cluster), !has_posted);
+        let awaited = cluster.host(3).recovery_status().waits.into_values().flat_map(|missing| missing.silent);
+        assert_eq!(Vec::from_iter(awaited), Vec::from_iter(has_posted.then_some(node(2))));
+
+        cluster.boot(2, &[1, 2]);
+        cluster.run(300);
+        cluster.remove(3, 1);
+        cluster.run(100);
+        cluster.wipe(3);
+    }
+}
