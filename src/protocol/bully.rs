@@ -16,7 +16,7 @@
 //! # Protocol
 //!
 //! 1. Every node broadcasts a Heartbeat, periodically and on every change, with the peers that it receives from and its
-//!    coordinator.
+//!    coordinator. While nothing changes, only the coordinator does, and the others respond (`quiet.rs`).
 //! 2. A node is *eligible* while it is connected in both directions to a majority, itself included. Only an eligible
 //!    node becomes a candidate, responds "ok", or wins. A coordinator that stays ineligible sends Resign and steps
 //!    down, whether its inbound or its outbound links have failed.
@@ -66,7 +66,7 @@
 //! | Election | a candidate | it has no coordinator, or the election is forced | all connected peers |
 //! | Answer | each receiver of an Election | immediately | the candidate, which counts it for that election only |
 //! | Coordinator | the coordinator | a majority has promised its epoch | all nodes |
-//! | Heartbeat | every node | every 50 ms, on a change, and on request | all nodes |
+//! | Heartbeat | every node | on a change, on request, and every 50 ms unless it is a quiet follower | all nodes |
 //! | Resign | the coordinator | it lost its majority, or restarted and is still followed | all; followers react |
 //!
 //! # Invariants
@@ -93,6 +93,7 @@ mod hold;
 mod message;
 mod peer;
 mod phase;
+mod quiet;
 mod rules;
 mod textbook;
 mod trace;
@@ -108,6 +109,7 @@ pub use message::{TextbookKind, TextbookMessage};
 use peer::Peer;
 use phase::Phase;
 pub use phase::{State, Status};
+use quiet::Quiet;
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 use synod_base::debug;
@@ -213,6 +215,7 @@ pub struct Bully {
     textbook: Textbook,
     reports: Reports,
     hold: Hold,
+    quiet: Quiet,
 }
 
 /// The maximum number of non-members accepted as peers (see `Bully::callers`); it equals the maximum cluster size.
@@ -252,6 +255,7 @@ impl Bully {
             textbook: Textbook::new(id),
             reports: Reports::default(),
             hold: Hold::default(),
+            quiet: Quiet::default(),
         }
     }
 
@@ -309,7 +313,7 @@ impl Bully {
         }
         self.reevaluate(out);
         if self.is_heartbeat_due() {
-            self.send_heartbeat(false, out);
+            if self.is_quiet_follower() { self.probe_next_peer(out) } else { self.send_heartbeat(false, out) }
         }
     }
 
@@ -543,6 +547,12 @@ impl Bully {
         self.peers.get(&node).is_some_and(|peer| peer.is_alive(self.now, self.options.silence_ticks))
     }
 
+    /// The peers that have sent a message recently.
+    fn live_peers(&self) -> impl Iterator<Item = (NodeId, &Peer)> {
+        let peers = self.peers.iter().map(|(&id, peer)| (id, peer));
+        peers.filter(|(_, peer)| peer.is_alive(self.now, self.options.silence_ticks))
+    }
+
     /// The peers that are connected in both directions.
     fn connected_peers(&self) -> impl Iterator<Item = NodeId> + '_ {
         let silence = self.options.silence_ticks;
@@ -623,7 +633,7 @@ impl Bully {
         self.victory = matches!(phase, Phase::Won { .. });
         self.reports.is_successor &= !self.victory;
         self.reports.follows = false;
-        self.phase = phase;
+        (self.phase, self.quiet) = (phase, Quiet::default());
         if self.coordinator().is_some() && std::mem::take(&mut self.backoff_ticks) > 0 {
             self.set_latency(self.latency_ticks);
         }
@@ -659,6 +669,7 @@ impl Bully {
             self.request_textbook_epoch(out);
         }
         self.run_election(out);
+        self.update_quiet();
         self.heartbeat_if_changed(out);
     }
 
@@ -910,24 +921,25 @@ impl Bully {
         if let Some(peer) = self.peers.get_mut(&from) {
             peer.record_heartbeat(self.id, from, beat, self.now);
         }
-        if beat.asks || self.needs_response(from, beat.rank) {
+        self.extend_liveness(from, beat);
+        if beat.asks || self.needs_response(from, beat) {
             out.send(from, Message::Heartbeat(self.heartbeat(false)));
         }
         self.resign_after_restart(beat, out);
     }
 
     fn heartbeat(&self, asks: bool) -> Heartbeat {
-        let (now, silence) = (self.now, self.options.silence_ticks);
         let coordinator = self.coordinator().map(|(_, epoch)| epoch);
         Heartbeat {
             rank: self.rank,
             coordinator,
             hears_coordinator: coordinator.is_some_and(|epoch| epoch.node == self.id || self.has_fresh_claim(epoch)),
             eligible: self.is_eligible(),
-            hears: self.peers.iter().filter(|(_, peer)| peer.is_alive(now, silence)).map(|(&id, _)| id).collect(),
+            hears: self.live_peers().map(|(id, _)| id).collect(),
             asks,
             version: self.version,
             time: self.time,
+            quiet: Some(self.is_quiet()),
         }
     }
 
@@ -953,9 +965,11 @@ impl Bully {
             // A non-member only responds to heartbeats; no other node expects its broadcasts.
             return;
         }
-        let beat = self.heartbeat(asks);
+        let beat = self.heartbeat(asks || self.is_quiet() && self.own_epoch().is_some());
         self.broadcast(&Message::Heartbeat(beat.clone()), out);
-        self.textbook.send_alive(&self.members, out);
+        if !self.is_quiet() {
+            self.textbook.send_alive(&self.members, out);
+        }
         self.last_beat = Some((self.now, beat));
     }
 

@@ -119,6 +119,9 @@ pub struct Heartbeat {
     /// not use it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time: Option<LogTime>,
+    /// Whether the sender is in quiet mode. Releases up to 0.3.0 omit it, and need the broadcasts of all nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quiet: Option<bool>,
 }
 
 /// A lower bound on the time of an epoch's leader.

@@ -13,9 +13,13 @@ const IN_FLIGHT_TICKS: u64 = 2;
 #[derive(Debug, Clone, Default, Hash)]
 pub(super) struct Peer {
     /// When the peer's last message arrived.
-    last_message_at: Option<u64>,
+    pub(super) last_message_at: Option<u64>,
     /// When the peer's last heartbeat arrived.
-    beat: Option<u64>,
+    pub(super) beat: Option<u64>,
+    /// [`Heartbeat::quiet`] in that heartbeat.
+    pub(super) quiet: Option<bool>,
+    /// Whether this node has probed the peer since that heartbeat.
+    pub(super) is_probed: bool,
     /// The nodes from which the peer receives messages, according to its last heartbeat.
     pub(super) hears: BTreeSet<NodeId>,
     /// Whether its last heartbeat lists this node in `hears`.
@@ -53,6 +57,7 @@ impl Peer {
         self.eligible = beat.eligible;
         self.rank = Some(beat.rank);
         self.version = beat.version;
+        (self.quiet, self.is_probed) = (beat.quiet, false);
         self.fresh = true;
         self.vouches = None;
         match beat.coordinator {

@@ -247,10 +247,13 @@ impl Bully {
     }
 
     /// Whether a heartbeat needs a direct response, because its sender gets no broadcasts from this node. That is the
-    /// case if the sender is a non-member. It is also the case if this node is a non-member, and the sender's log is at
-    /// least as up to date.
-    pub(super) fn needs_response(&self, from: NodeId, rank: Rank) -> bool {
-        let is_needed = self.is_non_member() && rank.log_end() >= self.rank.log_end();
+    /// case if the sender is a non-member, or is not quiet while this follower is. It is also the case if this node is a
+    /// non-member, and the sender's log is at least as up to date.
+    pub(super) fn needs_response(&self, from: NodeId, beat: &Heartbeat) -> bool {
+        if self.is_quiet_follower() {
+            return beat.quiet != Some(true);
+        }
+        let is_needed = self.is_non_member() && beat.rank.log_end() >= self.rank.log_end();
         self.callers.contains(&from) || (is_needed && !mutant!(NewcomerIsMute))
     }
 }

@@ -185,6 +185,7 @@ mod tests {
         let hears = [1, 2, 3].map(node).into();
         let epoch = Ballot { round: 1, node: node(3) };
         let beat = Heartbeat {
+            quiet: None,
             rank,
             coordinator: Some(epoch),
             hears_coordinator: true,

@@ -137,6 +137,7 @@ fn bully() -> Vec<Message> {
         asks: false,
         version: 2,
         time: None,
+        quiet: Some(true),
     };
     let lonely = Heartbeat {
         rank: new,
@@ -147,6 +148,7 @@ fn bully() -> Vec<Message> {
         asks: true,
         version: 0,
         time: None,
+        quiet: None,
     };
     let messages = [
         Bully::Answer(Answer { number, ok: Some(node()), coordinator: Some(epoch) }),

@@ -45,6 +45,10 @@ pub(super) struct BullyAdapter {
     pub(super) epochs: Vec<Ballot>,
     /// The messages sent so far, by kind; without periodic heartbeats.
     pub(super) sent: BTreeMap<&'static str, u64>,
+    /// The heartbeats sent so far, including responses.
+    pub(super) heartbeats: u64,
+    /// A node whose heartbeats look like those of 0.3.0.
+    pub(super) earlier_release: Option<NodeId>,
     /// The number of each node's last election, and of the one before.
     pub(super) numbers: BTreeMap<NodeId, (u64, u64)>,
     pub(super) transitions: Vec<(NodeId, Transition)>,
@@ -149,6 +153,10 @@ impl Adapter for BullyAdapter {
         if kind != "heartbeat" || !cluster.adapter.is_periodic {
             *cluster.adapter.sent.entry(kind).or_default() += 1;
         }
+        if let AnyMessage::Bully(Message::Heartbeat(beat)) = &mut envelope.message {
+            cluster.adapter.heartbeats += 1;
+            beat.quiet.take_if(|_| [Some(from), Some(to)].contains(&cluster.adapter.earlier_release));
+        }
         if let AnyMessage::Bully(Message::Election(election)) = &envelope.message {
             let numbers = cluster.adapter.numbers.entry(from).or_default();
             if numbers.0 != election.number {
@@ -221,6 +229,8 @@ impl BullyCluster {
             promised: BTreeMap::new(),
             epochs: Vec::new(),
             sent: BTreeMap::new(),
+            heartbeats: 0,
+            earlier_release: None,
             numbers: BTreeMap::new(),
             transitions: Vec::new(),
         };
