@@ -14,7 +14,9 @@ use synod_protocol::registry;
 use synod_protocol::registry::state::Field;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::schema::{Cell, FORMAT, Table, as_bits, as_blob, as_flag, as_int, bits, checksum, hash_row};
+use super::schema::{
+    Cell, FORMAT, Table, as_bits, as_blob, as_flag, as_int, bits, checksum, hash_row, insert_until_conflict,
+};
 
 /// One digest per table.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -83,6 +85,26 @@ impl<'a> Writer<'a> {
         self.add(table, row)
     }
 
+    /// Like [`Writer::put`] for each row, but faster if the keys are new.
+    pub(super) fn put_all<'v, const WIDTH: usize>(
+        &mut self,
+        table: Table,
+        rows: impl IntoIterator<Item = [ValueRef<'v>; WIDTH]>,
+    ) -> rusqlite::Result<()> {
+        let rows = rows.into_iter();
+        let mut fields = Vec::with_capacity(rows.size_hint().1.unwrap_or(0) * (WIDTH + 1));
+        rows.for_each(|row| fields.extend(row.into_iter().chain([self.crc(table, &row)])));
+        let inserted = insert_until_conflict(self.connection, table.name(), WIDTH + 1, &fields)?;
+        let mut rows = fields.chunks(WIDTH + 1);
+        let hashes = rows.by_ref().take(inserted).map(|row| hash(table, &row[..table.keys()], row[WIDTH]));
+        self.digests.add(table, hashes.fold(0, u64::wrapping_add));
+        rows.try_for_each(|row| self.put(table, &row[..WIDTH]))
+    }
+
+    fn crc(&self, table: Table, row: &[ValueRef<'_>]) -> ValueRef<'static> {
+        ValueRef::Integer(i64::from(table.checksum(self.generation, row)))
+    }
+
     /// Writes a row whose key is new.
     pub(super) fn add(&mut self, table: Table, row: &[ValueRef<'_>]) -> rusqlite::Result<()> {
         self.put_with_crc(table, row, table.checksum(self.generation, row))
@@ -109,6 +131,30 @@ impl<'a> Writer<'a> {
         if self.subtract_from_digest(table, key)? {
             let mut statement = self.connection.prepare_cached(&table.statements().remove)?;
             statement.execute(params_from_iter(key.iter().map(|value| binding(*value))))?;
+        }
+        Ok(())
+    }
+
+    /// Like [`Writer::remove`] for the key of each row, but faster if the table has these very rows.
+    pub(super) fn remove_all<'v>(
+        &mut self,
+        table: Table,
+        rows: impl Iterator<Item = &'v [ValueRef<'v>]>,
+    ) -> rusqlite::Result<()> {
+        if self.digests.of(table) == 0 {
+            return Ok(());
+        }
+        let rows: Vec<_> = rows.map(|row| (&row[..table.keys()], self.crc(table, row))).collect();
+        // If these rows add up to the digest, the table has no others. Clearing it rebalances no pages.
+        if rows.iter().map(|(key, crc)| hash(table, key, *crc)).fold(0, u64::wrapping_add) == self.digests.of(table) {
+            return self.clear(table);
+        }
+        let mut remove_exact = self.connection.prepare_cached(&table.statements().remove_exact)?;
+        for (at, (key, crc)) in rows.iter().enumerate() {
+            if remove_exact.execute(params_from_iter(key.iter().chain([crc]).copied().map(binding)))? == 0 {
+                return rows[at..].iter().try_for_each(|(key, _)| self.remove(table, key));
+            }
+            self.digests.add(table, hash(table, key, *crc).wrapping_neg());
         }
         Ok(())
     }

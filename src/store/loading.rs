@@ -175,7 +175,7 @@ impl Inspection {
         let mut found = Digests::default();
         let mut scans = Vec::new();
         let mut unreadable = None;
-        let mut catalog = archive::read_names(connection)?;
+        let mut catalog = archive::names::read(connection)?;
         for table in Table::all() {
             let scan = scan(connection, table, own.0, |row| match table {
                 Table::Node => read_node_row(row, id).map(|read| own = if read.0 > own.0 { read } else { own }),
@@ -289,7 +289,7 @@ impl Inspection {
             }
         }
         if !self.catalog.has_consistent_names() && !self.is_corrupt(Table::Archive) {
-            self.notes.push(Finding::repaired(archive::NAMES, "rows are corrupt, missing or stale".to_owned()));
+            self.notes.push(Finding::repaired(archive::names::TABLE, "rows are corrupt, missing or stale".to_owned()));
         }
         for key in &self.corrupt_reports {
             self.notes.push(Finding::repaired("damage", format!("row {key}")));

@@ -9,7 +9,7 @@ use std::fmt;
 use std::sync::LazyLock;
 
 use rusqlite::types::{ToSqlOutput, ValueRef};
-use rusqlite::{Connection, ToSql};
+use rusqlite::{Connection, ToSql, ffi, params_from_iter};
 use synod_protocol::recovery::state::Part;
 use synod_protocol::registry;
 use synod_protocol::registry::state::Field;
@@ -234,6 +234,8 @@ pub(super) struct Statements {
     pub(super) crc: String,
     pub(super) replace: String,
     pub(super) remove: String,
+    /// Deletes the row with a key only if it has a checksum.
+    pub(super) remove_exact: String,
     pub(super) clear: String,
 }
 
@@ -249,11 +251,45 @@ static STATEMENTS: LazyLock<Vec<Statements>> = LazyLock::new(|| {
             crc: format!("SELECT crc FROM {name} WHERE {key}"),
             replace: format!("INSERT OR REPLACE INTO {name} VALUES ({})", placeholders.join(", ")),
             remove: format!("DELETE FROM {name} WHERE {key}"),
+            remove_exact: format!("DELETE FROM {name} WHERE {key} AND crc = ?"),
             clear: format!("DELETE FROM {name}"),
         }
     };
     Table::all().map(make).collect()
 });
+
+/// Inserts rows of `width` fields, many per statement. Stops at the first row whose key exists, and returns the number
+/// of rows before it.
+pub(super) fn insert_until_conflict(
+    connection: &Connection,
+    table: &str,
+    width: usize,
+    fields: &[ValueRef<'_>],
+) -> rusqlite::Result<usize> {
+    let mut inserted = 0;
+    // Only a few sizes, because each is a prepared statement.
+    for rows in [16, 4, 1] {
+        let chunks = fields[inserted * width..].chunks_exact(rows * width);
+        if chunks.len() == 0 {
+            continue;
+        }
+        // `OR FAIL` keeps the rows before a conflict, so SQLite copies no pages to be able to undo the statement.
+        let values = [",(?", &",?".repeat(width - 1), ")"].concat().repeat(rows);
+        let sql = ["INSERT OR FAIL INTO ", table, " VALUES ", &values[1..]].concat();
+        let mut statement = connection.prepare_cached(&sql)?;
+        for chunk in chunks {
+            match statement.execute(params_from_iter(chunk.iter().copied().map(ToSqlOutput::Borrowed))) {
+                Err(rusqlite::Error::SqliteFailure(error, _))
+                    if error.extended_code == ffi::SQLITE_CONSTRAINT_PRIMARYKEY =>
+                {
+                    return Ok(inserted + connection.changes() as usize);
+                }
+                result => inserted += result?,
+            }
+        }
+    }
+    Ok(inserted)
+}
 
 /// An owned field value. Corrupt text may not be UTF-8.
 #[derive(Debug, Clone, PartialEq)]

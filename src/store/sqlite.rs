@@ -43,7 +43,7 @@ use synod_protocol::recovery::state::{self as recovery, Part};
 use synod_protocol::registry;
 use synod_protocol::types::{NodeId, Value};
 
-use super::archive::{self, ArchiveReader, Catalog, Changes, OwnedReader};
+use super::archive::{self, ArchiveReader, Catalog, Changes, NamedValue, OwnedReader, names};
 use super::checkpointer::{self, Checkpointer};
 use super::digest::{Counts, Writer};
 use super::files::{FileId, io_error, lock};
@@ -63,7 +63,7 @@ use super::{restarts, retirements};
 const CHECKPOINT_RECORDS: usize = 1024;
 
 /// How many prepared statements are kept: more than the batches of a busy node use.
-const STATEMENTS: usize = 64;
+const STATEMENTS: usize = 80;
 
 /// The store logs a warning when another process's read transaction has kept this many records from being checkpointed.
 const BACKLOG_WARNING_RECORDS: usize = 16 * CHECKPOINT_RECORDS;
@@ -327,8 +327,9 @@ impl Sqlite {
         let mut counts = Counts { single: self.counts.single + u64::from(others), ..self.counts };
         let mut end = self.end;
         let mut writer = Writer::new(&self.connection, self.counts.digests, self.counts.generation);
-        for record in records {
-            match record {
+        for run in records.chunk_by(is_same_run) {
+            let values = run.iter().filter_map(named_value);
+            match &run[0] {
                 Record::Log(record) => end = log_tables::write(&mut writer, record, log, state)?.unwrap_or(end),
                 Record::Registered(record) => record.write(&mut writer)?,
                 Record::Recovery(record) => {
@@ -339,23 +340,21 @@ impl Sqlite {
                     let ballot = format!("{ballot}{INHERITED}");
                     writer.put(Table::Accepted, &[text(instance.as_str()), text(&ballot), text(value.as_str())])?;
                 }
-                Record::Promise { instance, ballot } => {
-                    writer.put(Table::Promised, &[text(instance.as_str()), text(&ballot.to_string())])?;
-                }
-                Record::Accept { instance, ballot, value } => {
+                Record::Promise { ballot, .. } => {
                     let ballot = ballot.to_string();
-                    writer.put(Table::Accepted, &[text(instance.as_str()), text(&ballot), text(value.as_str())])?;
+                    writer.put_all(Table::Promised, values.map(|(name, _)| [name.as_str(), &ballot].map(text)))?;
+                }
+                Record::Accept { ballot, .. } => {
+                    let ballot = ballot.to_string();
+                    let rows = values.map(|(name, value)| [name.as_str(), &ballot, value].map(text));
+                    writer.put_all(Table::Accepted, rows)?;
                 }
                 Record::Decide { instance, ballot, value } => {
                     let fields = [instance.as_str(), &ballot.to_string(), value.as_str(), at];
                     loading::write_decision(&mut writer, fields)?;
                 }
-                Record::Archive { instance, ballot, value } => {
-                    archive::write(
-                        &mut writer,
-                        archived,
-                        [instance.as_str(), &ballot.to_string(), value.as_str(), at],
-                    )?;
+                Record::Archive { ballot, .. } => {
+                    archive::write(&mut writer, archived, values, &ballot.to_string(), at)?
                 }
                 Record::Cursor { peer, cursor } => archive::write_cursor(&mut writer, *peer, *cursor)?,
                 Record::Retire { prefix } => retirements::write(&mut writer, prefix.as_str())?,
@@ -630,14 +629,16 @@ impl Sqlite {
         Ok(())
     }
 
-    fn index_archive(&mut self) -> rusqlite::Result<()> {
+    /// Runs one step of a [sweep](names), if one is in progress or more than `most` names wait. Returns whether it did.
+    fn index_archive(&mut self, most: usize) -> rusqlite::Result<bool> {
         let mut changes = Changes::of(&self.archive);
-        if !changes.is_indexed() {
-            self.transact(|store| archive::index(&store.connection, &mut changes))?;
+        let is_due = !self.is_disk_low && (changes.is_sweeping() || changes.unindexed > most);
+        if is_due {
+            self.transact(|store| names::sweep(&store.connection, &mut changes))?;
             self.archive.apply(self.counts.generation, changes);
             self.since_checkpoint += 1;
         }
-        Ok(())
+        Ok(is_due)
     }
 
     /// Runs a checkpoint and a no-op update, to test whether writes succeed.
@@ -751,9 +752,7 @@ impl Store for Sqlite {
     }
 
     fn idle(&mut self) -> Result<(), StoreError> {
-        if !self.is_disk_low {
-            self.checkpoint_with(Self::index_archive)?;
-        }
+        self.checkpoint_with(|store| store.index_archive(0).map(|_| ()))?;
         if self.since_checkpoint > 0 || self.checkpointer.is_busy() || self.backlog.is_some() {
             self.checkpoint_with(|store| store.drain_backlog(true))?;
             self.checkpoint()?;
@@ -762,6 +761,41 @@ impl Store for Sqlite {
             self.seal.sync()?;
         }
         Ok(())
+    }
+}
+
+/// Leaves the [index of names](names) as earlier releases expect it, unless a write has failed.
+impl Drop for Sqlite {
+    fn drop(&mut self) {
+        let has_failed = self.connection.db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE).unwrap_or(true);
+        if !has_failed && !std::thread::panicking() && !self.is_missing() && !self.archive.has_failed() {
+            _ = self.checkpoint_with(|store| {
+                store.checkpointer.finish()?;
+                while store.index_archive(names::MAX_UNINDEXED_AT_CLOSE)? {}
+                Ok(())
+            });
+        }
+    }
+}
+
+/// Whether two adjacent records are written in bulk.
+fn is_same_run(first: &Record, second: &Record) -> bool {
+    match (first, second) {
+        (Record::Promise { ballot, .. }, Record::Promise { ballot: next, .. })
+        | (Record::Accept { ballot, .. }, Record::Accept { ballot: next, .. })
+        | (Record::Archive { ballot, .. }, Record::Archive { ballot: next, .. }) => ballot == next,
+        _ => false,
+    }
+}
+
+/// The fields in which the records of a run differ.
+fn named_value(record: &Record) -> Option<NamedValue<'_>> {
+    match record {
+        Record::Promise { instance, .. } => Some((instance, "")),
+        Record::Accept { instance, value, .. } | Record::Archive { instance, value, .. } => {
+            Some((instance, value.as_str()))
+        }
+        _ => None,
     }
 }
 

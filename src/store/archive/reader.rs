@@ -13,7 +13,8 @@ use synod_protocol::paxos::archive::Source;
 use synod_protocol::paxos::learner::Known;
 use synod_protocol::types::{Instance, Value};
 
-use super::{Catalog, Changes, indexed_number};
+use super::names::indexed_number;
+use super::{Catalog, Changes};
 use crate::Decision;
 use crate::digest::corrupt_row;
 use crate::files::with_stable_plans;
@@ -170,9 +171,10 @@ impl Source for ArchiveReader {
 
     fn named_from(&self, first: Bound<&str>) -> Vec<Known> {
         let (query, name) = match first {
+            // The empty name is the marker of a sweep.
+            Bound::Unbounded | Bound::Included("") => (by_name!(">"), ""),
             Bound::Included(name) => (by_name!(">="), name),
             Bound::Excluded(name) => (by_name!(">"), name),
-            Bound::Unbounded => (by_name!(">"), ""),
         };
         let mut indexed = self.read(query, [name], PAGE_ROWS).into_iter().map(|stored| stored.known).peekable();
         let has_indexed = indexed.peek().is_some();

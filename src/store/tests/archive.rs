@@ -214,14 +214,151 @@ fn instance_names_are_found_before_and_after_bulk_indexing() {
     let mut store = open(&dir);
     assert!(store.load().unwrap().recovery.damages.is_empty());
     assert_reads(&store, &model(1..900));
-    store.write(&archive_all(1..2500), "then", true).unwrap();
-    assert_eq!(count_rows(&dir, "archive_names"), 299 + 2048);
-    assert_reads(&store, &model(1..2500));
+    store.write(&archive_all(1..3400), "then", true).unwrap();
+    assert_eq!(count_rows(&dir, "archive_names"), 299 + 1024 + 1, "one step of a sweep, and its marker");
+    assert_reads(&store, &model(1..3400));
     drop(store);
 
     execute(&dir, "DELETE FROM archive_names");
     assert_eq!(load_dir(dir.path()).recovery.damages[0].table, "archive_names");
-    assert_eq!(count_rows(&dir, "archive_names"), 2499);
+    assert_eq!(count_rows(&dir, "archive_names"), 3399);
+}
+
+const MARKER: &str = "archive_names WHERE instance = ''";
+
+/// A store with the values `1..3400`, after the first step of a sweep over `300..=3300`.
+fn sweeping() -> (TempDir, Sqlite) {
+    let dir = directory(1..300);
+    let mut store = open(&dir);
+    store.write(&archive_all(300..3400), "then", true).unwrap();
+    assert_eq!(count_rows(&dir, MARKER), 1);
+    (dir, store)
+}
+
+fn delete_all(numbers: Range<u64>) -> Record {
+    Record::Delete { instances: numbers.map(|number| known(number).instance).collect() }
+}
+
+/// Asserts that listing and lookups find exactly these values.
+#[track_caller]
+fn assert_names(store: &Sqlite, numbers: impl IntoIterator<Item = u64>) {
+    let mut expected: Vec<Known> = numbers.into_iter().map(known).collect();
+    expected.sort_by(|a, b| a.instance.cmp(&b.instance));
+    let reader = store.archive();
+    let next = |page: &Vec<Known>| Some(reader.named_from(Excluded(page.last()?.instance.as_str())));
+    assert!(expected.iter().all(|known| reader.contains(&known.instance)));
+    assert!(std::iter::successors(Some(reader.named_from(Included(""))), next).flatten().eq(expected));
+    store.check_reads().unwrap();
+}
+
+/// Opens the files as a crash would leave them, and asserts that they are intact.
+#[track_caller]
+fn crash(dir: &TempDir) -> (TempDir, Sqlite) {
+    let copy = crash_copy(dir.path());
+    let mut store = open(&copy);
+    assert_eq!(store.load().unwrap().recovery.damages, []);
+    (copy, store)
+}
+
+#[test]
+fn a_sweep_continues_after_a_crash_at_any_step() {
+    let mut node = sweeping();
+    for end in (4100..9000).step_by(700) {
+        let before = count_rows(&node.0, "archive_names");
+        node.1.write(&archive_all(end - 710..end), "now", false).unwrap();
+        let after = count_rows(&node.0, "archive_names");
+        assert!(after - before <= 2048 && end - u64::from(after) <= 3001, "{before}, {after} of {end}");
+        assert_names(&node.1, 1..end);
+        node = crash(&node.0);
+        assert_names(&node.1, 1..end);
+    }
+}
+
+#[test]
+fn values_are_deleted_and_archived_again_during_a_sweep() {
+    let (dir, mut store) = sweeping();
+    let deletions = vec![delete_all(200..600), delete_all(500..700), delete_all(3450..3500)];
+    let records = [archive_all(3400..3500), deletions, archive_all(250..400), archive_all(3500..8000)].concat();
+    store.write(&records, "now", true).unwrap();
+    for store in [&store, &crash(&dir).1] {
+        assert_names(store, [1..200, 250..400, 700..3450, 3500..8000].into_iter().flatten());
+    }
+}
+
+#[test]
+fn row_numbers_below_the_marker_can_be_used_again() {
+    let mut node = sweeping();
+    node.1.write(&[delete_all(100..3400)], "now", true).unwrap();
+    node = crash(&node.0);
+    for end in [150, 500, 3400] {
+        node.1.write(&archive_all(100..end), "now", true).unwrap();
+        node = crash(&node.0);
+        assert_names(&node.1, 1..end);
+    }
+}
+
+#[test]
+fn a_corrupt_index_is_detected_during_a_sweep() {
+    let (original, _store) = sweeping();
+    for change in [
+        "DELETE FROM archive_names WHERE instance = ''",
+        "UPDATE archive_names SET seq = 200 WHERE instance = ''",
+        "UPDATE archive_names SET seq = 400 WHERE instance = ''",
+        "DELETE FROM archive_names WHERE seq = 4",
+        "DELETE FROM archive_names WHERE seq BETWEEN 1000 AND 1010",
+    ] {
+        let dir = crash_copy(original.path());
+        execute(&dir, change);
+        let mut store = open(&dir);
+        let recovery = store.load().unwrap().recovery;
+        assert!(recovery.damages[0].table == "archive_names" && recovery.forgotten.is_empty(), "{change}");
+        assert_names(&store, 1..3400);
+    }
+}
+
+#[test]
+fn a_full_disk_undoes_a_step_of_a_sweep() {
+    let (dir, mut store) = sweeping();
+    store.limit_pages(Some(1));
+    store.idle().unwrap();
+    assert!(store.is_short());
+    assert_names(&store, 1..3400);
+    assert_names(&crash(&dir).1, 1..3400);
+}
+
+#[test]
+fn closing_leaves_the_index_as_earlier_releases_expect_it() {
+    for (end, indexed) in [(3500, 3300), (6000, 5999)] {
+        let (dir, mut store) = sweeping();
+        store.write(&archive_all(3400..end), "now", true).unwrap();
+        drop(store);
+        let prefix = format!("archive_names WHERE seq <= {indexed}");
+        assert_eq!([MARKER, "archive_names", &prefix].map(|rows| count_rows(&dir, rows)), [0, indexed, indexed]);
+    }
+}
+
+#[test]
+fn bulk_writes_replace_and_delete_exactly_their_own_votes() {
+    let in_round = |round, number| Known { ballot: Ballot { round, node: id(8001) }, ..known(number) };
+    let promise = |Known { instance, ballot, .. }| Record::Promise { instance, ballot };
+    let accept = |Known { instance, ballot, value }| Record::Accept { instance, ballot, value };
+    let dir = TempDir::new().unwrap();
+    let mut store = open(&dir);
+    let mut expected = load_all(&mut store);
+    // The earlier vote is at the start, inside and at the end of statements of each size, and then outside the run.
+    for (case, earlier) in (0..).zip([0, 7, 15, 16, 18, 20, 21, 30, 3]) {
+        let run = || (0..22).map(|at| in_round(2, 100 * case + at));
+        let other = in_round(1, 100 * case + earlier);
+        let votes = run().map(promise).chain(run().chain(run().take(1)).map(accept));
+        let votes = [promise(other.clone()), accept(other)].into_iter().chain(votes).collect();
+        let learned = run().map(|known| Known { ballot: in_round(2 + case % 3 / 2, 0).ballot, ..known });
+        for records in [votes, learned.map(archive).collect::<Vec<_>>()] {
+            records.iter().for_each(|record| expected.apply(record));
+            store.write(&records, "now", true).unwrap();
+            assert_eq!(load_all(&mut store), expected, "{earlier}");
+        }
+        assert_eq!(["promised", "accepted"].map(|table| count_rows(&dir, table)), [u32::from(case >= 7); 2]);
+    }
 }
 
 #[test]
