@@ -232,10 +232,10 @@ impl Args {
                 }
             }
             Some(Action::Bench(bench)) if bench.action.is_none() => {
-                matches
-                    .subcommand_matches("bench")
-                    .map_or(Ok(()), |matches| bench.load.connection.unless_local(matches))
-                    .map_err(usage_error)?;
+                if let Some(matches) = matches.subcommand_matches("bench") {
+                    bench.load.connection.unless_local(matches).map_err(usage_error)?;
+                    bench.load.record_ignored(matches);
+                }
             }
             Some(_) => {}
         }

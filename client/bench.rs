@@ -8,6 +8,7 @@ mod client;
 mod failover;
 mod failure;
 mod flood;
+mod library;
 mod load;
 mod measured;
 mod report;
@@ -33,9 +34,6 @@ use crate::cluster::ClusterError;
 use crate::connection::Connection;
 use crate::interrupt;
 use crate::status::Status;
-
-/// The maximum payload of a multicall, below a node's request limit of 4 MiB.
-const MAX_MULTICALL: u64 = 3 << 20;
 
 /// Runs a benchmark to its end.
 pub(crate) fn run(args: &BenchArgs) -> Status {
@@ -63,11 +61,9 @@ pub(crate) fn run(args: &BenchArgs) -> Status {
 }
 
 fn load(args: &LoadArgs, interrupted: &AtomicBool) -> Result<Status, Failure> {
-    if u64::from(args.batch) * u64::from(args.value_bytes) > MAX_MULTICALL {
-        return Err(Failure::Usage(format!(
-            "a multicall of {} values of {} bytes exceeds the request size limit; reduce --batch or --value-bytes",
-            args.batch, args.value_bytes
-        )));
+    args.check().map_err(Failure::Usage)?;
+    for option in &args.ignored {
+        warn!("--{option} has no effect with --workload {}", report::name_of(args.workload));
     }
     // Ignore the default context: a benchmark never removes the data that it writes, so it uses an existing cluster
     // only if the user names one.

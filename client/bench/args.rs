@@ -3,13 +3,17 @@
 use std::path::PathBuf;
 
 use clap::builder::ArgPredicate;
-use clap::{Subcommand, ValueEnum};
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Subcommand, ValueEnum};
 
 use crate::connection::ConnectArgs;
 use crate::duration;
 
 const CONNECT: &str = "Benchmark a running cluster instead: comma-separated addresses of some of its nodes. The keys, \
                        files and instances written (names starting with 'bench') are not removed";
+
+/// The maximum payload of a multicall, below a node's request limit of 4 MiB.
+const MAX_MULTICALL: u64 = 3 << 20;
 
 /// A benchmark: load, unless a subcommand selects another.
 #[derive(Clone, Debug, PartialEq, clap::Args)]
@@ -89,9 +93,21 @@ pub(crate) struct LoadArgs {
     #[arg(long, value_enum, default_value_t = Workload::Put)]
     pub(crate) workload: Workload,
 
-    /// Number of concurrent clients, each with its own connection.
+    /// Number of concurrent clients, each with one outstanding call.
     #[arg(long, value_name = "N", default_value_t = 16, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub(crate) clients: u32,
+
+    /// Share N connections among the clients, whose calls travel in multicalls [default: one each].
+    #[arg(long, value_name = "N", conflicts_with = "contenders", value_parser = clap::value_parser!(u32).range(1..=1000))]
+    pub(crate) connections: Option<u32>,
+
+    /// Call through the Rust client library, with a thread per client; for put, get and propose.
+    #[arg(long, conflicts_with_all = ["connections", "contenders", "at", "random_names"])]
+    pub(crate) library: bool,
+
+    /// For propose: use random instance names instead of ascending ones.
+    #[arg(long, conflicts_with = "contenders")]
+    pub(crate) random_names: bool,
 
     /// Duration of the measurement.
     #[arg(long, value_name = "S", default_value_t = 5.0, value_parser = to_positive_seconds)]
@@ -130,9 +146,54 @@ pub(crate) struct LoadArgs {
     /// Print the result as one line of JSON.
     #[arg(long)]
     pub(crate) json: bool,
+
+    /// The options that were given, but do not apply to the workload.
+    #[arg(skip)]
+    pub(super) ignored: Vec<String>,
 }
 
 impl LoadArgs {
+    pub(crate) fn record_ignored(&mut self, matches: &ArgMatches) {
+        for (id, applies) in [
+            ("batch", self.workload == Workload::Multicall),
+            ("keys", !matches!(self.workload, Workload::Propose | Workload::Append)),
+            ("random_names", self.workload == Workload::Propose),
+        ] {
+            if !applies && matches.value_source(id) != Some(ValueSource::DefaultValue) {
+                self.ignored.push(id.replace('_', "-"));
+            }
+        }
+    }
+
+    /// Checks that the options fit each other.
+    pub(super) fn check(&self) -> Result<(), String> {
+        let (calls, bytes, connections) = (self.calls_per_request(), self.value_bytes, self.connection_count());
+        let is_simple = matches!(self.workload, Workload::Put | Workload::Get | Workload::Propose);
+        Err(if self.library && !is_simple {
+            "--library needs --workload put, get or propose".to_owned()
+        } else if self.connections.is_some() && !is_simple && self.workload != Workload::GetLocal {
+            "--connections needs --workload put, get, get-local or propose".to_owned()
+        } else if !self.clients.is_multiple_of(connections) {
+            format!("--connections {connections} needs a multiple of {connections} as --clients")
+        } else if u64::from(calls) * u64::from(bytes) > MAX_MULTICALL {
+            let option = if self.connections.is_some() { "--clients" } else { "--batch" };
+            format!(
+                "a multicall of {calls} values of {bytes} bytes exceeds the request size limit; reduce {option} or \
+                 --value-bytes"
+            )
+        } else {
+            return Ok(());
+        })
+    }
+
+    pub(super) fn connection_count(&self) -> u32 {
+        self.connections.unwrap_or(self.clients)
+    }
+
+    pub(super) fn calls_per_request(&self) -> u32 {
+        if self.workload == Workload::Multicall { self.batch } else { self.clients / self.connection_count() }
+    }
+
     /// The number of consecutive clients that propose in the same Paxos instances.
     pub(super) fn group_size(&self) -> usize {
         self.contenders.unwrap_or(1) as usize
@@ -239,6 +300,8 @@ pub(crate) enum Workload {
     Put,
     /// kv.get, linearizable.
     Get,
+    /// kv.get, from the state of the called node.
+    GetLocal,
     /// 50 % kv.put, 50 % kv.get.
     Mixed,
     /// propose, each time in a new Paxos instance.

@@ -15,7 +15,7 @@ use super::workload::{Expected, Plan, Verdict, Work, decision, disagreement};
 /// Longer than a node's own timeout for a call.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 /// The back-off after an error, so that retries do not take CPU time from the nodes.
-const PAUSE: Duration = Duration::from_millis(5);
+pub(super) const PAUSE: Duration = Duration::from_millis(5);
 
 /// A closed-loop client.
 pub(super) struct Client<'a> {

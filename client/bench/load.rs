@@ -1,4 +1,4 @@
-//! Closed-loop load: many clients, each with its own connection and one outstanding request.
+//! Closed-loop load: many connections, each with one outstanding request.
 
 use std::io;
 use std::sync::OnceLock;
@@ -81,7 +81,10 @@ fn fill_batch(caller: &mut Caller<'_>, requests: &mut [Template; 1], count: usiz
 
 /// Runs the load, and returns the merged measurements of all clients.
 pub(super) fn run(nodes: &Nodes, plan: &Plan<'_>, interrupted: &AtomicBool) -> Result<Measurements, Failure> {
-    let clients = plan.args.clients as usize;
+    if plan.args.library {
+        return super::library::run(&nodes.library_client()?, plan, interrupted);
+    }
+    let clients = plan.args.connection_count() as usize;
     let run = Run {
         nodes,
         plan,
@@ -102,11 +105,7 @@ pub(super) fn run(nodes: &Nodes, plan: &Plan<'_>, interrupted: &AtomicBool) -> R
             let thread = thread::Builder::new().name(format!("client {}", clients[0].number)).stack_size(STACK);
             thread.spawn_scoped(scope, move || run.run_clients(clients))
         });
-        let threads = start.collect::<io::Result<Vec<_>>>().map_err(|error| {
-            // Release the started threads, which wait for the others.
-            interrupted.store(true, Ordering::Relaxed);
-            Failure::Unavailable(format!("cannot start the client threads: {error}"))
-        })?;
+        let threads = start.collect::<io::Result<Vec<_>>>().map_err(|error| cannot_start(&error, interrupted))?;
         run.watch(&threads);
         let mut all = Measurements::new()?;
         for thread in threads {
@@ -116,6 +115,12 @@ pub(super) fn run(nodes: &Nodes, plan: &Plan<'_>, interrupted: &AtomicBool) -> R
         interrupted.check()?;
         Ok(all)
     })
+}
+
+/// Stops the client threads that have started.
+pub(super) fn cannot_start(error: &io::Error, interrupted: &AtomicBool) -> Failure {
+    interrupted.store(true, Ordering::Relaxed);
+    Failure::Unavailable(format!("cannot start the client threads: {error}"))
 }
 
 impl Run<'_> {

@@ -38,7 +38,9 @@ pub(super) fn load(args: &LoadArgs, run: &str, nodes: &Nodes, measured: &Measure
             "tls": has_tls,
             "seconds": args.seconds,
             "value_bytes": args.value_bytes,
-            "batch": if args.workload == Workload::Multicall { args.batch } else { 1 },
+            "batch": args.calls_per_request(),
+            "library": args.library,
+            "random_names": args.random_names,
             "contenders": args.group_size(),
             "keys": args.keys,
             "at": name_of(args.at),
@@ -66,6 +68,10 @@ fn describe(args: &LoadArgs) -> String {
     match args.workload {
         Workload::Multicall => format!("multicalls of {} puts", args.batch),
         Workload::Propose if args.contenders.is_some() => format!("'propose' with {} contenders", args.group_size()),
+        workload if args.library => format!("'{}' through the library", name_of(workload)),
+        workload if args.calls_per_request() > 1 => {
+            format!("'{}' in multicalls of {}", name_of(workload), args.calls_per_request())
+        }
         workload => format!("'{}'", name_of(workload)),
     }
 }
@@ -251,7 +257,7 @@ fn median(values: &[f64]) -> f64 {
 }
 
 /// The name by which a choice is given on the command line.
-fn name_of(choice: impl ValueEnum) -> String {
+pub(super) fn name_of(choice: impl ValueEnum) -> String {
     choice.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
 }
 

@@ -17,7 +17,7 @@ use synod::node::driver::TICK;
 use synod::protocol::types::Ballot;
 use synod::rpc::client::{Calling, Client, UNIX};
 use synod::rpc::raw_connection::RawConnection;
-use synod_client::failover::Endpoint;
+use synod_client::failover::{DEADLINE, Endpoint, RESPONSE_TIMEOUT};
 use tempfile::TempDir;
 
 use super::args::{Target, TestbedArgs};
@@ -196,6 +196,15 @@ impl Nodes {
             may_return: true,
         };
         self.nodes.iter().map(endpoint).collect()
+    }
+
+    /// Connects the client library to the leader, with its default time limits.
+    pub(super) fn library_client(&self) -> Result<synod_client::Client, Failure> {
+        let socket = self.socket.as_ref().map(|path| format!("{UNIX}{}", path.display()));
+        let leader = socket.unwrap_or_else(|| self.nodes[self.leader().unwrap_or(0)].name.clone());
+        let calling = Calling { timeout: RESPONSE_TIMEOUT, ..self.calling.clone() };
+        let opened = synod_client::Client::open(vec![leader], calling, DEADLINE, None);
+        opened.map_err(|error| Failure::Unavailable(error.to_string()))
     }
 
     /// A client with a short timeout, for status calls outside the measurement.

@@ -1,6 +1,7 @@
 //! Workloads: pre-encoded requests and the responses expected for them.
 
 use std::collections::VecDeque;
+use std::hash::{BuildHasher, RandomState};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use memchr::memmem;
@@ -8,7 +9,7 @@ use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use synod::api::{CompareRow, Got, KvLimits, OperationRow, Proposed, Wrote};
+use synod::api::{CompareRow, Consistency, Got, KvLimits, OperationRow, Proposed, ReadOptions, Wrote};
 use synod::protocol::service::limits::Limits as ServiceLimits;
 use synod::protocol::types;
 use synod::xmlrpc::{EncodeError, Fault, Limits, Value, from_response, to_fragment};
@@ -40,6 +41,9 @@ pub(super) struct Plan<'a> {
 pub(super) struct Work {
     workload: Workload,
     requests: Vec<Template>,
+    /// The number of calls in a request, if it is a multicall.
+    multicall: Option<usize>,
+    has_random_names: bool,
     keys: u64,
     random: Pcg64Mcg,
     sequence: u64,
@@ -83,10 +87,10 @@ pub(super) struct Verdict {
 
 /// A call in a multicall.
 #[derive(Serialize)]
-struct OneCall<'a> {
+struct OneCall<'a, P> {
     #[serde(rename = "methodName")]
     method: &'static str,
-    params: (&'a str, &'a str),
+    params: &'a P,
 }
 
 /// A filler string of `bytes` letters.
@@ -98,9 +102,10 @@ fn key() -> String {
     format!("bench/{BLANK}")
 }
 
-fn puts(count: usize, value: &str) -> Result<Template, EncodeError> {
-    let key = key();
-    let calls: Vec<_> = (0..count).map(|_| OneCall { method: "kv.put", params: (&key, value) }).collect();
+/// A single call, or a multicall with this many copies of it.
+fn request<P: Serialize>(multicall: Option<usize>, method: &'static str, params: &P) -> Result<Template, EncodeError> {
+    let Some(count) = multicall else { return Template::new(method, params) };
+    let calls: Vec<_> = (0..count).map(|_| OneCall { method, params }).collect();
     Template::new("system.multicall", &(calls,))
 }
 
@@ -114,7 +119,7 @@ fn transaction(value: &str) -> Result<Template, EncodeError> {
 }
 
 impl Plan<'_> {
-    fn value(&self) -> String {
+    pub(super) fn value(&self) -> String {
         letters(self.args.value_bytes as usize)
     }
 
@@ -161,37 +166,49 @@ impl Plan<'_> {
 
     /// The multicall that creates keys before the load, and its number of puts; `None` if the workload needs no keys.
     pub(super) fn fill(&self) -> Result<Option<(Template, usize)>, EncodeError> {
-        if !matches!(self.args.workload, Workload::Get | Workload::Mixed | Workload::Txn) {
+        if !matches!(self.args.workload, Workload::Get | Workload::GetLocal | Workload::Mixed | Workload::Txn) {
             return Ok(None);
         }
         let value = self.value();
         let count = (FILL_BYTES / (value.len() + CALL_BYTES)).clamp(1, FILL_CALLS).min(self.args.keys as usize);
-        Ok(Some((puts(count, &value)?, count)))
+        Ok(Some((request(Some(count), "kv.put", &(key(), value))?, count)))
     }
 
     /// The request generator of one client.
     pub(super) fn work(&self, client: usize) -> Result<Work, EncodeError> {
         let (value, key) = (self.value(), key());
-        let put = || Template::new("kv.put", &(&key, &value));
-        let get = || Template::new("kv.get", &(&key,));
-        let (requests, files) = match self.args.workload {
-            Workload::Put => (vec![put()?], None),
+        let (workload, calls) = (self.args.workload, self.args.calls_per_request() as usize);
+        let multicall = (calls > 1 || workload == Workload::Multicall).then_some(calls);
+        let has_random_names = self.args.random_names && workload == Workload::Propose;
+        let put = || request(multicall, "kv.put", &(&key, &value));
+        let get = || request(multicall, "kv.get", &(&key,));
+        let (requests, files) = match workload {
+            Workload::Put | Workload::Multicall => (vec![put()?], None),
             Workload::Get => (vec![get()?], None),
+            Workload::GetLocal => {
+                let options = ReadOptions { read: Some(Consistency::Local), ..ReadOptions::default() };
+                (vec![request(multicall, "kv.get", &(&key, options))?], None)
+            }
             Workload::Mixed => (vec![put()?, get()?], None),
             Workload::Propose => {
                 let (group, rank) = (client / self.args.group_size(), client % self.args.group_size());
                 // Each contender's value starts at another letter.
                 let value = &letters(rank + value.len())[rank..];
-                (vec![Template::new("propose", &(value, format!("bench-{}-{group}-{BLANK}", self.run)))?], None)
+                // Random names omit the run's prefix, so that they fall between those of earlier runs.
+                let name = if has_random_names { BLANK.repeat(3) } else { format!("{}-{group}-{BLANK}", self.run) };
+                (vec![request(multicall, "propose", &(value, format!("bench-{name}")))?], None)
             }
-            Workload::Multicall => (vec![puts(self.args.batch as usize, &value)?], None),
             Workload::Append => (Vec::new(), Some(Files::new(self, client))),
             Workload::Txn => (vec![transaction(&value)?], None),
         };
-        let (workload, keys) = (self.args.workload, self.args.keys.into());
-        // A fixed seed gives every run the same key sequence.
-        let random = Pcg64Mcg::seed_from_u64(client as u64);
-        Ok(Work { workload, requests, keys, random, sequence: 0, files })
+        // Every run has the same sequence of keys, but needs new instances.
+        let (keys, seed) = if has_random_names {
+            (NUMBERS, RandomState::new().hash_one(client))
+        } else {
+            (self.args.keys.into(), client as u64)
+        };
+        let random = Pcg64Mcg::seed_from_u64(seed);
+        Ok(Work { workload, requests, multicall, has_random_names, keys, random, sequence: 0, files })
     }
 }
 
@@ -252,14 +269,17 @@ impl Work {
 
     /// Fills in the next request.
     pub(super) fn next(&mut self) -> (&Template, Expected) {
-        self.sequence += 1;
+        let first = self.sequence + 1;
+        self.sequence += if self.workload == Workload::Propose { self.multicall.unwrap_or(1) as u64 } else { 1 };
         let at = match self.workload {
             Workload::Mixed => usize::from(self.random.random::<bool>()),
             _ => 0,
         };
         let request = &mut self.requests[at];
         match self.workload {
-            Workload::Propose => request.set_all(self.sequence),
+            Workload::Propose if !self.has_random_names => {
+                (0..request.blanks()).for_each(|blank| request.set(blank, first + blank as u64));
+            }
             Workload::Append => {
                 request.set_all(self.sequence);
                 if let Some(files) = &mut self.files {
@@ -269,12 +289,11 @@ impl Work {
             _ => (0..request.blanks()).for_each(|blank| request.set(blank, self.random.random_range(0..self.keys))),
         }
         let expected = match (self.workload, at) {
-            (Workload::Get, _) | (Workload::Mixed, 1) => Expected::Got,
+            (Workload::Get | Workload::GetLocal, _) | (Workload::Mixed, 1) => Expected::Got,
             (Workload::Propose, _) => Expected::Proposed,
-            (Workload::Multicall, _) => Expected::Many(request.blanks()),
             _ => Expected::Wrote,
         };
-        (request, expected)
+        (request, self.multicall.map_or(expected, Expected::Many))
     }
 
     /// Skips a request that could not be sent, so that contenders stay in the same instance.

@@ -70,17 +70,59 @@ fn lines(nodes: &Nodes) -> u64 {
     files.iter().map(|file| file.lines).sum()
 }
 
+fn decisions(nodes: &Nodes, prefix: &str) -> u64 {
+    let (mut count, mut options) = (0, DecisionOptions::default());
+    loop {
+        let page: ListedDecisions = nodes.call(0, "decisions", &(prefix, &options));
+        count += page.entries.len() as u64;
+        options.after = page.entries.last().map(|row| row.instance.to_string());
+        if !page.more {
+            return count;
+        }
+    }
+}
+
+#[test]
+fn every_counted_proposal_decides_a_new_instance() {
+    let (nodes, mut total) = (Nodes::production(1), 0);
+    for words in ["--connections 2", "--library", "--random-names", "--random-names --connections 2"] {
+        total += acknowledged(&load(&nodes, &format!("--workload propose {words}"), puts).0);
+        let known = until("all decisions", || Some(decisions(&nodes, "bench-")).filter(|known| *known >= total));
+        assert_eq!(known, total, "{words}");
+    }
+}
+
+#[test]
+fn ignored_and_unsuitable_options_are_reported() {
+    for (words, message) in [
+        ("--batch 32", "--batch has no effect with --workload put"),
+        ("--batch 1000 --value-bytes 65000", "--batch has no effect"),
+        ("--workload propose --keys 5", "--keys has no effect with --workload propose"),
+        ("--workload get --random-names", "--random-names has no effect with --workload get"),
+        ("--workload txn --library", "--library needs --workload"),
+        ("--workload append --connections 2", "--connections needs --workload"),
+        ("--connections 32", "a multiple of 32 as --clients"),
+        ("--connections 1 --clients 100 --value-bytes 65000", "reduce --clients"),
+    ] {
+        // A later usage error ends the run before it starts a node.
+        let ran = Ran::run(synod(&["--nodes", "1", "--node-down"]).args(words.split(' ')), "");
+        assert!(ran.assert_exit(2).is_empty() && ran.stderr.contains(message), "{ran:?}");
+    }
+}
+
 #[test]
 fn every_counted_operation_is_applied() {
     let nodes = Nodes::production(1);
-    for words in ["--workload put", "--workload multicall --batch 7"] {
+    for words in ["--workload put", "--workload multicall --batch 7", "--connections 2", "--library"] {
         let (printed, put) = load(&nodes, &format!("{words} --keys 100"), puts);
         assert_eq!(put, acknowledged(&printed), "{words}: {printed}");
     }
 
-    let (printed, put) = load(&nodes, "--workload get --keys 100", puts);
-    // The workload writes each key once before it reads.
-    assert_eq!(put, 100, "{printed}");
+    for words in ["get", "get --library", "get-local --connections 2"] {
+        let (printed, put) = load(&nodes, &format!("--workload {words} --keys 100"), puts);
+        // The workload writes each key once before it reads.
+        assert_eq!(put, 100, "{printed}");
+    }
     let (printed, put) = load(&nodes, "--workload mixed --keys 100", puts);
     assert!(100 < put && put < 100 + acknowledged(&printed), "{put} puts: {printed}");
 
@@ -122,17 +164,7 @@ fn competing_proposers_share_instances_and_use_different_nodes() {
     let (printed, _) = load(&nodes, "--workload propose --contenders 2", puts);
     assert_eq!((&printed["contenders"], &printed["at"]), (&2.into(), &"any".into()));
     let prefix = format!("bench-{}-", printed["run"].as_str().unwrap());
-    let count = || {
-        let (mut count, mut options) = (0, DecisionOptions::default());
-        loop {
-            let page: ListedDecisions = nodes.call(0, "decisions", &(&prefix, &options));
-            count += page.entries.len() as u64;
-            options.after = page.entries.last().map(|row| row.instance.to_string());
-            if !page.more {
-                return count;
-            }
-        }
-    };
+    let count = || decisions(&nodes, &prefix);
     let known =
         until("all decisions to be known", || Some(count()).filter(|known| 2 * known >= acknowledged(&printed)));
     assert_eq!(2 * known, acknowledged(&printed), "{printed}");
