@@ -3,150 +3,206 @@
 
 Needs cargo and Debian's etcd-server, etcd-client, zookeeper, protobuf-compiler and libprotobuf-dev.
 
-Each round runs the systems one after another, so that a change in the machine's speed affects all of them. Each has a new
-cluster on loopback with its default durability: a write is acknowledged once a majority has synced it. The table shows medians
-over the rounds; a ratio is the median of the rounds' ratios, with their range.
+All clusters stay up for the whole run. Each is warmed on every workload until its rate is flat. Each round then measures a row's
+systems one after another, in rotating order, so that a change in the machine's speed affects all of them.
+
+Samples go to stderr. The table goes to stdout, also after an interrupt. It shows medians over the rounds; a ratio is the median
+of the rounds' ratios, with their range. A measurement with a failed request is omitted and reported, and the exit code is 1.
 """
 
 import argparse
+import json
 import os
-import socket
-import statistics
+import signal
 import subprocess
 import sys
 import tempfile
 import time
-import urllib.request
-from collections import defaultdict
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from collections import Counter, defaultdict
+from contextlib import ExitStack
 from pathlib import Path
+from statistics import median
 from typing import NamedTuple
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
-from driver import free_ports, measure, ratio
+from driver import ratio
+from systems import ZOOKEEPER_JAR, Running, cluster, create_credentials
 
 HERE = Path(__file__).resolve().parent
-ZOOKEEPER_JAR = Path("/usr/share/java/zookeeper.jar")
-ELECTION_TIMEOUT_SECONDS = 60
-# Lets the JVM compile ZooKeeper's hot paths before anything is measured.
-JIT_WARM_UP_SECONDS = 12
+START = time.monotonic()
+PEERS = ["etcd", "zookeeper"]
+# Each workload's title in the table.
+WORKLOADS = {
+    "propose-journal": "propose",
+    "propose-random": "propose, random names, all nodes",
+    "propose": "propose, a file each",
+    "put": "put",
+    "get": "linearizable get",
+    "get-local": "local get",
+}
+SHARED_CONNECTIONS = 8
+# Synod indexes names in batches of this size. Random names have their own cluster and longer turns, so that they pay for that.
+NAME_BATCH, RANDOM_TURNS = 32_768, 4
+# A rate is flat if the median of its last slices, divided by that of the slices before, is within these bounds.
+FLAT_SLICES, FLAT_BOUNDS = 3, (0.9, 1.05)
+# The share of a core below which a cluster has finished its snapshots, compilations and other deferred work.
+QUIET, SETTLE_TIMEOUT_SECONDS = 0.2, 5
 
 Sample = dict[str, float]
 
 
-class Server(NamedTuple):
-    command: list[str]
-    client_port: int
-    status_port: int  # Without TLS.
+class Load(NamedTuple):
+    system: str  # A peer, or one of Synod's clusters.
+    workload: str
+    clients: int
+    connections: int | None  # None leaves them to synod-client.
+
+    def __str__(self) -> str:
+        return f"{self.system} {self.workload}, {self.clients} on {self.connections or 'synod-client'}"
 
 
-class Peer(NamedTuple):
-    configure: Callable[[Path, int, Path | None], list[Server]]
-    is_leader: Callable[[int], bool]
+class Row(NamedTuple):
+    workload: str
+    clients: int
+    connections: int | None
+
+    def loads(self) -> list[Load]:
+        """Synod's load, then the peers'. ZooKeeper has no linearizable read."""
+        workload = self.workload.removesuffix("-journal")
+        system = {"propose": "synod-files", "propose-random": "synod-random"}.get(self.workload, "synod")
+        ours = Load(system, workload, self.clients, self.connections)
+        peers = ["etcd"] if workload == "get" else PEERS
+        return [ours, *(Load(peer, workload, self.clients, self.connections or shared(self.clients)) for peer in peers)]
 
 
-def configure_etcd(directory: Path, nodes: int, certs: Path | None) -> list[Server]:
-    ports = free_ports(3 * nodes)
-    urls = [f"{'https' if certs else 'http'}://127.0.0.1:{port}" for port in ports]
-    cluster = ",".join(f"node{node}={urls[nodes + node]}" for node in range(nodes))
-    servers = []
-    for node in range(nodes):
-        options = {
-            "name": f"node{node}",
-            "data-dir": str(directory / str(node)),
-            "initial-cluster": cluster,
-            "listen-client-urls": urls[node],
-            "advertise-client-urls": urls[node],
-            "listen-peer-urls": urls[nodes + node],
-            "initial-advertise-peer-urls": urls[nodes + node],
-            "listen-metrics-urls": f"http://127.0.0.1:{ports[2 * nodes + node]}",
-            "quota-backend-bytes": str(8 << 30),
-        }
-        if certs:
-            files = {"cert": "node.pem", "key": "node.key", "peer-cert": "node.pem", "peer-key": "node.key", "peer-trusted-ca": "ca.pem"}
-            options |= {f"{name}-file": str(certs / file) for name, file in files.items()}
-        command = ["etcd", *(f"--{name}={value}" for name, value in options.items())]
-        servers.append(Server(command, ports[node], ports[2 * nodes + node]))
-    return servers
+def shared(clients: int) -> int:
+    return min(clients, SHARED_CONNECTIONS)
 
 
-def is_etcd_leader(port: int) -> bool:
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    with opener.open(f"http://127.0.0.1:{port}/metrics", timeout=2) as response:
-        return b"\netcd_server_is_leader 1" in response.read()
+def rows_of(workload: str, client_counts: list[int], at: str) -> list[Row]:
+    most = max(client_counts)
+    if workload in ["propose", "propose-random"]:
+        return [Row(workload, most, shared(most))]
+    is_read = workload.startswith("get")
+    rows = [Row(workload, n, connections) for n in ([most] if is_read else client_counts) for connections in sorted({shared(n), n})]
+    return rows if is_read or at == "any" else [*rows, Row(workload, most, None)]
 
 
-def configure_zookeeper(directory: Path, nodes: int, certs: Path | None) -> list[Server]:
-    ports = free_ports(4 * nodes)
-    members = [f"server.{node + 1}=127.0.0.1:{ports[nodes + node]}:{ports[2 * nodes + node]}" for node in range(nodes)]
-    servers = []
-    for node in range(nodes):
-        data = directory / str(node)
-        data.mkdir()
-        (data / "myid").write_text(str(node + 1))
-        settings = [f"dataDir={data}", f"clientPort={ports[node]}", "clientPortAddress=127.0.0.1", "tickTime=2000"]
-        settings += ["initLimit=10", "syncLimit=5", "admin.enableServer=false", *members]
-        client_port = ports[3 * nodes + node if certs else node]
-        if certs:
-            (data / "own.pem").write_text((certs / "node.key").read_text() + (certs / "node.pem").read_text())
-            settings += [f"secureClientPort={client_port}", "secureClientPortAddress=127.0.0.1", "ssl.clientAuth=none"]
-            settings += ["sslQuorum=true", "serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory"]
-            for scope in ["ssl", "ssl.quorum"]:
-                settings += [f"{scope}.keyStore.location={data}/own.pem", f"{scope}.trustStore.location={certs}/ca.pem"]
-        (data / "zoo.cfg").write_text("\n".join(settings))
-        main_class = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
-        # Debian's manifest lacks some of the Netty archives that TLS needs.
-        class_path = ":".join(map(str, [ZOOKEEPER_JAR, *ZOOKEEPER_JAR.parent.glob("netty-*.jar")]))
-        command = ["java", "-Xmx1g", "-cp", class_path, main_class, str(data / "zoo.cfg")]
-        servers.append(Server(command, client_port, ports[node]))
-    return servers
+def is_flat(rates: list[float]) -> bool:
+    if len(rates) < 2 * FLAT_SLICES:
+        return False
+    return FLAT_BOUNDS[0] <= median(rates[-FLAT_SLICES:]) / median(rates[-2 * FLAT_SLICES : -FLAT_SLICES]) <= FLAT_BOUNDS[1]
 
 
-def is_zookeeper_leader(port: int) -> bool:
-    with socket.create_connection(("127.0.0.1", port), timeout=2) as connection:
-        connection.sendall(b"srvr")
-        return b"Mode: leader" in connection.makefile("rb").read()
+def log(message: str) -> None:
+    print(f"[{time.monotonic() - START:4.0f} s] {message}", file=sys.stderr)
 
 
-PEERS = {"etcd": Peer(configure_etcd, is_etcd_leader), "zookeeper": Peer(configure_zookeeper, is_zookeeper_leader)}
+class Comparison:
+    def __init__(self, args: argparse.Namespace, rows: list[Row], certs: Path | None) -> None:
+        self.args, self.rows, self.certs = args, rows, certs
+        self.peer_load = build_load_generator()
+        self.clusters: dict[str, Running] = {}
+        self.samples: dict[Load, dict[int, Sample]] = defaultdict(dict)  # By round.
+        self.not_flat: list[Load] = []
+        self.failed: list[Load] = []
+        self.instances: Counter[str] = Counter()
+
+    def start(self, stack: ExitStack) -> None:
+        for name in dict.fromkeys(load.system for row in self.rows for load in row.loads()):
+            log(f"starting {name}")
+            serve = [str(self.args.synod), "serve", "--decided-format", "files" if name == "synod-files" else "journal"]
+            self.clusters[name] = stack.enter_context(cluster(name if name in PEERS else serve, self.args.nodes, self.certs))
+        if self.args.node_down:
+            for running in self.clusters.values():
+                running.kill_follower()
+
+    def warm_up(self) -> None:
+        """The workloads take turns, so that the JVM compiles for all of them, and none uses up the time."""
+        most, deadline = max(self.args.clients), time.monotonic() + self.args.warm_up
+        rates: dict[Load, list[float]] = {load: [] for row in self.rows for load in Row(row.workload, most, shared(most)).loads()}
+        self.not_flat = list(rates)
+        while self.not_flat and time.monotonic() < deadline:
+            load = self.not_flat[0]
+            # Longer slices reveal the JVM's slow climb.
+            if sample := self.measure("warm-up", load, self.args.seconds * (2 if load.system == "zookeeper" else 0.5)):
+                rates[load].append(sample["ops_per_second"])
+            is_filled = load.system != "synod-random" or self.instances[load.system] > NAME_BATCH
+            self.not_flat = self.not_flat[1:] + ([] if is_filled and is_flat(rates[load]) else [load])
+        for load, each in rates.items():
+            log(f"{'NOT FLAT' if load in self.not_flat else 'flat'}: {load}: {' '.join(f'{rate:.0f}' for rate in each)}")
+
+    def run_round(self, number: int) -> None:
+        log(f"round {number + 1} of {self.args.rounds}; instances: {dict(self.instances)}")
+        for row in self.rows:
+            loads = row.loads()
+            first = number % len(loads)
+            for load in loads[first:] + loads[:first]:
+                # Rows that differ only for Synod share the peers' samples.
+                if number not in self.samples[load] and (sample := self.measure(f"round {number + 1}", load, self.args.seconds)):
+                    self.samples[load][number] = sample
+
+    def command(self, load: Load, seconds: float) -> list[object]:
+        running, ramp = self.clusters[load.system], self.args.seconds / 8
+        at = "any" if load.workload == "propose-random" else self.args.at
+        leader = running.leader()
+        if load.system in PEERS:
+            servers = [leader, *(server for server in running.servers if at == "any" and server != leader)]
+            addresses, ca = ",".join(server.address for server in servers), [self.certs / "ca.pem"] if self.certs else []
+            return [self.peer_load, load.system, addresses, load.workload, load.clients, load.connections, ramp, seconds, *ca]
+        command = [self.args.synod, "bench", "--json", "--connect", leader.address, "--clients", load.clients]
+        command += ["--warm-up", ramp, "--seconds", seconds]
+        command += ["--workload", *(["propose", "--random-names"] if load.workload == "propose-random" else [load.workload])]
+        command += ["--connections", load.connections, "--at", at] if load.connections else ["--library"]
+        return command + (["--user", "root", "--tls-ca", self.certs / "ca.pem"] if self.certs else [])
+
+    def measure(self, phase: str, load: Load, seconds: float) -> Sample | None:
+        seconds *= RANDOM_TURNS if load.system == "synod-random" else 1
+        start = time.monotonic()
+        before = {name: running.cpu_seconds() for name, running in self.clusters.items() if name != load.system}
+        try:
+            sample: Sample = json.loads(subprocess.check_output(list(map(str, self.command(load, seconds))), timeout=seconds + 60))
+            if sample.get("errors"):
+                raise ValueError(f"requests failed: {sample}")
+        except (OSError, ValueError, subprocess.SubprocessError) as error:
+            log(f"{phase}: {load}: FAILED: {error}")
+            self.failed.append(load)
+            return None
+        finally:
+            end = time.monotonic()
+            idle = ", ".join(f"{name} {(self.clusters[name].cpu_seconds() - cpu) / (end - start):.0%}" for name, cpu in before.items())
+            settle(self.clusters[load.system])
+        if load.system not in PEERS and load.workload.startswith("propose"):
+            self.instances[load.system] += int(sample["acknowledged"])
+        log(f"{phase}: {load}: {cell([sample])}; idle CPU: {idle}; settled in {time.monotonic() - end:.1f} s")
+        return sample
+
+    def print_table(self) -> None:
+        print("Operations per second (median / 99th percentile latency in ms)\n")
+        print("| workload | clients | connections | Synod | etcd | ZooKeeper | to etcd | to ZooKeeper |\n" + "|---" * 8 + "|")
+        for row in self.rows:
+            ours, *peers = [*(self.samples[load] for load in row.loads()), {}][: 1 + len(PEERS)]
+            cells = [WORKLOADS[row.workload], str(row.clients), str(row.connections or "`synod-client`")]
+            cells += [cell(list(each.values())) for each in [ours, *peers]]
+            for theirs in peers:
+                rates = [[each[number]["ops_per_second"] for number in ours if number in theirs] for each in [ours, theirs]]
+                cells.append(ratio(*rates) if rates[0] else "")
+            print(f"| {' | '.join(cells)} |")
+        print(f"\nInstances at the end: {dict(self.instances)}.")
+        incomplete = [load for load, samples in self.samples.items() if len(samples) < self.args.rounds]
+        for title, loads in [("Not flat after the warm-up", self.not_flat), ("Failed", self.failed), ("Rounds missing", incomplete)]:
+            print(f"{title}: {'; '.join(map(str, loads)) or 'none'}.", flush=True)
 
 
-def wait_for_leader(name: str, servers: list[Server]) -> str:
-    deadline = time.monotonic() + ELECTION_TIMEOUT_SECONDS
+def settle(running: Running) -> None:
+    """Waits for a cluster's deferred work and dirty pages, which would slow down the next system."""
+    deadline, interval = time.monotonic() + SETTLE_TIMEOUT_SECONDS, 0.1
     while time.monotonic() < deadline:
-        for server in servers:
-            try:
-                if PEERS[name].is_leader(server.status_port):
-                    return f"127.0.0.1:{server.client_port}"
-            except OSError:
-                pass  # Not listening yet.
-        time.sleep(0.1)
-    sys.exit(f"error: {name} elected no leader in {ELECTION_TIMEOUT_SECONDS} s")
-
-
-@contextmanager
-def cluster(name: str, nodes: int, certs: Path | None, at: str, node_down: bool) -> Iterator[str]:
-    """Run a cluster of etcd or ZooKeeper, and yield the comma-separated addresses that clients call."""
-    with tempfile.TemporaryDirectory() as directory, ExitStack() as stack:
-        servers = PEERS[name].configure(Path(directory), nodes, certs)
-        processes = {}
-        for server in servers:
-            process = subprocess.Popen(server.command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-            stack.enter_context(process)
-            stack.callback(process.kill)
-            processes[f"127.0.0.1:{server.client_port}"] = process
-        leader = wait_for_leader(name, servers)
-        if certs and name == "etcd":
-            for words in ["user add root:secret", "user grant-role root root", "auth enable"]:
-                run("etcdctl", f"--endpoints=https://{leader}", f"--cacert={certs}/ca.pem", *words.split())
-        if node_down:
-            next(process for address, process in processes.items() if address != leader).kill()
-        yield leader if at == "leader" else ",".join(f"127.0.0.1:{server.client_port}" for server in servers)
-
-
-def run(*command: object) -> bytes:
-    return subprocess.run([str(word) for word in command], stdout=subprocess.PIPE, check=True).stdout
+        before = running.cpu_seconds()
+        time.sleep(interval)
+        if running.cpu_seconds() - before < QUIET * interval:
+            break
+    os.sync()
 
 
 def build_load_generator() -> Path:
@@ -156,69 +212,45 @@ def build_load_generator() -> Path:
 
 
 def cell(samples: list[Sample]) -> str:
-    rate, p50, p99 = (statistics.median(each[name] for each in samples) for name in ["ops_per_second", "p50_ms", "p99_ms"])
+    if not samples:
+        return ""
+    rate, p50, p99 = (median(each[name] for each in samples) for name in ["ops_per_second", "p50_ms", "p99_ms"])
     return f"{rate:,.0f} ({p50:.1f} / {p99:.1f})"
-
-
-def print_table(results: dict[tuple[str, int], dict[str, list[Sample]]]) -> None:
-    print("Operations per second (median / 99th percentile latency in ms)\n")
-    print("| workload | clients | Synod | etcd | ZooKeeper | to etcd | to ZooKeeper |\n" + "|---" * 7 + "|")
-    for (workload, clients), samples in results.items():
-        row = [workload, str(clients), *(cell(samples[system]) for system in ["synod", *PEERS])]
-        ours, *peers = ([each["ops_per_second"] for each in samples[system]] for system in ["synod", *PEERS])
-        row += [ratio(ours, theirs) for theirs in peers]
-        print(f"| {' | '.join(row)} |")
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("synod", type=Path, help="a release build of synod")
-    workloads = ["put", "get", "propose", "propose-journal"]
-    parser.add_argument("--workloads", nargs="+", choices=workloads, default=workloads)
-    parser.add_argument("--clients", nargs="+", type=int, default=[1, 16, 64])
+    parser.add_argument("synod", type=lambda path: Path(path).resolve(), help="a release build of synod")
+    parser.add_argument("--workloads", nargs="+", choices=WORKLOADS, default=list(WORKLOADS))
+    parser.add_argument("--clients", nargs="+", type=int, default=[1, 64], help="for put and propose-journal; the rest use the largest")
     parser.add_argument("--nodes", type=int, default=3)
     parser.add_argument("--tls", action="store_true", help="use TLS and credentials, for clients and between the nodes")
     parser.add_argument("--at", choices=["leader", "any"], default="leader", help="the nodes that clients call")
     parser.add_argument("--node-down", action="store_true", help="kill one follower; clients call the leader")
-    parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--seconds", type=float, default=3, help="the length of each measurement")
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--seconds", type=float, default=2, help="the length of each measurement")
+    parser.add_argument("--warm-up", type=float, default=900, help="the time limit of all warm-ups together, in seconds")
     args = parser.parse_args()
     if args.node_down and args.at == "any":
         parser.error("--node-down excludes --at any")
+    if any(clients < 1 or clients % shared(clients) for clients in args.clients):
+        parser.error(f"--clients must be from 1 to {SHARED_CONNECTIONS}, or a multiple of {SHARED_CONNECTIONS}")
     if not ZOOKEEPER_JAR.exists():
         parser.error("install etcd-server, etcd-client, zookeeper, protobuf-compiler and libprotobuf-dev first")
+    workloads = [workload for workload in args.workloads if not (args.node_down and workload == "propose-random")]
+    rows = [row for workload in workloads for row in rows_of(workload, args.clients, args.at)]
 
-    with tempfile.TemporaryDirectory() as certs:
-        run(args.synod.resolve(), "certs", "init", "--dir", certs)
-        run(args.synod.resolve(), "certs", "node", "node", "--address", "127.0.0.1", "localhost", "--dir", certs)
-        compare(args, Path(certs) if args.tls else None)
-
-
-def compare(args: argparse.Namespace, certs: Path | None) -> None:
-    load = build_load_generator()
-    ca = [certs / "ca.pem"] if certs else []
-    results: dict[tuple[str, int], dict[str, list[Sample]]] = {
-        (workload, clients): defaultdict(list) for workload in args.workloads for clients in args.clients
-    }
-    for number in range(1, args.rounds + 1):
-        print(f"round {number} of {args.rounds}", file=sys.stderr)
-        for name in PEERS:
-            with cluster(name, args.nodes, certs, args.at, args.node_down) as addresses:
-                if name == "zookeeper":
-                    for workload in ["get", "put"]:
-                        measure(load, name, addresses, workload, 64, JIT_WARM_UP_SECONDS, *ca)
-                measured: dict[tuple[str, int], Sample] = {}
-                for (workload, clients), samples in results.items():
-                    key = (workload.removesuffix("-journal"), clients)
-                    if key not in measured:
-                        measured[key] = measure(load, name, addresses, *key, args.seconds, *ca)
-                    samples[name].append(measured[key])
-        for (workload, clients), samples in results.items():
-            options = ["--nodes", args.nodes, "--clients", clients, "--seconds", args.seconds, *(["--tls"] if certs else [])]
-            options += ["--workload", *(["propose", "--journal"] if workload == "propose-journal" else [workload])]
-            options += ["--node-down"] if args.node_down else ["--at", args.at]
-            samples["synod"].append(measure(args.synod.resolve(), "bench", "--json", *options))
-    print_table(results)
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    with tempfile.TemporaryDirectory() as certs, ExitStack() as stack:
+        if args.tls:
+            os.environ["SYNOD_SECRET"] = create_credentials(args.synod, Path(certs))
+        comparison = Comparison(args, rows, Path(certs) if args.tls else None)
+        comparison.start(stack)
+        stack.callback(comparison.print_table)
+        comparison.warm_up()
+        for number in range(args.rounds):
+            comparison.run_round(number)
+    sys.exit(bool(comparison.failed))
 
 
 if __name__ == "__main__":

@@ -1,0 +1,176 @@
+"""Clusters of Synod, etcd and ZooKeeper on loopback, with their default durability. Needs Linux."""
+
+import re
+import socket
+import ssl
+import subprocess
+import tempfile
+import time
+import urllib.request
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import NamedTuple
+
+from driver import free_ports
+
+ZOOKEEPER_JAR = Path("/usr/share/java/zookeeper.jar")
+ELECTION_TIMEOUT_SECONDS = 180
+
+
+class Server(NamedTuple):
+    command: list[str]
+    client_port: int
+    status_port: int
+    status_ca: Path | None = None
+
+    @property
+    def address(self) -> str:
+        return f"127.0.0.1:{self.client_port}"
+
+    def metric(self, pattern: str) -> float:
+        """The sum of the samples whose names match. For Synod and etcd."""
+        tls = [urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=self.status_ca))] if self.status_ca else []
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), *tls)
+        with opener.open(f"{'https' if tls else 'http'}://127.0.0.1:{self.status_port}/metrics", timeout=10) as response:
+            samples = re.findall(rf"^{pattern}(?:{{.*}})? (\S+)$", response.read().decode(), re.MULTILINE)
+        if not samples:
+            raise OSError(f"{self.address} has no metric {pattern}")
+        return sum(map(float, samples))
+
+    def is_leader(self) -> bool:
+        """Raises OSError unless the server is ready."""
+        if self.command[0] != "java":
+            return self.metric("(?:etcd|synod)_server_is_leader") == 1
+        with socket.create_connection(("127.0.0.1", self.status_port), timeout=2) as connection:
+            connection.sendall(b"srvr")
+            status = connection.makefile("rb").read()
+        if b"Mode: " not in status:
+            raise OSError(f"{self.address} is not serving")
+        return b"Mode: leader" in status
+
+
+class Running(NamedTuple):
+    servers: list[Server]
+    processes: list[subprocess.Popen[bytes]]
+
+    def leader(self) -> Server:
+        """Waits until all servers respond, and one of them leads."""
+        deadline, why = time.monotonic() + ELECTION_TIMEOUT_SECONDS, ""
+        while time.monotonic() < deadline:
+            for process in self.processes:
+                if process.poll() is not None:
+                    raise OSError(f"{process.args!r} exited with {process.returncode}")
+            try:
+                if leaders := [server for server in self.servers if server.is_leader()]:
+                    return leaders[0]
+                why = "no leader"
+            except OSError as error:
+                why = str(error)
+            time.sleep(0.2)
+        raise TimeoutError(f"{self.servers[0].command[0]} is not ready after {ELECTION_TIMEOUT_SECONDS} s: {why}")
+
+    def kill_follower(self) -> None:
+        follower = self.servers.index(self.leader()) - 1
+        self.servers.pop(follower)
+        self.processes.pop(follower).kill()
+
+    def cpu_seconds(self) -> float:
+        # The clock of clock_getcpuclockid, which is more precise than the ticks in /proc.
+        return sum(time.clock_gettime(~process.pid << 3 | 2) for process in self.processes if process.returncode is None)
+
+
+@contextmanager
+def cluster(system: str | list[str], nodes: int, certs: Path | None = None) -> Iterator[Running]:
+    """Runs "etcd", "zookeeper", or a command line of `synod serve`. `certs` is a directory from `create_credentials`."""
+    with tempfile.TemporaryDirectory() as directory, ExitStack() as stack:
+        if isinstance(system, list):
+            servers = configure_synod(system, Path(directory), nodes, certs)
+        else:
+            servers = {"etcd": configure_etcd, "zookeeper": configure_zookeeper}[system](Path(directory), nodes, certs)
+        running = Running(servers, [])
+        for server in servers:
+            process = stack.enter_context(subprocess.Popen(server.command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
+            stack.callback(process.kill)
+            running.processes.append(process)
+        leader = running.leader()
+        if certs and system == "etcd":
+            for words in ["user add root:secret", "user grant-role root root", "auth enable"]:
+                run("etcdctl", f"--endpoints=https://{leader.address}", f"--cacert={certs}/ca.pem", *words.split())
+        yield running
+
+
+def run(*command: object) -> str:
+    return subprocess.check_output([str(word) for word in command], text=True)
+
+
+def create_credentials(synod: Path, certs: Path) -> str:
+    """Writes certificates for all systems, and credentials for Synod. Returns the secret of Synod's user `root`."""
+    run(synod, "certs", "init", "--dir", certs)
+    run(synod, "certs", "node", "node", "--address", "127.0.0.1", "localhost", "--dir", certs)
+    run(synod, "credentials", "cluster", certs / "cluster.secret")
+    return run(synod, "credentials", "add", "root", "--role", "admin", "--file", certs / "credentials.toml").split()[0]
+
+
+def configure_synod(serve: list[str], directory: Path, nodes: int, certs: Path | None) -> list[Server]:
+    ports = free_ports(nodes)
+    command = [*serve, *(f"--member={port}=127.0.0.1:{port}" for port in ports)]
+    if certs:
+        files = {"tls-cert": "node.pem", "tls-key": "node.key", "tls-ca": "ca.pem"}
+        files |= {"credentials": "credentials.toml", "cluster-secret": "cluster.secret"}
+        command += ["--open-metrics", *(f"--{option}={certs / file}" for option, file in files.items())]
+    ca = certs / "ca.pem" if certs else None
+    return [Server([*command, f"--id={port}", f"--data={directory}/{port}"], port, port, ca) for port in ports]
+
+
+def configure_etcd(directory: Path, nodes: int, certs: Path | None) -> list[Server]:
+    ports = free_ports(3 * nodes)
+    urls = [f"{'https' if certs else 'http'}://127.0.0.1:{port}" for port in ports]
+    cluster = ",".join(f"node{node}={urls[nodes + node]}" for node in range(nodes))
+    servers = []
+    for node in range(nodes):
+        options = {
+            "name": f"node{node}",
+            "data-dir": str(directory / str(node)),
+            "initial-cluster": cluster,
+            "listen-client-urls": urls[node],
+            "advertise-client-urls": urls[node],
+            "listen-peer-urls": urls[nodes + node],
+            "initial-advertise-peer-urls": urls[nodes + node],
+            "listen-metrics-urls": f"http://127.0.0.1:{ports[2 * nodes + node]}",
+            "quota-backend-bytes": str(8 << 30),
+            "bcrypt-cost": "4",  # Every connection logs in, before the measurement.
+        }
+        if certs:
+            files = {"cert": "node.pem", "key": "node.key", "peer-cert": "node.pem", "peer-key": "node.key", "peer-trusted-ca": "ca.pem"}
+            options |= {f"{name}-file": str(certs / file) for name, file in files.items()}
+        command = ["etcd", *(f"--{name}={value}" for name, value in options.items())]
+        servers.append(Server(command, ports[node], ports[2 * nodes + node]))
+    return servers
+
+
+def configure_zookeeper(directory: Path, nodes: int, certs: Path | None) -> list[Server]:
+    ports = free_ports(4 * nodes)
+    members = [f"server.{node + 1}=127.0.0.1:{ports[nodes + node]}:{ports[2 * nodes + node]}" for node in range(nodes)]
+    servers = []
+    for node in range(nodes):
+        data = directory / str(node)
+        data.mkdir()
+        (data / "myid").write_text(str(node + 1))
+        settings = [f"dataDir={data}", f"clientPort={ports[node]}", "clientPortAddress=127.0.0.1", "tickTime=2000"]
+        settings += ["initLimit=10", "syncLimit=5", "maxClientCnxns=0", "admin.enableServer=false", *members]
+        client_port = ports[3 * nodes + node if certs else node]
+        if certs:
+            (data / "own.pem").write_text((certs / "node.key").read_text() + (certs / "node.pem").read_text())
+            settings += [f"secureClientPort={client_port}", "secureClientPortAddress=127.0.0.1", "ssl.clientAuth=none"]
+            settings += ["sslQuorum=true", "serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory"]
+            for scope in ["ssl", "ssl.quorum"]:
+                settings += [f"{scope}.keyStore.location={data}/own.pem", f"{scope}.trustStore.location={certs}/ca.pem"]
+        (data / "zoo.cfg").write_text("\n".join(settings))
+        main_class = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
+        # Debian's manifest lacks some of the Netty archives that TLS needs.
+        class_path = ":".join(map(str, [ZOOKEEPER_JAR, *ZOOKEEPER_JAR.parent.glob("netty-*.jar")]))
+        # The heap has its full size from the start, so that no measurement pays for its growth.
+        command = ["java", "-Xms1g", "-Xmx1g", "-XX:+AlwaysPreTouch", "-cp", class_path, main_class, str(data / "zoo.cfg")]
+        servers.append(Server(command, client_port, ports[node]))
+    return servers
