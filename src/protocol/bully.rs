@@ -326,6 +326,9 @@ impl Bully {
     /// call, and so may its response, so one exchange takes up to three round trips.
     pub(crate) fn set_latency(&mut self, ticks: u64) {
         let (base, assumed) = (self.base_options, ticks.max(self.backoff_ticks));
+        if ticks > 2 * self.latency_ticks + 1 {
+            self.unsettle();
+        }
         self.latency_ticks = ticks;
         self.options = Options {
             silence_ticks: base.silence_ticks.saturating_add(3 * ticks),

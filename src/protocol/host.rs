@@ -378,9 +378,12 @@ impl Host {
         self.paxos.set_latencies(|peer| Some(of(peer)?.min(self.clock.latency_ticks)));
     }
 
-    /// Sets the number of write batches that this node has synced to disk so far.
+    /// Sets the number of write batches that this node has synced to disk so far. Call it after each sync.
     pub const fn set_progress(&mut self, batches: u64) {
         self.recovery.set_progress(batches);
+        if let Some(strong) = &mut self.strong {
+            strong.on_sync();
+        }
     }
 
     /// Names the node that stands for server 0 of a server list, because the ID 0 is reserved. Elections rank it lowest.

@@ -311,6 +311,11 @@ impl Strong {
         self.settle(out);
     }
 
+    /// This node has synced its disk.
+    pub(super) const fn on_sync(&mut self) {
+        self.bully.unsettle();
+    }
+
     pub(super) const fn set_zero(&mut self, zero: Option<NodeId>) {
         self.bully.set_zero(zero);
     }

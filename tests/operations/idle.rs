@@ -192,3 +192,16 @@ fn sleep_moves_no_deadline() {
     let failover = cluster.until(|cluster| cluster.leader().is_some());
     assert!(failover <= 250, "{failover} ms");
 }
+
+#[test]
+fn all_peers_witness_a_write_within_two_heartbeats() {
+    let mut cluster = Cluster::idle(5, false);
+    let witnessed = |cluster: &Cluster| -> Vec<u64> {
+        cluster.hosts().flat_map(|host| host.recovery().durable().heard.values().map(|peer| peer.progress)).collect()
+    };
+    let before = witnessed(&cluster);
+    assert_eq!(before.len(), 5 * 4);
+    cluster.call(1, "kv.put", &json!(["k", "v"]));
+    let took = cluster.until(|cluster| witnessed(cluster).iter().zip(&before).all(|(now, then)| now > then));
+    assert!(took <= 100, "{took} ms");
+}

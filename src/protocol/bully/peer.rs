@@ -127,6 +127,11 @@ impl Peer {
         true
     }
 
+    /// An earlier release would count quiet followers as failed.
+    pub(super) fn supports_quiet(&self) -> bool {
+        self.quiet.is_some() || mutant!(QuietBesideEarlierRelease)
+    }
+
     /// Whether this node and the peer are connected in both directions.
     pub(super) fn is_connected(&self, now: u64, silence: u64) -> bool {
         (self.receives_from_us || mutant!(HearsOneWay)) && self.is_alive(now, silence)

@@ -11,6 +11,9 @@
 //! A node broadcasts again as soon as it is not settled, or a peer is *overdue*. That takes less than half the silence
 //! timeout, so followers have each other's current view before they would start an election. Partial partitions and
 //! peers of earlier releases keep every node broadcasting.
+//!
+//! A sync also unsettles a node, because its heartbeats make all peers witnesses against a rollback of its disk. So does
+//! a jump in latency, whose estimate needs frequent samples to fall again.
 
 use super::{Bully, Heartbeat, Message, Peer};
 use crate::Out;
@@ -42,6 +45,11 @@ impl Bully {
         if self.is_quiet() { self.next_beat.min(self.overdue_at()).saturating_sub(self.now).max(1) } else { 1 }
     }
 
+    /// Makes this node broadcast for at least [`SETTLE_TICKS`], from its next step on.
+    pub(crate) const fn unsettle(&mut self) {
+        self.quiet.settled_since = None;
+    }
+
     pub(super) fn update_quiet(&mut self) {
         let epoch = self.coordinator().map(|(_, epoch)| epoch).filter(|&epoch| self.is_settled(epoch));
         self.quiet.settled_since = epoch.map(|_| self.quiet.settled_since.unwrap_or(self.now));
@@ -56,7 +64,7 @@ impl Bully {
         live.sort_unstable();
         let agrees = |(id, peer): (NodeId, &Peer)| {
             let has_same_view = peer.hears.iter().eq(live.iter().filter(|&&node| node != id));
-            peer.quiet.is_some()
+            peer.supports_quiet()
                 && has_same_view
                 && ([id, self.id].contains(&epoch.node) || peer.vouches == Some(epoch))
         };
@@ -82,6 +90,9 @@ impl Bully {
         if beat.quiet != Some(true) || self.coordinator() != beat.coordinator.map(|epoch| (from, epoch)) {
             return;
         }
+        if mutant!(QuietPeersExpire) {
+            return;
+        }
         for (id, peer) in &mut self.peers {
             if beat.hears.contains(id) && !peer.is_probed && peer.is_alive(self.now, self.options.silence_ticks) {
                 peer.last_message_at = Some(self.now);
@@ -93,7 +104,7 @@ impl Bully {
         self.next_beat = self.now + PROBE_TICKS;
         let turn = self.now / PROBE_TICKS % self.live_peers().count().max(1) as u64;
         let Some((id, _)) = self.live_peers().nth(turn as usize) else { return };
-        self.peers.entry(id).and_modify(|peer| peer.is_probed = true);
+        self.peers.entry(id).and_modify(|peer| peer.is_probed = !mutant!(ProbeNeedsNoResponse));
         out.send(id, Message::Heartbeat(self.heartbeat(true)));
     }
 }

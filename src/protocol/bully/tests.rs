@@ -8,6 +8,6 @@ mod format;
 mod modes;
 pub(crate) mod non_members;
 pub(crate) mod properties;
-mod quiet;
+pub(crate) mod quiet;
 pub(crate) mod scripts;
 mod transitions;

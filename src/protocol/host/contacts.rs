@@ -12,6 +12,7 @@ use std::sync::Arc;
 use super::{Clock, Host, Message, Out, Sender};
 use crate::log::members::{MAX_MEMBERS, Membership};
 use crate::quorum::Members;
+use crate::recovery::state::BootId;
 use crate::recovery::{Identity, Message as Recovery, set_contains};
 use crate::types::NodeId;
 
@@ -31,8 +32,8 @@ pub(super) struct Contacts {
     listed: Membership,
     /// The nodes that peers have named during this node's recovery.
     referred: Addresses,
-    /// The peers whose start options name no other node.
-    without_contacts: BTreeSet<NodeId>,
+    /// The peers whose start options name no other node, each with the process that reported it.
+    without_contacts: BTreeMap<NodeId, BootId>,
     routes: BTreeMap<NodeId, Route>,
     pub(super) rivals: BTreeSet<NodeId>,
 }
@@ -148,17 +149,20 @@ impl Host {
     pub fn members_without_contacts(&self) -> Vec<NodeId> {
         let members = self.current_members();
         let lacks_itself = |node| node == self.id && self.identity().lacks_contacts;
-        let lacks = |node| self.contacts.without_contacts.contains(&node) || lacks_itself(node);
+        let lacks = |node| self.contacts.without_contacts.contains_key(&node) || lacks_itself(node);
         members.iter().filter(|node| members.len() > 1 && lacks(*node)).collect()
     }
 
-    /// Records whether a member's start options name any contacts. Only heartbeats report that; responses do not.
+    /// Records whether a member's start options name any contacts. A response never reports their absence, so only
+    /// another process can withdraw the report.
     pub(super) fn record_has_contacts(&mut self, sender: &Sender, message: &Message) {
         if let (Message::Bully(message), Some(identity)) = (message, &sender.identity)
             && message.is_upkeep()
         {
             let is_member = self.log().is_some_and(|log| log.members().contains(sender.from));
-            set_contains(&mut self.contacts.without_contacts, sender.from, identity.lacks_contacts && is_member);
+            let known = &mut self.contacts.without_contacts;
+            known.retain(|node, life| *node != sender.from || life.is_same_process(identity.life));
+            known.extend((identity.lacks_contacts && is_member).then_some((sender.from, identity.life)));
         }
     }
 

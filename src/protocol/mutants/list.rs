@@ -399,4 +399,7 @@ mutants! {
     NonVoterStands: "becomes a candidate although its log may not vote", Scripts;
     BoardRecoversEarly: "board: completes a recovery before it has persisted its advanced clock", Scripts;
     TpcReportsUnsavedId: "reports a transaction ID that a full disk has not reserved", Scripts;
+    QuietPeersExpire: "suspects quiet followers that the coordinator reports as alive", Scripts;
+    ProbeNeedsNoResponse: "trusts a quiet follower that does not respond to a probe", Scripts;
+    QuietBesideEarlierRelease: "stops broadcasting heartbeats that an earlier release needs", Scripts;
 }

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use rayon::prelude::*;
 
 use super::{Finder, Mutant, failure};
-use crate::bully::tests::{candidates, non_members, properties as elections, scripts as bully};
+use crate::bully::tests::{candidates, non_members, properties as elections, quiet, scripts as bully};
 use crate::eventual::tests::{scripts as eventual, state_loss as board};
 use crate::host::tests::{self as host, instances, lifecycle, state_loss};
 use crate::log::tests as log;
@@ -127,6 +127,9 @@ const TABLES: &[(&str, fn())] = &[
     // The slowest come last.
     ("shared_locks_and_queues", locks::shares::all_steps),
     ("forced_elections", elections::forced_elections_do_not_cascade),
+    ("quiet_cost", quiet::each_follower_costs_22_exchanges_a_second),
+    ("quiet_cut", quiet::any_one_way_cut_is_found_and_no_node_loses_the_coordinator),
+    ("quiet_earlier_release", quiet::all_nodes_broadcast_while_one_runs_an_earlier_release),
 ];
 
 /// A test with its name.

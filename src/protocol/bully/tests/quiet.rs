@@ -21,14 +21,14 @@ fn heartbeats_per_second(cluster: &mut BullyCluster) -> u64 {
 }
 
 #[test]
-fn each_follower_costs_22_exchanges_a_second() {
+pub(crate) fn each_follower_costs_22_exchanges_a_second() {
     for count in [2, 3, 5, 9] {
         assert_eq!(heartbeats_per_second(&mut idle_cluster(count, true)), 2 * 22 * u64::from(count - 1));
     }
 }
 
 #[test]
-fn all_nodes_broadcast_while_one_runs_an_earlier_release() {
+pub(crate) fn all_nodes_broadcast_while_one_runs_an_earlier_release() {
     assert_eq!(heartbeats_per_second(&mut idle_cluster(5, false)), 5 * 4 * 20);
 
     let mut downgraded = idle_cluster(5, true);
@@ -72,7 +72,7 @@ fn failover_is_as_fast_as_with_broadcasts() {
 }
 
 #[test]
-fn any_one_way_cut_is_found_and_no_node_loses_the_coordinator() {
+pub(crate) fn any_one_way_cut_is_found_and_no_node_loses_the_coordinator() {
     let links = (8000..8005).flat_map(|from| (8000..8005).map(move |to| (node(from), node(to))));
     for (from, to) in links.filter(|(from, to)| from != to) {
         let mut cluster = idle_cluster(5, true);
@@ -87,5 +87,16 @@ fn any_one_way_cut_is_found_and_no_node_loses_the_coordinator() {
         cluster.run(120);
         assert!(cluster.nodes.values().all(Bully::is_quiet));
         assert_eq!(cluster.adapter.transitions[transitions..], [], "{from} to {to}");
+    }
+}
+
+#[test]
+fn jump_in_latency_resumes_the_broadcasts_but_jitter_does_not() {
+    let mut cluster = idle_cluster(3, true);
+    for (ticks, is_quiet) in [(1, true), (10, false), (12, true), (0, true)] {
+        cluster.step(node(8000), |bully, _| bully.set_latency(ticks));
+        cluster.run(1);
+        assert_eq!(cluster.nodes[&node(8000)].is_quiet(), is_quiet, "{ticks}");
+        cluster.run(110);
     }
 }

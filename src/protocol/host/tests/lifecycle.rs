@@ -412,3 +412,21 @@ fn new_member_posts_although_a_peer_fails_right_after_its_addition() {
         cluster.wipe(3);
     }
 }
+
+#[test]
+fn responses_do_not_withdraw_the_report_of_missing_contacts() {
+    let mut cluster = HostCluster::of(&[1], 1);
+    cluster.add(2, 1);
+    cluster.run(100);
+    let mut first = cluster.host(1).clone();
+    let ticks = effects(&mut first, |host, out| (0..60).for_each(|_| host.on_tick(out)));
+    let (_, beat) = sent(ticks).find(|(_, it)| matches!(it, Message::Bully(it) if it.is_upkeep())).unwrap();
+    let identity = Identity { lacks_contacts: false, ..Identity::clone(first.identity()) };
+    let mut second = cluster.host(2).clone();
+    receive(&mut second, Sender { identity: Some(identity.into()), ..sent_by(1, first.generation()) }, beat);
+    assert_eq!(second.members_without_contacts(), [node(1)]);
+
+    cluster.stop(&[1]);
+    cluster.boot(1, &[1, 2]);
+    cluster.until("withdrawal", |cluster| cluster.host(2).members_without_contacts().is_empty());
+}
