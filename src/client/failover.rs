@@ -306,7 +306,7 @@ impl Failover {
     /// its request keep half of their deadline.
     pub(crate) fn shared_deadline_ms(&self, method: &str) -> Option<u32> {
         let may_share = self.shares_requests && self.wait.is_none() && multicall::METHODS.contains(&method);
-        let deadline = (ATTEMPT / 2).min(self.deadline / 4);
+        let deadline = ATTEMPT.min(self.deadline / 4);
         u32::try_from(deadline.as_millis()).ok().filter(|_| may_share && deadline >= 2 * multicall::STALL)
     }
 

@@ -6,7 +6,7 @@
 //!
 //! | hazard | rule |
 //! |---|---|
-//! | A node responds only when all calls of a multicall have ended. | Shared attempts have a short deadline, and only [`METHODS`] share. Reads, writes and proposals have a [`Queue`] each. |
+//! | A node responds only when all calls of a multicall have ended. | A shared attempt gets at most a quarter of the deadline, and only [`METHODS`] share. Reads, writes and proposals have a [`Queue`] each. |
 //! | Slow requests block the queue. | A request counts towards the limit only for [`STALL`]. |
 //! | One call gets the whole request refused, or fills the response. | The affected calls are sent again alone. |
 //! | A caller gives up while the sender connects. | The request stays unsent, so the caller's error is definite. |
