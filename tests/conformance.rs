@@ -8,6 +8,7 @@
 //! | The member list stays current, and a node that cannot serve is skipped. | [`members`] |
 //! | A retry keeps its request ID. An error is definite if and only if no node can have executed the call. | [`outcomes`] |
 //! | On connecting, an address that resets or refuses is retried. | [`members`] |
+//! | Calls that share a request stay independent. | [`multicalls`] |
 //! | Errors are as documented. | [`errors`] |
 //!
 //! [`campaign`] checks what programs see under random faults. [`programs`] puts the clients behind one interface, and
@@ -18,6 +19,7 @@ mod errors;
 mod failover;
 mod grants;
 mod members;
+mod multicalls;
 mod network;
 mod outcomes;
 mod programs;
