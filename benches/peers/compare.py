@@ -143,7 +143,8 @@ class Comparison:
                     self.samples[load][number] = sample
 
     def command(self, load: Load, seconds: float) -> list[object]:
-        running, ramp = self.clusters[load.system], self.args.seconds / 8
+        # synod-client opens its connections during the unmeasured start; the other clients do so before it.
+        running, ramp = self.clusters[load.system], self.args.seconds / (8 if load.connections else 2)
         at = "any" if load.workload == "propose-random" else self.args.at
         leader = running.leader()
         if load.system in PEERS:
