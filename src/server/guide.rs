@@ -92,7 +92,7 @@ chapters! {
     "reference" {
         reference: "every command, method, fault and limit",
         grading: "the lab file, cases and rules of the grader",
-        performance: "throughput and latency, beside etcd",
+        performance: "throughput and latency, beside etcd and ZooKeeper",
     }
     "internals" {
         code: "a proposal, an election and a post, through the source",
