@@ -125,7 +125,7 @@ fn usage_errors_exit_with_2_and_name_the_cause() {
         ("check", "HISTORY.jsonl"),
         ("check h --budget 0", "0 is not in 1.."),
         ("--nodes 3 check h", "--nodes is a shell option"),
-        ("bench --workload sing", "possible values: put, get, mixed, propose, append, multicall"),
+        ("bench --workload sing", "possible values: put, get, get-local, mixed, propose, append, multicall"),
         ("bench --clients 0", "0 is not in 1..=1000"),
         ("bench --seconds 0", "the minimum is 0.01"),
         ("bench --seconds NaN", "expected a number of seconds"),
@@ -263,7 +263,7 @@ fn every_duration_takes_units() {
         ("sim --full --seed 1 --branch", "1200:7", "1.2s:7"),
         ("status --watch", "0.5", "500ms"),
     ];
-    const OTHER_NUMBERS: &str = "base-port batch budget clients contenders count generation guessing highest hints \
+    const OTHER_NUMBERS: &str = "base-port batch budget clients connections contenders count generation guessing highest hints \
         id idle jobs keys max-entries max-mib newcomers nodes polling port rounds schedules seed seeds \
         slow steps unix-mode value-bytes";
     for (line, bare, with_unit) in DURATIONS {

@@ -198,6 +198,16 @@ impl Message {
         }
     }
 
+    /// Whether idle nodes exchange such messages too. One that carries news also causes a record.
+    #[doc(hidden)]
+    pub fn is_periodic(&self) -> bool {
+        match self {
+            Self::Log(message) => message.is_periodic(),
+            Self::Paxos(message) => message.is_periodic(),
+            _ => self.is_upkeep(),
+        }
+    }
+
     /// Whether it is periodic maintenance, which nodes exchange without any client call.
     #[doc(hidden)]
     pub fn is_upkeep(&self) -> bool {

@@ -764,7 +764,7 @@ impl Store for Sqlite {
     }
 }
 
-/// Leaves the [index of names](names) as earlier releases expect it, unless a write has failed.
+/// Leaves the index of names as earlier releases expect it, unless a write has failed.
 impl Drop for Sqlite {
     fn drop(&mut self) {
         let has_failed = self.connection.db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE).unwrap_or(true);

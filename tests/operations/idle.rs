@@ -122,7 +122,7 @@ impl Cluster {
 
     fn assert_ring_is_correct(&self) {
         let mut ring = Ring::default();
-        self.hosts().for_each(|host| _ = ring.add(host.id(), 4));
+        self.hosts().for_each(|host| ring.add(host.id(), 4));
         for host in self.hosts() {
             for table in host.protocol::<Overlay>().unwrap().chord().virtuals() {
                 assert_eq!(ring.after(table.predecessor.unwrap().0.at).unwrap().at, table.at);
@@ -146,8 +146,7 @@ fn idle_traffic_is_linear_and_drivers_sleep() {
         (cluster.exchanges, cluster.wakeups) = (0, 0);
         cluster.run(10_000);
         let (exchanges, wakeups) = (cluster.exchanges / 10, cluster.wakeups / 10);
-        println!("{size} nodes: {exchanges} exchanges and {wakeups} timer wake-ups a second");
-        assert!(exchanges <= 30 * (size - 1) && wakeups <= 20 + 3 * size);
+        assert!(exchanges <= 30 * (size - 1) && wakeups <= 20 + 3 * size, "{exchanges} exchanges, {wakeups} wake-ups");
     }
 }
 

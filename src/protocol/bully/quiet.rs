@@ -83,7 +83,11 @@ impl Bully {
         let patience = 2 * self.options.heartbeat_ticks + self.latency_ticks;
         self.live_peers().filter_map(last).min().map_or(u64::MAX, |oldest| oldest + patience)
     }
+}
 
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Bully {
     /// Takes a quiet coordinator's heartbeat as a message from each of its followers. This neither revives a peer nor
     /// replaces the response to a probe.
     pub(super) fn extend_liveness(&mut self, from: NodeId, beat: &Heartbeat) {
@@ -100,6 +104,7 @@ impl Bully {
         }
     }
 
+    /// Only its own messages show that a probed peer is alive.
     pub(super) fn probe_next_peer(&mut self, out: &mut Out) {
         self.next_beat = self.now + PROBE_TICKS;
         let turn = self.now / PROBE_TICKS % self.live_peers().count().max(1) as u64;

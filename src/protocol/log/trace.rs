@@ -24,6 +24,10 @@ impl Message {
         matches!(self, Self::Prepare { .. } | Self::Promise { .. } | Self::Reject { .. })
     }
 
+    pub(crate) const fn is_periodic(&self) -> bool {
+        self.is_idle() || matches!(self, Self::Accepted { .. })
+    }
+
     /// Whether this is an Accept without entries.
     #[doc(hidden)]
     pub const fn is_idle(&self) -> bool {

@@ -4,6 +4,10 @@ use super::Message;
 use crate::description::Description;
 
 impl Message {
+    pub(crate) const fn is_periodic(&self) -> bool {
+        matches!(self, Self::Learn(_) | Self::Learned(_))
+    }
+
     /// Describes each message of a batch. The batch's short description gives only the number of messages.
     pub(crate) fn in_full(&self) -> Option<String> {
         if let Self::Batch(batch) = self { Some(format!("{batch:?}")) } else { None }

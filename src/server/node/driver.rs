@@ -54,7 +54,7 @@ use synod_protocol::register::Register;
 use synod_protocol::strong::Strong;
 use synod_protocol::strong::snapshots::Due;
 use synod_protocol::types::{Ballot, Instance, NodeId, RequestId};
-use synod_protocol::{Effect, Event, Message, Out, Record, log, paxos};
+use synod_protocol::{Effect, Event, Out, Record};
 use synod_store::{Decision, Store, StoreError, local_time};
 
 use super::batch_queue::{BatchQueues, Demand};
@@ -524,7 +524,7 @@ impl Driver {
     fn receive(&mut self, arrival: Arrival, reply: Option<Responder<PeerResponse>>) {
         let Arrival { sender, message, clock } = arrival;
         self.counters.messages_in += 1;
-        if !is_periodic(&message) {
+        if !message.is_periodic() {
             self.last_work_ticks = self.now_ticks;
         }
         match &clock {
@@ -572,7 +572,7 @@ impl Driver {
         let mut response = self.empty_response();
         loop {
             for effect in self.out.drain() {
-                if !matches!(&effect, Effect::Send { message, .. } if is_periodic(message)) {
+                if !matches!(&effect, Effect::Send { message, .. } if message.is_periodic()) {
                     self.last_work_ticks = self.now_ticks;
                 }
                 match effect {
@@ -1014,15 +1014,6 @@ impl Driver {
             _ => {}
         }
         Ok(())
-    }
-}
-
-/// Whether idle nodes exchange such messages too. One that carries news also causes a record, which counts as work.
-fn is_periodic(message: &Message) -> bool {
-    match message {
-        Message::Log(message) => message.is_idle() || matches!(message, log::Message::Accepted { .. }),
-        Message::Paxos(message) => matches!(message, paxos::Message::Learn(_) | paxos::Message::Learned(_)),
-        message => message.is_upkeep(),
     }
 }
 

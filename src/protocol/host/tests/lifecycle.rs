@@ -380,7 +380,7 @@ fn churn(seed: u64) -> u64 {
     views.len() as u64
 }
 
-/// Only a node that has posted in an earlier life depends on the board of the failed peer.
+/// Only a node that has posted in an earlier incarnation depends on the board of the failed peer.
 #[test]
 fn new_member_posts_although_a_peer_fails_right_after_its_addition() {
     let post = |cluster: &mut HostCluster| {
