@@ -292,7 +292,8 @@ impl<'a> Run<'a> {
         control::start(&self.lab, node)?;
         // Skip the restarted node's first trace event, because the caption already reports the start.
         self.cursors.insert(node, 1);
-        Ok(())
+        // A new process records its states only on request. A later request would date them after the next caption.
+        self.lab.rpc(node, "lab.state", json!([i32::MAX, TTL_MS])).map(drop)
     }
 
     pub(super) fn partition(&mut self, side: &[NodeId], why: &str) -> Result<(), Error> {
