@@ -833,7 +833,7 @@ impl Bully {
     fn on_election(&mut self, from: NodeId, election: Election, out: &mut Out) {
         let Election { rank, number, forced } = election;
         let outranked = self.may_take_over(rank);
-        let settled = self.stronger_coordinator(rank).filter(|_| forced);
+        let settled = self.stronger_node(rank).filter(|_| forced);
         let coordinator = self.live_coordinator(from, forced, outranked);
         let ok = match coordinator {
             Some(_) => None,

@@ -161,14 +161,19 @@ impl Bully {
         matches!(self.phase, Phase::Won { .. }) && !mutant!(WinnerStandsBack)
     }
 
-    /// Returns the current coordinator, if that coordinator outranks the candidate and this node has recently lost a
-    /// forced election itself. This node then refers the candidate to the coordinator, instead of becoming a candidate
-    /// again. Otherwise, if all n nodes forced elections at once, the number of messages would exceed O(n²).
-    pub(super) fn stronger_coordinator(&self, candidate: Rank) -> Option<NodeId> {
+    /// If this node has recently lost a forced election, it refers a candidate to a stronger node instead of becoming a
+    /// candidate again: to a coordinator that outranks the candidate, or else to a peer that outranks this node.
+    /// Otherwise, if all n nodes forced elections at once, the number of messages would exceed O(n²).
+    pub(super) fn stronger_node(&self, candidate: Rank) -> Option<NodeId> {
         let Phase::Following { epoch } = self.phase else { return None };
-        let outranks = self.rank_of(epoch.node, None).is_some_and(|rank| self.is_above(rank, candidate));
-        (self.now < self.next_forced && outranks && self.has_fresh_claim(epoch) && !mutant!(StandsForEach))
-            .then_some(epoch.node)
+        if self.now >= self.next_forced || mutant!(StandsForEach) {
+            return None;
+        }
+        let outranks = |node, other| self.rank_of(node, None).is_some_and(|rank| self.is_above(rank, other));
+        if self.has_fresh_claim(epoch) && outranks(epoch.node, candidate) {
+            return Some(epoch.node);
+        }
+        self.connected_peers().filter(|&peer| self.peers[&peer].eligible && outranks(peer, self.rank)).last()
     }
 
     /// Whether this node recently yielded to a candidate that then failed. Such a candidate must not block elections.

@@ -268,10 +268,14 @@ fn failover_takes_bounded_time_and_messages() {
 #[ignore = "slow"]
 pub(crate) fn forced_elections_do_not_cascade() {
     for seed in 0..10 * SEEDS {
-        for count in [3, 5, 7] {
+        for (count, is_outranked) in [(3, false), (5, false), (7, false), (7, true)] {
             let mut cluster = running_cluster(count, seed);
             let all = cluster.ids();
-            stable_coordinator(&mut cluster, &all, |_| {});
+            let coordinator = stable_coordinator(&mut cluster, &all, |_| {}).node;
+            if is_outranked {
+                cluster.set_log(coordinator, None, 0);
+                cluster.run(10);
+            }
             cluster.adapter.delay = seed % 4;
             cluster.adapter.sent.clear();
             all.iter().for_each(|&id| cluster.elect(id));
