@@ -143,10 +143,9 @@ impl World {
         self.reach(Sometimes::Forced);
         let host = failing(self).and_then(|at| self.machines[*at].host());
         Ok(ensure(host.is_none(), rule::FORCED, || {
-            format!(
-                "{:?} after entry {committed}",
-                host.map(|it| (it.id(), it.cluster(), replicated(it).applied(), it.recovery_status()))
-            )
+            let state = host.map(|it| (it.id(), it.cluster(), it.recovery_status(), it.problems()));
+            let log = host.map(replicated).map(|it| (it.leader(), it.services().applied()));
+            format!("{state:?}, with the log {log:?}, after entry {committed} of {former:?}")
         })?)
     }
 }
