@@ -19,13 +19,13 @@ mod stop;
 mod submission;
 pub(crate) mod supervisor;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-use namespaces::{Bridge, Network};
+use namespaces::Network;
 use ports::Reservation;
 use process::Process;
 pub(crate) use settings::Settings;
@@ -33,6 +33,8 @@ pub(crate) use stop::{Mismatch, Stop};
 pub(crate) use submission::Submission;
 use supervisor::{Job, Notification};
 use tempfile::TempDir;
+
+use crate::wire::listener::Listener;
 
 /// The polling interval.
 pub(crate) const POLL: Duration = Duration::from_millis(5);
@@ -73,6 +75,8 @@ impl Stopwatch {
 pub(crate) struct Servers {
     members: Vec<Member>,
     routes: BTreeMap<(usize, usize), SocketAddr>,
+    /// The servers whose addresses refuse connections in the namespaces of the others.
+    refusing: BTreeSet<usize>,
     root: TempDir,
     submission: Submission,
 }
@@ -82,7 +86,7 @@ struct Member {
     command: Option<String>,
     process: Option<Process>,
     listens: bool,
-    bridges: Vec<Bridge>,
+    bridges: Vec<Listener>,
     /// The address at which the grader reaches the server.
     address: SocketAddr,
     _port: Option<Reservation>,
@@ -113,8 +117,8 @@ impl Servers {
             }
         };
         let members = (1..=count).map(member).collect();
-        let mut servers =
-            Self { members, routes: BTreeMap::new(), root: submission.new_dir()?, submission: submission.clone() };
+        let (root, submission) = (submission.new_dir()?, submission.clone());
+        let mut servers = Self { members, routes: BTreeMap::new(), refusing: BTreeSet::new(), root, submission };
         servers.wipe()?;
         Ok(servers)
     }
@@ -143,6 +147,13 @@ impl Servers {
     /// From its next start, server `from` reaches server `to` through `proxy`.
     pub(crate) fn route(&mut self, from: usize, to: usize, proxy: SocketAddr) {
         self.routes.insert((from, to), proxy);
+    }
+
+    /// Sets whether a server's address refuses connections in the namespaces of the others.
+    pub(crate) fn set_refusing(&mut self, node: usize, is_refusing: bool) {
+        let has_changed = if is_refusing { self.refusing.insert(node) } else { self.refusing.remove(&node) };
+        let processes = self.members.iter().filter_map(|member| member.process.as_ref());
+        processes.filter(|_| has_changed).for_each(|process| process.set_refusing(node, is_refusing));
     }
 
     /// Sets a different start command for one server.
@@ -186,13 +197,11 @@ impl Servers {
         let network = self.submission.has_namespaces().then(|| Network {
             node,
             addresses: self.nodes().into_iter().map(|node| self.listen(node)).collect(),
+            refusing: self.refusing.clone(),
             sockets: self.root.path().to_owned(),
         });
-        let bridges = match &network {
-            Some(network) => network.bridge_outside(self.address(node), |to| self.link(node, to)),
-            None => Ok(Vec::new()),
-        };
-        let bridges = bridges.map_err(Stop::cannot("connect a network namespace"))?;
+        let bridges = network.as_ref().map(|network| network.bridge_outside(|to| self.link(node, to))).transpose();
+        let bridges = bridges.map_err(Stop::cannot("connect a network namespace"))?.unwrap_or_default();
         let job = Job {
             command: self.expand_command(node, command, &[])?,
             listen: Some(self.listen(node)),
@@ -223,7 +232,7 @@ impl Servers {
     }
 
     pub(crate) fn kill_all(&mut self) {
-        self.members.iter_mut().filter_map(|member| member.process.as_mut()).for_each(Process::request_kill);
+        self.members.iter().filter_map(|member| member.process.as_ref()).for_each(Process::request_kill);
         self.nodes().into_iter().for_each(|node| self.kill(node));
     }
 

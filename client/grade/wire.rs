@@ -1,6 +1,7 @@
 //! Transports, patterns and the proxies between the servers. Nothing here depends on the protocol being graded.
 
 mod http;
+pub(crate) mod listener;
 pub(crate) mod message;
 pub(crate) mod pattern;
 pub(crate) mod proxy;

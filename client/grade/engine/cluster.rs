@@ -182,9 +182,13 @@ impl<M: Send + 'static> Cluster<M> {
         self.responses.remove(&id).flatten()
     }
 
-    /// Sets whether the proxies refuse new connections to a server; see [`Proxy::set_refusing`].
-    pub(crate) fn set_refusing(&self, node: usize, is_refusing: bool) {
-        self.proxies.iter().filter(|proxy| proxy.target() == node).for_each(|proxy| proxy.set_refusing(is_refusing));
+    /// Sets whether the peers' new connections to a server are refused.
+    pub(crate) fn set_refusing(&mut self, node: usize, is_refusing: bool) {
+        // A bridge must never lead to a refusing proxy: it would accept a connection and then close it.
+        if self.servers.submission().has_namespaces() {
+            return self.servers.set_refusing(node, is_refusing);
+        }
+        self.proxies.iter().filter(|proxy| proxy.to == node).for_each(|proxy| proxy.listener.set_refusing(is_refusing));
     }
 
     /// Takes a server down or brings it back. With proxies its process keeps running: its peers cannot tell a closed
@@ -194,8 +198,8 @@ impl<M: Send + 'static> Cluster<M> {
         let has_changed = if is_down { down.insert(node) } else { down.remove(&node) };
         drop(down);
         match is_down {
-            _ if !has_changed => {}
             _ if self.has_proxies() => self.set_refusing(node, is_down),
+            _ if !has_changed => {}
             true => self.servers.kill(node),
             false => self.servers.start(&[node])?,
         }
@@ -273,7 +277,7 @@ fn open_proxies(servers: &mut Servers, handler: &Handler) -> Result<Vec<Proxy>, 
                     "cannot listen on {address} for the proxy from server {from} to server {to}: {error}"
                 ))
             })?;
-            servers.route(from, to, proxy.address());
+            servers.route(from, to, proxy.address);
             proxies.push(proxy);
         }
     }

@@ -103,8 +103,8 @@ impl Recording {
 
     fn run_client(&mut self, command: &str, value: &str, proxies: &[Proxy]) -> Result<(), Stop> {
         let mut own = vec![("value".to_owned(), value.to_owned())];
-        let numbered = proxies.iter().map(|proxy| (format!(".{}", proxy.target()), proxy.address()));
-        for (suffix, address) in numbered.chain([(String::new(), proxies[0].address())]) {
+        let numbered = proxies.iter().map(|proxy| (format!(".{}", proxy.to), proxy.address));
+        for (suffix, address) in numbered.chain([(String::new(), proxies[0].address)]) {
             own.push((format!("listen{suffix}"), address.to_string()));
             own.push((format!("port{suffix}"), address.port().to_string()));
         }
@@ -122,7 +122,7 @@ impl Recording {
 
     fn await_client(&mut self, proxies: &[Proxy]) -> Result<(), Stop> {
         let servers = &self.cluster.servers;
-        let addresses: Vec<_> = proxies.iter().map(|proxy| proxy.address().to_string()).collect();
+        let addresses: Vec<_> = proxies.iter().map(|proxy| proxy.address.to_string()).collect();
         let adapter: Vec<_> =
             servers.submission().environment().iter().map(|(name, value)| format!("{name}='{value}'")).collect();
         inform(&format!(

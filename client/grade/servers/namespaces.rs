@@ -8,22 +8,24 @@
 //!        namespace of server 1           │         the grader      │    namespace of server 2
 //! ```
 //!
+//! While server 2 is down, the first of these hops refuses connections. A later hop could only close them.
+//!
 //! It needs `unshare`, `nsenter` and `ip`, and no privileges where the system allows user namespaces.
 
-use std::io::{self, PipeWriter, Read, Write};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 use std::process::{self, Command};
 use std::sync::Arc;
-use std::thread::{self, JoinHandle};
-use std::{env, fs};
+use std::{env, fs, thread};
 
-use rustix::event::{PollFd, PollFlags, poll};
-use rustix::io::retry_on_intr;
 use rustix::net::{Shutdown, shutdown, sockopt};
 use serde::{Deserialize, Serialize};
+
+use crate::wire::listener::Listener;
 
 /// A command that runs `program` in a new network namespace.
 pub(super) fn command(program: &Path) -> Command {
@@ -63,24 +65,22 @@ pub(super) struct Network {
     pub(super) node: usize,
     /// The fixed addresses of all servers.
     pub(super) addresses: Vec<SocketAddr>,
+    /// The servers that are down when this one starts.
+    pub(super) refusing: BTreeSet<usize>,
     /// The directory of the Unix sockets.
     pub(super) sockets: PathBuf,
 }
 
 impl Network {
-    /// Creates the grader's bridges: calls to `address` enter the namespace, and calls to server `to` are forwarded to
-    /// `link(to)`.
-    pub(super) fn bridge_outside(
-        &self,
-        address: SocketAddr,
-        link: impl Fn(usize) -> SocketAddr,
-    ) -> io::Result<Vec<Bridge>> {
-        let outgoing = self.others().map(|to| Bridge::to_tcp(&self.socket(to), link(to)));
-        outgoing.chain([Bridge::to_unix(address, self.socket(self.node))]).collect()
+    /// Creates the grader's bridges: calls to `link` of this server enter the namespace, and its calls to another server
+    /// are forwarded to `link` of that server.
+    pub(super) fn bridge_outside(&self, link: impl Fn(usize) -> SocketAddr) -> io::Result<Vec<Listener>> {
+        let outgoing = self.others().map(|to| bridge_to_tcp(&self.socket(to), link(to)));
+        outgoing.chain([bridge_to_unix(link(self.node), self.socket(self.node))]).collect()
     }
 
-    /// Creates the supervisor's bridges, and sets up the addresses.
-    pub(super) fn bridge_inside(&self) -> io::Result<Vec<Bridge>> {
+    /// Sets up the addresses, and returns the supervisor's bridges: one to each peer, and the incoming one under `None`.
+    pub(super) fn bridge_inside(&self) -> io::Result<BTreeMap<Option<usize>, Listener>> {
         let own = self.addresses[self.node - 1];
         run_checked(Command::new("ip").args(["link", "set", "lo", "up"]))?;
         for ip in self.addresses.iter().map(SocketAddr::ip).filter(|ip| !ip.is_loopback()) {
@@ -88,8 +88,12 @@ impl Network {
                 run_checked(Command::new("ip").args(["address", "replace", &ip.to_string(), "dev", "lo"]))?;
             }
         }
-        let outgoing = self.others().map(|to| Bridge::to_unix(self.addresses[to - 1], self.socket(to)));
-        outgoing.chain([Bridge::to_tcp(&self.socket(self.node), own)]).collect()
+        let mut bridges = BTreeMap::from([(None, bridge_to_tcp(&self.socket(self.node), own)?)]);
+        for to in self.others() {
+            let bridge = bridge_to_unix(self.addresses[to - 1], self.socket(to))?;
+            bridges.entry(Some(to)).or_insert(bridge).set_refusing(self.refusing.contains(&to));
+        }
+        Ok(bridges)
     }
 
     /// The shell with which the supervisor runs the server.
@@ -118,48 +122,17 @@ impl Network {
     }
 }
 
-/// Passes each connection of a listener on to another socket, until it is dropped.
-pub(super) struct Bridge(Option<(PipeWriter, JoinHandle<()>)>);
-
-impl Bridge {
-    fn to_unix(from: SocketAddr, to: PathBuf) -> io::Result<Self> {
-        let listener = TcpListener::bind(from)?;
-        Self::start(listener.try_clone()?.into(), move || {
-            Ok([listener.accept()?.0.into(), UnixStream::connect(&to)?.into()])
-        })
-    }
-
-    fn to_tcp(from: &Path, to: SocketAddr) -> io::Result<Self> {
-        // The server's previous run may have left the socket file behind.
-        _ = fs::remove_file(from);
-        let listener = UnixListener::bind(from)?;
-        Self::start(listener.try_clone()?.into(), move || {
-            Ok([listener.accept()?.0.into(), TcpStream::connect(to)?.into()])
-        })
-    }
-
-    fn start(listener: OwnedFd, accept: impl Fn() -> io::Result<[OwnedFd; 2]> + Send + 'static) -> io::Result<Self> {
-        let (stopped, stop) = io::pipe()?;
-        let thread = thread::Builder::new().spawn(move || {
-            let mut watched = [PollFd::new(&stopped, PollFlags::IN), PollFd::new(&listener, PollFlags::IN)];
-            while retry_on_intr(|| poll(&mut watched, None)).is_ok() && watched[0].revents().is_empty() {
-                // After an error the caller sees a closed connection, as if the server were down.
-                _ = accept().and_then(join);
-            }
-            // Frees the port even if a process that is just starting has inherited the socket.
-            _ = shutdown(&listener, Shutdown::Both);
-        })?;
-        Ok(Self(Some((stop, thread))))
-    }
+/// Passes each connection to `from` on to the Unix socket `to`.
+fn bridge_to_unix(from: SocketAddr, to: PathBuf) -> io::Result<Listener> {
+    let serve = move |caller| _ = UnixStream::connect(&to).and_then(|callee| join([caller, callee.into()]));
+    Listener::start(TcpListener::bind(from)?.into(), serve)
 }
 
-impl Drop for Bridge {
-    fn drop(&mut self) {
-        if let Some((stop, thread)) = self.0.take() {
-            drop(stop);
-            _ = thread.join();
-        }
-    }
+fn bridge_to_tcp(from: &Path, to: SocketAddr) -> io::Result<Listener> {
+    // The server's previous run may have left the socket file behind.
+    _ = fs::remove_file(from);
+    let serve = move |caller| _ = TcpStream::connect(to).and_then(|callee| join([caller, callee.into()]));
+    Listener::start(UnixListener::bind(from)?.into(), serve)
 }
 
 /// Copies bytes both ways between two sockets, in threads that end with the connection.

@@ -1,10 +1,13 @@
 //! The grader's handle on a [supervisor](super::supervisor).
 
 use std::env;
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::net::Shutdown;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread;
 use std::time::Duration;
@@ -22,6 +25,8 @@ const TAIL_LINES: usize = 12;
 /// A running command. Dropping it kills all its processes and waits for them to exit.
 pub(super) struct Process {
     supervisor: Child,
+    /// The supervisor's stdin.
+    control: UnixStream,
     notifications: Mutex<Receiver<Notification>>,
     /// Receives the tail of the output when the output ends.
     output: Mutex<Receiver<Vec<u8>>>,
@@ -50,9 +55,11 @@ impl Process {
                 .try_for_each(|notification| notification_sender.send(notification))
         })?;
         thread::Builder::new().spawn(move || output_sender.send(tail(output_reader)))?;
+        let (control, stdin) = UnixStream::pair()?;
+        control.set_read_timeout(Some(Duration::from_secs(60)))?;
         // In a group of its own, the supervisor outlives a Ctrl-C and can clean up.
-        command.process_group(0).stdin(Stdio::piped()).stdout(notification_writer).stderr(output_writer);
-        Ok(Self { supervisor: command.spawn()?, notifications: Mutex::new(notifications), output: Mutex::new(output) })
+        command.process_group(0).stdin(OwnedFd::from(stdin)).stdout(notification_writer).stderr(output_writer);
+        Ok(Self { supervisor: command.spawn()?, control, notifications: notifications.into(), output: output.into() })
     }
 
     /// The next message of the supervisor, if one comes in time.
@@ -69,12 +76,18 @@ impl Process {
         procfs::descendants(id).into_iter().chain([id]).any(procfs::is_busy)
     }
 
-    pub(super) fn request_kill(&mut self) {
-        self.supervisor.stdin = None;
+    /// Waits until the bridge to server `to` has changed. If the supervisor has ended, its notification reports that.
+    pub(super) fn set_refusing(&self, to: usize, is_refusing: bool) {
+        let mut control = &self.control;
+        _ = control.write_all(&[to as u8, is_refusing.into()]).and_then(|()| control.read_exact(&mut [0]));
+    }
+
+    pub(super) fn request_kill(&self) {
+        _ = self.control.shutdown(Shutdown::Write);
     }
 
     /// Kills the command, and returns the tail of its output, formatted to follow a sentence.
-    pub(super) fn last_output(mut self) -> String {
+    pub(super) fn last_output(self) -> String {
         self.request_kill();
         let bytes = self.output.lock().recv_timeout(Duration::from_secs(10)).unwrap_or_default();
         let text = String::from_utf8_lossy(&bytes);

@@ -180,7 +180,7 @@ impl Submission {
         !self.settings().addresses.is_empty() && !self.has_namespaces()
     }
 
-    pub(super) fn has_namespaces(&self) -> bool {
+    pub(crate) fn has_namespaces(&self) -> bool {
         self.0.namespaces == Some(Ok(()))
     }
 

@@ -1,10 +1,12 @@
 //! `synod grade supervise`: the parent process of one server or build.
 //!
 //! The supervisor runs a command, enforces its limits, and kills all its processes when stdin closes. The kernel closes
-//! that pipe however the grader exits, even on SIGKILL. On Linux the supervisor is also a subreaper, so it finds daemons
+//! that socket however the grader exits, even on SIGKILL. On Linux the supervisor is also a subreaper, so it finds daemons
 //! that have left their process group. It writes each [`Notification`] to stdout; the command's output goes to stderr.
+//!
+//! Two bytes on stdin name a peer, and whether its bridge must refuse connections. One byte acknowledges them.
 
-use std::io::{self, Write};
+use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -104,13 +106,17 @@ fn supervise(job: &str) -> io::Result<Notification> {
         setrlimit(resource, Rlimit { current: limit, maximum: limit })?;
     }
     let stop = stop_flag()?;
-    let (flag, main) = (stop.clone(), thread::current());
+    // This thread keeps the bridges until the server is dead, so that the server cannot react to their end.
+    let bridges = Arc::new(job.network.as_ref().map(Network::bridge_inside).transpose()?.unwrap_or_default());
+    let (flag, main, shared, mut request) = (stop.clone(), thread::current(), bridges.clone(), [0; 2]);
     thread::Builder::new().spawn(move || {
-        _ = io::copy(&mut io::stdin(), &mut io::sink());
+        while io::stdin().read_exact(&mut request).is_ok() {
+            shared.get(&Some(usize::from(request[0]))).iter().for_each(|bridge| bridge.set_refusing(request[1] != 0));
+            _ = rustix::io::write(io::stdin(), &[0]);
+        }
         flag.store(true, Ordering::SeqCst);
         main.unpark();
     })?;
-    let _bridges = job.network.as_ref().map(Network::bridge_inside).transpose()?;
     let mut command = job.network.as_ref().map_or_else(|| Command::new("sh"), Network::shell);
     command.args(["-c", &job.command]).process_group(0).stdin(Stdio::null()).stdout(io::stderr());
     if job.listen.is_some() {

@@ -13,12 +13,9 @@
 use std::io::{self, BufReader};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::{self, Thread};
-use std::time::Duration;
+use std::thread;
 
-use rustix::net::{Shutdown, listen, shutdown};
-
+use super::listener::Listener;
 use super::message::{Request, Response};
 use super::transport::Transport;
 
@@ -51,19 +48,10 @@ pub(crate) type Handler = Arc<dyn Fn(Call) + Send + Sync>;
 
 /// The proxy of one link. It stops listening when dropped.
 pub(crate) struct Proxy {
-    address: SocketAddr,
-    link: Arc<Link>,
-    accepting: Thread,
-}
-
-/// The state shared by the threads of one proxy.
-struct Link {
-    from: usize,
-    to: usize,
-    transport: Option<Transport>,
-    listener: TcpListener,
-    is_closed: AtomicBool,
-    handle: Handler,
+    pub(crate) address: SocketAddr,
+    /// The server that receives this link's calls.
+    pub(crate) to: usize,
+    pub(crate) listener: Listener,
 }
 
 impl Proxy {
@@ -77,36 +65,14 @@ impl Proxy {
     ) -> io::Result<Self> {
         let listener = bind(address)?;
         let address = listener.local_addr()?;
-        let link = Arc::new(Link { from, to, transport, listener, is_closed: AtomicBool::new(false), handle });
-        let shared = link.clone();
-        let accepting = thread::Builder::new().spawn(move || shared.accept())?.thread().clone();
-        Ok(Self { address, link, accepting })
-    }
-
-    pub(crate) const fn address(&self) -> SocketAddr {
-        self.address
-    }
-
-    /// The server that receives this link's calls.
-    pub(crate) fn target(&self) -> usize {
-        self.link.to
-    }
-
-    /// Sets whether the proxy refuses new connections, as if the target process had exited. Calls on open connections
-    /// still arrive. On systems other than Linux, all calls still arrive. The handler must drop those calls.
-    pub(crate) fn set_refusing(&self, is_refusing: bool) {
-        let listener = &self.link.listener;
-        _ = if is_refusing { shutdown(listener, Shutdown::Read) } else { listen(listener, MAX_CONNECTIONS as i32) };
-        self.accepting.unpark();
-    }
-}
-
-impl Drop for Proxy {
-    fn drop(&mut self) {
-        self.link.is_closed.store(true, Ordering::SeqCst);
-        // Not every system wakes a thread in `accept` when its socket is shut down.
-        _ = TcpStream::connect_timeout(&self.address, Duration::from_millis(100));
-        self.set_refusing(true);
+        let serve = Arc::new(move |stream: TcpStream| serve(&stream, from, to, transport, &handle));
+        let listener = Listener::start(listener.into(), move |stream| {
+            if Arc::strong_count(&serve) <= MAX_CONNECTIONS {
+                let serve = serve.clone();
+                _ = thread::Builder::new().spawn(move || serve(stream.into()));
+            }
+        })?;
+        Ok(Self { address, to, listener })
     }
 }
 
@@ -121,35 +87,20 @@ fn bind(address: SocketAddr) -> io::Result<TcpListener> {
     (0..20).find_map(|_| attempt().ok()).map_or_else(attempt, Ok)
 }
 
-impl Link {
-    fn accept(self: Arc<Self>) {
-        while !self.is_closed.load(Ordering::SeqCst) {
-            match self.listener.accept() {
-                Ok((stream, _)) if Arc::strong_count(&self) <= MAX_CONNECTIONS => {
-                    let link = self.clone();
-                    _ = thread::Builder::new().spawn(move || link.serve(&stream));
-                }
-                Ok(_) => {}
-                Err(_) => thread::park_timeout(Duration::from_millis(100)),
-            }
-        }
-    }
-
-    fn serve(&self, stream: &TcpStream) -> io::Result<()> {
-        stream.set_nodelay(true)?;
-        let mut reader = BufReader::new(stream);
-        loop {
-            let (request, keeps_alive) = match self.transport {
-                Some(transport) => transport.read_request(&mut reader)?,
-                None => Transport::detect_request(&mut reader)?,
-            };
-            let (call, response) = Call::new(self.from, self.to, request);
-            (self.handle)(call);
-            let Ok(response) = response.recv() else { return Ok(()) };
-            response.write(stream, keeps_alive)?;
-            if !keeps_alive {
-                return Ok(());
-            }
+fn serve(stream: &TcpStream, from: usize, to: usize, transport: Option<Transport>, handle: &Handler) -> io::Result<()> {
+    stream.set_nodelay(true)?;
+    let mut reader = BufReader::new(stream);
+    loop {
+        let (request, keeps_alive) = match transport {
+            Some(transport) => transport.read_request(&mut reader)?,
+            None => Transport::detect_request(&mut reader)?,
+        };
+        let (call, response) = Call::new(from, to, request);
+        handle(call);
+        let Ok(response) = response.recv() else { return Ok(()) };
+        response.write(stream, keeps_alive)?;
+        if !keeps_alive {
+            return Ok(());
         }
     }
 }
@@ -157,6 +108,7 @@ impl Link {
 #[cfg(test)]
 mod tests {
     use std::io::{Read, Write};
+    use std::time::Duration;
 
     use super::*;
 
@@ -191,9 +143,21 @@ mod tests {
         let proxy = echo();
         let send = |path| Request::http("POST", path, "text/xml", vec![]).send(proxy.address, Duration::from_secs(60));
         assert_eq!(send("/lose").unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
-        proxy.set_refusing(true);
+        proxy.listener.set_refusing(true);
         assert_eq!(send("/").unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
-        proxy.set_refusing(false);
+        proxy.listener.set_refusing(false);
         assert_eq!(send("/").unwrap().body, b"/");
+    }
+
+    #[test]
+    fn a_connection_waits_for_data_after_a_repeated_refusal() {
+        let socket = bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let (address, (sender, accepted)) = (socket.local_addr().unwrap(), std::sync::mpsc::channel());
+        let listener = Listener::start(socket.into(), move |caller| _ = sender.send(caller)).unwrap();
+        [true, true, false].into_iter().for_each(|is_refusing| listener.set_refusing(is_refusing));
+        let _caller = TcpStream::connect(address).unwrap();
+        let mut stream = TcpStream::from(accepted.recv().unwrap());
+        stream.set_nonblocking(true).unwrap();
+        assert_eq!(stream.read(&mut [0]).unwrap_err().kind(), io::ErrorKind::WouldBlock);
     }
 }
