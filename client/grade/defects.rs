@@ -1,4 +1,7 @@
 //! Groups the failures of a submission by cause, so that a report names each defect once.
+//!
+//! A failure's cause depends only on its own run and on control runs, never on the verdicts of other cases. So a whole
+//! run names every defect that its cases name alone.
 
 use crate::results::{CaseResult, Failure, sum};
 
@@ -8,14 +11,12 @@ pub(crate) struct Cause {
     pub(crate) title: &'static str,
     /// Whether the defect can produce a wrong result, not just a missing one.
     pub(crate) is_safety: bool,
-    /// Possible root causes. This cause counts as a separate defect only if none of them is found.
-    symptom_of: &'static [Self],
 }
 
 /// The failures with one cause.
 pub(crate) struct Defect<'a> {
     pub(crate) title: &'static str,
-    /// Never empty. The first failure shows the root cause, not a symptom.
+    /// Never empty. Safety violations come first.
     failures: Vec<(&'a CaseResult, &'a Failure)>,
     /// The deduction, in points.
     pub(crate) cost: f64,
@@ -23,41 +24,26 @@ pub(crate) struct Defect<'a> {
 
 impl Cause {
     pub(crate) const fn safety(title: &'static str) -> Self {
-        Self { title, is_safety: true, symptom_of: &[] }
+        Self { title, is_safety: true }
     }
 
     pub(crate) const fn liveness(title: &'static str) -> Self {
-        Self { title, is_safety: false, symptom_of: &[] }
-    }
-
-    pub(crate) const fn or_symptom_of(self, symptom_of: &'static [Self]) -> Self {
-        Self { symptom_of, ..self }
-    }
-
-    pub(crate) const fn proven_unsafe(self) -> Self {
-        Self { is_safety: true, ..self }
-    }
-
-    /// The title of the root cause among the causes in `found`.
-    fn root(self, found: &[&str]) -> &'static str {
-        self.symptom_of.iter().find(|cause| found.contains(&cause.title)).map_or(self.title, |cause| cause.root(found))
+        Self { title, is_safety: false }
     }
 }
 
 /// The defects, with safety defects first. A failed case's points are charged to the defect behind its first failure.
 pub(crate) fn group(cases: &[CaseResult]) -> Vec<Defect<'_>> {
-    let failures = || cases.iter().flat_map(|case| case.failures().iter().map(move |failure| (case, failure)));
-    let found: Vec<&str> = failures().map(|(_, failure)| failure.cause.title).collect();
     let mut defects = Vec::<Defect<'_>>::new();
-    for (case, failure) in failures() {
-        let title = failure.cause.root(&found);
+    for (case, failure) in cases.iter().flat_map(|case| case.failures().iter().map(move |failure| (case, failure))) {
+        let title = failure.cause.title;
         match defects.iter_mut().find(|defect| defect.title == title) {
             Some(defect) => defect.failures.push((case, failure)),
             None => defects.push(Defect { title, failures: vec![(case, failure)], cost: 0.0 }),
         }
     }
-    for Defect { title, failures, cost } in &mut defects {
-        failures.sort_by_key(|(_, failure)| failure.cause.title != *title);
+    for Defect { failures, cost, .. } in &mut defects {
+        failures.sort_by_key(|(_, failure)| (!failure.cause.is_safety, failure.is_disagreement()));
         let firsts = failures.iter().filter(|(case, failure)| std::ptr::eq(&case.failures()[0], *failure));
         *cost = sum(firsts.map(|(case, _)| case.points));
     }
@@ -68,6 +54,12 @@ pub(crate) fn group(cases: &[CaseResult]) -> Vec<Defect<'_>> {
 impl<'a> Defect<'a> {
     pub(crate) fn is_safety(&self) -> bool {
         self.failures.iter().any(|(_, failure)| failure.cause.is_safety)
+    }
+
+    /// Whether only the protocol's outcome is known to be wrong, and not the step that made it so.
+    pub(crate) fn is_wrong_outcome(&self) -> bool {
+        let rule = self.example().rule;
+        ["agreement", "atomic"].contains(&rule.name) && rule.cause.title == self.title
     }
 
     pub(crate) fn needs_no_fault(&self) -> bool {

@@ -56,20 +56,7 @@ pub(crate) struct Case<P> {
     pub(crate) title: &'static str,
     /// The default; a rubric overrides it.
     pub(crate) points: f64,
-    /// The simpler cases that this case includes. If this case and a simpler case both fail, the two failures are
-    /// attributed to one cause.
-    pub(crate) builds_on: &'static [&'static str],
     pub(crate) plan: P,
-}
-
-impl<P: Copy> Case<P> {
-    pub(crate) const fn new(id: &'static str, points: f64, title: &'static str, plan: P) -> Self {
-        Self { id, title, points, builds_on: &[], plan }
-    }
-
-    pub(crate) const fn building_on(self, builds_on: &'static [&'static str]) -> Self {
-        Self { builds_on, ..self }
-    }
 }
 
 /// The settings that all labs share. The command line and the teacher's rubric override a submission's lab file.
@@ -114,7 +101,7 @@ pub(crate) trait Runner {
     fn passes_peers(&self) -> bool;
 
     /// Runs the cases in `results`, sets their verdicts, and calls `on_verdict` after each. A server that crashes or
-    /// exceeds a limit fails the current case; any other [`Stop`] ends the run.
+    /// exceeds a limit fails the current case, and a missing setting skips it; any other [`Stop`] ends the run.
     fn run(
         &self,
         submission: &Submission,
@@ -134,21 +121,22 @@ impl<L: Lab> Runner for L {
         results: &mut [CaseResult],
         on_verdict: &mut dyn FnMut(&CaseResult),
     ) -> Result<(), Stop> {
-        let mut judge = self.start(submission)?;
+        let (mut judge, mut end) = (self.start(submission)?, Ok(()));
         let cases = |last| L::CASES.iter().filter(move |case| L::runs_last(&case.plan) == last);
         for case in cases(false).chain(cases(true)) {
-            let mut simpler = results.iter().filter(|result| case.builds_on.contains(&&*result.id));
-            let inherited = simpler.find_map(|result| Some(result.failures().first()?.cause));
             let Some(result) = results.iter_mut().find(|result| result.id == case.id) else { continue };
             result.verdict = match judge(&case.plan) {
                 Err(stop @ Stop::Server(_)) => Verdict::stopped(&stop),
+                Err(Stop::MissingSetting(why)) => {
+                    if result.is_required {
+                        end = Err(Stop::MissingSetting(why.clone()));
+                    }
+                    Verdict::Skipped(why)
+                }
                 verdict => verdict?,
             };
-            if let (Verdict::Failed(failures), Some(cause)) = (&mut result.verdict, inherited) {
-                failures.iter_mut().for_each(|failure| failure.cause = cause);
-            }
             on_verdict(result);
         }
-        Ok(())
+        end
     }
 }

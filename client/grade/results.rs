@@ -37,7 +37,7 @@ pub(crate) const RUNS: Rule = Rule {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Failure {
     pub(crate) rule: Rule,
-    /// The rule's cause, unless the grader has found a deeper one.
+    /// The rule's cause, unless the run chose two values after it had violated another safety rule.
     pub(crate) cause: Cause,
     /// The observation that shows the violation.
     pub(crate) evidence: String,

@@ -62,9 +62,11 @@ impl Deductions {
 
     pub(crate) fn charge(self, defects: &mut [Defect<'_>], possible: f64) {
         let mut remaining = self.liveness_limit();
+        // A safety defect is charged for allowing a wrong outcome, so that outcome is not charged again.
+        let is_outcome_charged = defects.iter().any(|it| it.is_safety() && it.is_required() && !it.is_wrong_outcome());
         for defect in defects {
             let percent = match () {
-                () if !defect.is_required() => 0.0,
+                () if !defect.is_required() || defect.is_wrong_outcome() && is_outcome_charged => 0.0,
                 () if defect.is_safety() => self.safety,
                 () => {
                     let charged = self.liveness.min(remaining);
@@ -83,17 +85,18 @@ mod tests {
 
     use super::*;
     use crate::defects::Cause;
-    use crate::results::{Failure, Grade, RUNS, Verdict};
+    use crate::results::{Failure, Grade, RUNS, Rule, Verdict};
 
     const UNSAFE: Cause = Cause::safety("unsafe");
     const BROKEN: Cause = Cause::safety("unsafe without any fault");
     const STUCK: Cause = Cause::liveness("stuck");
-    const SYMPTOM: Cause = Cause::liveness("symptom").or_symptom_of(&[UNSAFE]);
+    const OUTCOME: Cause = Cause::safety("agreement");
     const NEW: &str = "safety = 40\nliveness = 10";
 
     /// The score of ten cases with ten points each, of which the first ones fail with these causes.
     fn score(rubric: &str, causes: &[Cause]) -> f64 {
-        let failure = |cause| Failure { cause, needs_no_fault: cause == BROKEN, ..Failure::new(RUNS, String::new()) };
+        let rule = |cause: Cause| Rule { name: cause.title, cause, ..RUNS };
+        let failure = |cause| Failure { needs_no_fault: cause == BROKEN, ..Failure::new(rule(cause), String::new()) };
         let failed = |&cause| Verdict::Failed(vec![failure(cause)]);
         let case = |at: usize| {
             let verdict = causes.get(at).map_or(Verdict::Passed(None), failed);
@@ -107,9 +110,15 @@ mod tests {
     #[test]
     fn failures_with_one_cause_are_deducted_once() {
         assert_eq!(score(NEW, &[STUCK; 7]), 90.0);
-        assert_eq!(score(NEW, &[SYMPTOM]), 90.0);
-        assert_eq!(score(NEW, &[SYMPTOM, UNSAFE, UNSAFE]), 60.0);
+        assert_eq!(score(NEW, &[STUCK, UNSAFE, UNSAFE]), 50.0);
         assert_eq!(score(NEW, &["a", "b", "c"].map(Cause::safety)), 0.0);
+    }
+
+    #[test]
+    fn a_wrong_outcome_is_free_only_beside_a_charged_safety_defect() {
+        assert_eq!(score(NEW, &[OUTCOME, UNSAFE]), 60.0);
+        assert_eq!(score(NEW, &[OUTCOME, STUCK]), 50.0);
+        assert_eq!(score(&format!("{NEW}\nc0 = 0"), &[UNSAFE, OUTCOME]), 54.0);
     }
 
     #[test]

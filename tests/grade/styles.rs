@@ -158,7 +158,7 @@ fn a_safety_defect_is_reported_with_a_run_that_chooses_two_values() {
 
 #[test]
 fn a_participant_that_never_learns_the_decision_is_still_tested_for_safety() {
-    let report = report(&with_defect("signed", "never-asks-forgets-vote"), "decision-lost,participant-restart");
+    let report = report(&with_defect("signed", "never-asks,forgets-vote"), "decision-lost,participant-restart");
     let expected = ["A vote or decision is lost in a restart", "A transaction never finishes after a lost message"];
     assert_eq!(titles(&report), expected);
 }

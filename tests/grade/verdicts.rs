@@ -70,10 +70,14 @@ impl Submission {
         Ran { stdout, stderr, code: output.status.code() }
     }
 
-    fn grade(&self, cases: &str) -> Value {
+    fn report(&self, cases: &str) -> Value {
         fs::write(self.dir.path().join("lab.toml"), &self.lab).unwrap();
         let ran = self.run(&["--output=json", "--schedules=1", "--case", cases]);
-        let report: Value = serde_json::from_str(&ran.stdout).unwrap_or_else(|_| panic!("{}: {ran:?}", self.lab));
+        serde_json::from_str(&ran.stdout).unwrap_or_else(|_| panic!("{}: {ran:?}", self.lab))
+    }
+
+    fn grade(&self, cases: &str) -> Value {
+        let report = self.report(cases);
         assert!(report["error"].is_null(), "{}: {}", self.lab, report["error"]);
         report
     }
@@ -195,7 +199,7 @@ fn a_fault_is_reported_as_the_cause_only_if_the_run_passes_without_it() {
     let submission = Submission::new("styles", "line", "DEFECT=never-reconnects,no-timeout,shared-ballot,volatile");
     let titles = [
         "State is lost in a restart",
-        "Two clients of one server share a ballot",
+        "Phase 2 starts without a majority",
         "A server does not recover from a failed call",
         "A silent server blocks a proposal",
     ];
@@ -222,6 +226,81 @@ fn grader_submits_forms_like_a_browser_and_reports_rejections() {
     let report = Submission::new("labs", "board", "DEFECT=needs-unlisted")
         .has("strong-edit", &["A server rejects a valid request"]);
     assert!(evidence(&report).ends_with("version=7) with HTTP status 400."), "{report:#}");
+}
+
+#[test]
+fn a_board_is_used_through_its_own_forms() {
+    assert_eq!(Submission::new("labs", "board", "DEFECT=own-form").has("strong-edit", &[])["score"], 10.0);
+}
+
+#[test]
+fn an_unclear_form_leaves_its_case_ungraded_until_the_lab_file_describes_it() {
+    for (traits, settings) in [
+        ("cryptic-form", "delete = { delete = 'b' }\nedit = { new_text = '{text}', delete = 'a' }"),
+        ("scripted-delete", "delete = { drop = '1' }"),
+    ] {
+        let mut submission = Submission::new("labs", "board", &format!("DEFECT={traits}"));
+        let report = submission.report("strong-edit,eventual-post");
+        let cases = &report["cases"];
+        let found = json!([report["score"], report["defects"], cases[0]["verdict"], cases[1]["verdict"]]);
+        assert_eq!(found, json!([null, [], "skipped", "passed"]), "{report:#}");
+        assert!(cases[0]["reason"].to_string().contains("add delete = {"), "{report:#}");
+        submission.lab = format!("{settings}\n{}", submission.lab);
+        assert_eq!(submission.has("strong-edit", &[])["score"], 10.0);
+    }
+}
+
+#[test]
+fn a_repeated_commit_does_not_hide_a_lost_decision() {
+    let titles = ["A repeated decision is applied again", "A vote or decision is lost in a restart"];
+    Submission::new("labs", "2pc", "DEFECT=repeats-commits,commits-twice,forgets-decision")
+        .has("decision-lost,coordinator-late", &titles);
+}
+
+#[test]
+fn a_restart_is_not_blamed_for_what_a_partition_also_causes() {
+    let title = "A transaction never finishes after a lost message";
+    Submission::new("labs", "2pc", "DEFECT=never-asks").has("coordinator-late", &[title]);
+}
+
+#[test]
+fn an_unfinished_transfer_does_not_hide_a_false_response() {
+    Submission::new("labs", "2pc", "DEFECT=never-asks,awaits-acknowledgements")
+        .has("decision-lost", &["A committed transfer is reported as failed"]);
+}
+
+#[test]
+fn an_election_that_never_starts_is_not_expected_to_restart() {
+    Submission::new("labs", "bully", "DEFECT=never-watches").has("winner-down", &["A failed leader is not replaced"]);
+}
+
+#[test]
+fn a_constant_ballot_does_not_hide_a_deadlock() {
+    Submission::new("styles", "http", "DEFECT=constant-ballot,one-thread,no-timeout")
+        .has("preempted,no-deadlock", &["Constant ballot", "Concurrent proposers block each other"]);
+}
+
+#[test]
+fn threads_that_take_each_others_responses_are_reported_by_the_violated_rule() {
+    let mut submission = Submission::new("styles", "line", "");
+    submission.lab = submission.lab.replace("styles.py line", "styles.py sharing");
+    submission.has("five-clients", &["Phase 2 starts without a majority"]);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_server_that_is_down_refuses_connections() {
+    let has_namespaces = crate::support::tools::runs("unshare", &["-Urn", "ip", "link", "set", "lo", "up"]);
+    let fixed = has_namespaces.then_some("addresses = ['127.0.0.1:8001', '127.0.0.1:8002', '127.0.0.1:8003']");
+    for (from, name, case) in
+        [("styles", "line", "one-down"), ("labs", "2pc", "participant-down"), ("labs", "bully", "leader-down")]
+    {
+        for addresses in fixed.into_iter().chain([""]) {
+            let mut submission = Submission::new(from, name, "DEFECT=needs-refusal");
+            submission.lab += addresses;
+            assert_eq!(submission.has(case, &[])["cases"][0]["verdict"], "passed");
+        }
+    }
 }
 
 #[test]

@@ -6,17 +6,19 @@
 //! | `POST /board` with `entry` | creates a post |
 //! | `POST /board/ID/` with `entry` and `delete` | edits a post (`delete=0`) or deletes it (`delete=1`) |
 //!
-//! The grader finds its posts in a page by their content, so servers may use any markup and any peer protocol.
+//! The grader finds its posts in a page by their content, so servers may use any markup and any peer protocol. If a
+//! page has forms, the grader submits those instead; see [`form`].
 
+mod form;
 mod page;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 
-use self::page::{Fields, PageParser, Post};
+use self::form::{Form, Operation, Table};
+use self::page::PageParser;
 use super::calls::{Query, describe};
 use super::script::{Abort, Action, Outcome, Plan, Run, Scripts, case, fits, require};
 use crate::defects::Cause;
@@ -26,14 +28,18 @@ use crate::servers::Stop;
 use crate::wire::message::{Endpoint, Request, Response};
 
 /// The dialect: the paths of the two boards. The cases of a board without a path are skipped.
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Board {
     strong: Option<String>,
     eventual: Option<String>,
     /// Extra fields submitted with every form.
     #[serde(default)]
-    fields: Fields,
+    fields: Table,
+    /// The fields of each operation, if the page does not make them clear. `{text}` is the text of the post.
+    post: Option<Table>,
+    edit: Option<Table>,
+    delete: Option<Table>,
 }
 
 impl Scripts for Board {
@@ -55,14 +61,12 @@ impl Scripts for Board {
         case("eventual-partition", 10.0, "Both sides of a partition stay available", |lab, run| {
             lab.eventual(run)?.partition(run)
         }),
-        case("eventual-conflict", 5.0, "Two servers edit one post concurrently", |lab: &Self, run| {
+        case("eventual-conflict", 5.0, "Two servers edit one post concurrently", |lab, run| {
             lab.eventual(run)?.conflict(run)
-        })
-        .building_on(&["eventual-edit"]),
-        case("eventual-late", 5.0, "Duplicate messages do not restore a deleted post", |lab: &Self, run| {
+        }),
+        case("eventual-late", 5.0, "Duplicate messages do not restore a deleted post", |lab, run| {
             lab.eventual(run)?.late_updates(run)
-        })
-        .building_on(&["eventual-edit"]),
+        }),
     ];
 
     fn queries(&self) -> Vec<&Query> {
@@ -73,6 +77,9 @@ impl Scripts for Board {
         let paths: Vec<_> = self.strong.iter().chain(&self.eventual).collect();
         if paths.is_empty() || paths.iter().any(|path| !path.starts_with('/') || path.contains(char::is_whitespace)) {
             return Err("set `strong` or `eventual` to the path of a board, such as \"/board\"".to_owned());
+        }
+        if self.post.iter().chain(&self.edit).any(|fields| !fields.values().any(|value| value.contains("{text}"))) {
+            return Err("`post` and `edit` need a field with the value \"{text}\"".to_owned());
         }
         if endpoint.transport.is_http() { Ok(()) } else { Err("a board uses HTTP; remove transport".to_owned()) }
     }
@@ -114,8 +121,8 @@ impl Board {
             home: format!("{root}/"),
             parser: PageParser::new(path, &prefix).map_err(|error| Stop::Setup(format!("{key}: {error}")))?,
             prefix,
-            fields: self.fields.clone(),
-            defaults: RefCell::default(),
+            lab: self.clone(),
+            post_forms: RefCell::default(),
             submitted: RefCell::default(),
             probes: Cell::new(0),
         })
@@ -130,24 +137,20 @@ struct Client {
     /// The prefix of all post texts in this case.
     prefix: String,
     parser: PageParser,
-    fields: Fields,
-    /// The fields of each server's form for a new post.
-    defaults: RefCell<BTreeMap<usize, Fields>>,
+    lab: Board,
+    /// Each server's form for a new post.
+    post_forms: RefCell<BTreeMap<usize, Vec<Form>>>,
     /// The requests whose effect was not checked yet.
     submitted: RefCell<Vec<Submitted>>,
     probes: Cell<usize>,
 }
 
-#[derive(Clone, Copy)]
-enum Effect {
-    Shows(char),
-    Removes(char),
-}
-
 struct Submitted {
     id: RequestId,
     node: usize,
-    effect: Effect,
+    form: Form,
+    /// The post that must appear, or disappear after a deletion.
+    name: char,
     description: String,
 }
 
@@ -195,9 +198,9 @@ impl Client {
         run.await_quiet()?;
         run.heal()?;
         self.expect_acknowledged(run, request_ids, &ONE_ORDER)?;
-        let last = names(&self.read(run, 1, &ONE_ORDER)?);
+        let last = self.read(run, 1, &ONE_ORDER)?;
         for (read, node) in reads.into_iter().zip(1..) {
-            let early = run.response(read)?.map(|page| names(&self.parser.posts(&page.body))).unwrap_or_default();
+            let early = run.response(read)?.map(|page| self.names(&page.body)).unwrap_or_default();
             let evidence = format!("Server {node} showed {}; the final order is {}.", as_list(&early), as_list(&last));
             require(last.starts_with(&early), &ONE_ORDER, evidence)?;
         }
@@ -234,7 +237,7 @@ impl Client {
         for (node, name) in [(1, 'A'), (2, 'B')] {
             self.post(run, node, name)?;
             run.eventually(|run| {
-                let is_shown = names(&self.read(run, node, &AVAILABLE)?).contains(name);
+                let is_shown = self.read(run, node, &AVAILABLE)?.contains(name);
                 require(is_shown, &AVAILABLE, format!("Server {node} does not show its own post {name}."))
             })?;
         }
@@ -317,20 +320,36 @@ impl Client {
             Outcome::Ok(run.cluster.take_response(id))
         };
         for path in [&self.path, &self.home] {
-            if let Some(fields) = request(get(path))?.and_then(|page| self.parser.new_post_fields(&page.body)) {
-                self.defaults.borrow_mut().insert(node, fields);
+            let forms = request(get(path))?.map(|page| self.parser.forms(&page.body, None)).unwrap_or_default();
+            if !forms.is_empty() {
+                self.post_forms.borrow_mut().insert(node, forms);
                 break;
             }
         }
-        request(self.new_post(node, text))
+        request(self.request(&self.new_post(node, text)?))
     }
 
-    fn new_post(&self, node: usize, text: &str) -> Request {
-        form(&self.path, &self.fill_form(self.defaults.borrow().get(&node).cloned().unwrap_or_default(), text))
+    fn new_post(&self, node: usize, text: &str) -> Outcome<Form> {
+        self.fill(self.post_forms.borrow().get(&node).cloned().unwrap_or_default(), Operation::Post, text)
     }
 
-    fn fill_form(&self, defaults: Fields, text: &str) -> Fields {
-        defaults.into_iter().chain(self.fields.clone()).chain([("entry".to_owned(), text.to_owned())]).collect()
+    fn fill(&self, mut forms: Vec<Form>, operation: Operation, text: &str) -> Outcome<Form> {
+        let Board { fields, post, edit, delete, .. } = &self.lab;
+        for form in &mut forms {
+            // The text belongs in the input that shows the post, or else in one that the lab file does not fill.
+            let shown = form.fields.iter().find(|it| form.inputs.contains(&it.0) && it.1.contains(&self.prefix));
+            form.inputs.retain(|name| shown.map_or_else(|| !fields.contains_key(name), |it| it.0 == *name));
+        }
+        let setting = [post, edit, delete][operation as usize].as_ref();
+        let mut form = Form::fill(&forms, operation, setting, text).ok_or_else(|| unclear(operation))?;
+        let is_extra = |(name, _): &(String, _)| name != "entry" && (name != "delete" || operation == Operation::Post);
+        form.set(fields.clone().into_iter().filter(is_extra));
+        Ok(form)
+    }
+
+    fn request(&self, form: &Form) -> Request {
+        let path = if form.action.is_empty() { &self.path } else { self.path.trim_end_matches('/') };
+        Request { method: "POST".to_owned(), body: form.body().into_bytes(), ..get(&format!("{path}{}", form.action)) }
     }
 
     /// Posts A, B and C on three servers while all messages between them are held.
@@ -360,30 +379,31 @@ impl Client {
         // Conflicting updates still in flight can make the boards equal briefly.
         let outcome = if *rule == REPLICATED { run.eventually(compare).map(drop) } else { run.stably(rule, compare) };
         let submitted = self.submitted.take();
-        if matches!(outcome, Err(Abort::Violated(..))) {
-            submitted.iter().try_for_each(|request| self.expect_accepted(run, request))?;
+        if matches!(outcome, Err(Abort::Violated(violated, _)) if !violated.cause.is_safety) {
+            submitted.iter().try_for_each(|request| self.expect_accepted(run, request, rule))?;
         }
         outcome
     }
 
-    /// Reports a request that failed and was not applied as a rejection, not as a replication failure.
-    fn expect_accepted(&self, run: &mut Run, request: &Submitted) -> Outcome {
-        let Some(Response { status: status @ 400.., .. }) = run.cluster.take_response(request.id) else {
-            return Ok(());
+    /// Replication is not blamed for a request that its server rejected, or may not have understood.
+    fn expect_accepted(&self, run: &mut Run, request: &Submitted, rule: &Rule) -> Outcome {
+        let Form { operation, is_assumed, .. } = request.form;
+        let status = run.cluster.take_response(request.id).map_or(0, |response| response.status);
+        let is_applied = |run: &mut Run, node| {
+            let board = self.read(run, node, &REPLICATED);
+            board.map(|board| board.contains(request.name) != (operation == Operation::Delete))
         };
-        let board = names(&self.read(run, request.node, &REPLICATED)?);
-        let is_applied = match request.effect {
-            Effect::Shows(name) => board.contains(name),
-            Effect::Removes(name) => !board.contains(name),
-        };
-        require(is_applied, &ACCEPTED, format!("{} with HTTP status {status}.", request.description))
+        let is_rejected = status >= 400 && !is_applied(run, request.node)?;
+        require(!is_rejected, &ACCEPTED, format!("{} with HTTP status {status}.", request.description))?;
+        let mut is_ignored = || run.running().into_iter().all(|node| matches!(is_applied(run, node), Ok(false)));
+        if is_assumed && *rule == REPLICATED && is_ignored() { Err(unclear(operation)) } else { Ok(()) }
     }
 
     /// Checks that all servers show the same allowed board, and returns it.
     fn compare(&self, run: &mut Run, allowed: &[&str], rule: &'static Rule) -> Outcome<String> {
         let (mut boards, mut seen) = (Vec::new(), Vec::new());
         for node in run.running() {
-            let board = names(&self.read(run, node, missing_post_rule(rule))?);
+            let board = self.read(run, node, missing_post_rule(rule))?;
             run.mark(node, &format!("shows {}", as_list(&board)));
             seen.push(format!("server {node} shows {}", as_list(&board)));
             boards.push(board);
@@ -397,42 +417,35 @@ impl Client {
         require(boards.iter().all(|board| *board == boards[0]), rule, evidence).map(|()| boards.swap_remove(0))
     }
 
-    fn submit(&self, run: &mut Run, node: usize, request: Request, what: &str, effect: Effect) -> Outcome<RequestId> {
+    fn submit(&self, run: &mut Run, node: usize, form: Form, what: &str, name: char) -> Outcome<RequestId> {
         run.mark(node, &format!("request: {what}"));
-        let description = format!(
-            "Server {node} rejected the request to {what} ({} {})",
-            request.path,
-            String::from_utf8_lossy(&request.body)
-        );
-        run.send(node, request)
-            .inspect(|&id| self.submitted.borrow_mut().push(Submitted { id, node, effect, description }))
+        let request = self.request(&form);
+        let description = format!("Server {node} rejected the request to {what} ({} {})", request.path, form.body());
+        let id = run.send(node, request)?;
+        self.submitted.borrow_mut().push(Submitted { id, node, form, name, description });
+        Ok(id)
     }
 
     fn post(&self, run: &mut Run, node: usize, name: char) -> Outcome<RequestId> {
         run.step(&format!("Post {name} on server {node}."));
-        let request = self.new_post(node, &format!("{}{name}", self.prefix));
-        self.submit(run, node, request, &format!("post {name}"), Effect::Shows(name))
+        let form = self.new_post(node, &format!("{}{name}", self.prefix))?;
+        self.submit(run, node, form, &format!("post {name}"), name)
     }
 
     /// Edits a post, or deletes it if `new` is `None`.
     fn edit(&self, run: &mut Run, node: usize, old: char, new: Option<char>) -> Outcome {
-        let post = self.read(run, node, &REPLICATED)?.into_iter().find(|post| post.name == old);
-        let Some(Post { id: Some(id), form: defaults, .. }) = post else {
+        let page = self.page(run, node, &REPLICATED)?;
+        let Some(id) = self.parser.posts(&page).into_iter().find(|post| post.name == old).and_then(|it| it.id) else {
             return Err(Abort::Skipped(format!("server {node} shows neither a form nor an ID for post {old}")));
         };
         let what = new.map_or_else(|| format!("delete {old}"), |new| format!("change {old} to {new}"));
         run.step(&format!("On server {node}, {what}."));
-        let defaults = defaults.submitted(new.is_none());
-        let mut fields = self.fill_form(defaults, &format!("{}{}", self.prefix, new.unwrap_or(old)));
-        fields.insert("delete".to_owned(), u8::from(new.is_none()).to_string());
-        self.submit(
-            run,
-            node,
-            form(&format!("{}/{id}/", self.path.trim_end_matches('/')), &fields),
-            &what,
-            new.map_or(Effect::Removes(old), Effect::Shows),
-        )
-        .map(drop)
+        let (operation, name) = new.map_or((Operation::Delete, old), |new| (Operation::Edit, new));
+        let mut form = self.fill(self.parser.forms(&page, Some(&id)), operation, &format!("{}{name}", self.prefix))?;
+        if form.action.is_empty() {
+            form.action = format!("/{id}/");
+        }
+        self.submit(run, node, form, &what, name).map(drop)
     }
 
     fn page(&self, run: &mut Run, node: usize, rule: &'static Rule) -> Outcome<Vec<u8>> {
@@ -441,8 +454,12 @@ impl Client {
         response.filter(|page| page.status == 200).map(|page| page.body).ok_or(Abort::Violated(rule, evidence))
     }
 
-    fn read(&self, run: &mut Run, node: usize, rule: &'static Rule) -> Outcome<Vec<Post>> {
-        Ok(self.parser.posts(&self.page(run, node, rule)?))
+    fn read(&self, run: &mut Run, node: usize, rule: &'static Rule) -> Outcome<String> {
+        Ok(self.names(&self.page(run, node, rule)?))
+    }
+
+    fn names(&self, page: &[u8]) -> String {
+        self.parser.posts(page).iter().map(|post| post.name).collect()
     }
 }
 
@@ -451,27 +468,24 @@ fn missing_post_rule(rule: &'static Rule) -> &'static Rule {
     if *rule == ONE_ORDER { &REPLICATED } else { rule }
 }
 
-fn form(path: &str, fields: &Fields) -> Request {
-    const KEPT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'_').remove(b'-').remove(b'.');
-    let pair = |(name, value)| [name, value].map(|text: &String| utf8_percent_encode(text, KEPT).to_string()).join("=");
-    // Keep the field order of the usual form, because servers that parse the body by hand depend on that order.
-    let mut pairs: Vec<_> = fields.iter().map(pair).collect();
-    pairs.sort_by_key(|pair| (!pair.starts_with("entry="), !pair.starts_with("delete=")));
-    let mut request = Request::http("POST", path, "application/x-www-form-urlencoded", pairs.join("&").into_bytes());
+fn unclear(operation: Operation) -> Abort {
+    let (key, fields) = match operation {
+        Operation::Post => ("post", r#"FIELD = "{text}""#),
+        Operation::Edit => ("edit", r#"FIELD = "{text}", BUTTON = "VALUE""#),
+        Operation::Delete => ("delete", r#"BUTTON = "VALUE""#),
+    };
+    Stop::MissingSetting(format!("the page does not show how to {key}; add {key} = {{ {fields} }} to the lab file"))
+        .into()
+}
+
+fn get(path: &str) -> Request {
+    let mut request = Request::http("GET", path, "application/x-www-form-urlencoded", Vec::new());
     request.headers.push(("Accept".to_owned(), "application/json, */*;q=0.5".to_owned()));
     request
 }
 
-fn get(path: &str) -> Request {
-    Request { method: "GET".to_owned(), ..form(path, &Fields::new()) }
-}
-
 fn contains(page: &[u8], text: &str) -> bool {
     String::from_utf8_lossy(page).contains(text)
-}
-
-fn names(posts: &[Post]) -> String {
-    posts.iter().map(|post| post.name).collect()
 }
 
 /// Formats post names as `[A B]`.

@@ -28,14 +28,10 @@ impl Scripts for Bully {
     const CASES: &'static [Case<Plan<Self>>] = &[
         case("highest", 20.0, "The highest server becomes the leader", Self::begin).repeating(Self::begin),
         case("leader-down", 20.0, "The leader crashes: the next highest takes over", Self::leader_down),
-        case("leader-returns", 15.0, "The old leader restarts and takes over", Self::leader_returns)
-            .building_on(&["leader-down"]),
-        case("follower-returns", 10.0, "A follower restarts and discovers the leader", Self::follower_returns)
-            .building_on(&["leader-down"]),
-        case("last-one", 10.0, "All others crash: the lowest server leads", Self::sole_survivor)
-            .building_on(&["leader-down"]),
-        case("winner-down", 15.0, "The winner crashes before its announcement", Self::winner_down)
-            .building_on(&["leader-down"]),
+        case("leader-returns", 15.0, "The old leader restarts and takes over", Self::leader_returns),
+        case("follower-returns", 10.0, "A follower restarts and discovers the leader", Self::follower_returns),
+        case("last-one", 10.0, "All others crash: the lowest server leads", Self::sole_survivor),
+        case("winner-down", 15.0, "The winner crashes before its announcement", Self::winner_down),
         case("messages", 10.0, "Elections go to higher servers, announcements to lower", Self::messages),
     ];
 
@@ -150,13 +146,13 @@ impl Bully {
         run.kill(run.count())?;
         self.trigger(run, 1)?;
         run.step(&format!("Wait until server {winner} has responded to an election message."));
-        run.wait(run.patience, |run| {
+        let has_responded = run.wait(run.patience, |run| {
             self.election.sent(run).any(|it| it.to == winner && it.progress.has_response.get())
         })?;
         run.await_quiet()?;
         run.observes_lost_calls = self.leader.is_none();
         run.kill(winner)?;
-        self.expect_highest(run, &RESTARTS)
+        self.expect_highest(run, if has_responded { &RESTARTS } else { &REPLACES })
     }
 
     fn messages(&self, run: &mut Run) -> Outcome {

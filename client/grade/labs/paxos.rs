@@ -39,7 +39,7 @@ use self::router::{Intercepted, Router};
 use self::run::{Abort, Run};
 use self::schedule::{Delivery, Step};
 use crate::engine::{Case, Cluster, Driver, Lab, Options};
-use crate::results::{Failure, RUNS, Verdict};
+use crate::results::{Failure, RUNS, Rule, Verdict};
 use crate::servers::{POLL, Stop, Submission};
 
 /// The minimum number of schedules for which a second, parallel cluster is worth starting.
@@ -49,6 +49,8 @@ const MAX_TIMEOUTS: usize = 2;
 /// The fraction of the time limit available for [`Step::Challenge`]. Slower servers run that step only in the case
 /// `delays`.
 const CHALLENGE_TIME: f64 = 0.1;
+/// How often a schedule runs if its outcome depends on a race between the threads of one server.
+const RACE_RUNS: usize = 10;
 /// For this many random schedules, the grader adds one schedule in which no call is lost.
 const SCHEDULES_PER_LOSSLESS: usize = 8;
 /// The interval between process checks. A check costs as much as a call, so it does not run on every event.
@@ -93,7 +95,7 @@ struct Session<'a> {
     state: State,
     timings: Timings,
     /// How many [`Step::Challenge`] steps were aborted because a server hung.
-    stalled_challenges: usize,
+    stalled_challenges: u32,
     findings: Findings,
 }
 
@@ -121,11 +123,12 @@ enum State {
 struct Counterexample {
     steps: Vec<Step>,
     violation: Violation,
-    /// The first violation in the run. The run may have continued to a later violation.
-    first: Option<Violation>,
+    /// The first safety rule that the run violated. It may have continued to a later violation.
+    first_unsafe: Option<&'static Rule>,
+    /// A violation of [`rules::PROMISE`], which does not end a run.
+    low_promise: Option<Violation>,
     is_timeout: bool,
     has_failed_calls: bool,
-    has_shared_server: bool,
     trace: Trace,
 }
 
@@ -213,8 +216,8 @@ impl<'a> Session<'a> {
 
     fn can_afford_challenges(&self) -> bool {
         let proposals = CASES.len() * run::CHALLENGE_ROUNDS * self.lab.count;
-        self.stalled_challenges < MAX_TIMEOUTS
-            && self.timings.proposal * proposals as u32 <= self.submission.time_limit().mul_f64(CHALLENGE_TIME)
+        let needed = self.timings.proposal * proposals as u32 + self.lab.patience * self.stalled_challenges;
+        needed <= self.submission.time_limit().mul_f64(CHALLENGE_TIME)
     }
 
     /// Runs the schedules of a case. After a liveness failure, the remaining fixed schedules still run for safety only,
@@ -239,9 +242,16 @@ impl<'a> Session<'a> {
             let Some(found) = self.find(steps, requirement)? else { continue };
             let rule = found.violation.rule;
             timeouts += usize::from(found.is_timeout);
-            let is_new = failures.iter().all(|known| known.rule.name != found.violation.suspected_rule().name);
-            if is_new && (requirement != Some(Requirement::SafetyOnly) || rules::is_safety_rule(rule)) {
-                failures.extend(self.diagnose(found, *seed, requirement)?);
+            let low_promise = found.low_promise.clone().filter(|_| rule != rules::PROMISE);
+            let low_promise =
+                low_promise.map(|violation| Counterexample { violation, is_timeout: false, ..found.clone() });
+            for found in low_promise.into_iter().chain([found]) {
+                let rule = found.violation.suspected_rule();
+                let is_known = |it: &Failure| it.cause == rule.cause;
+                let counts = requirement != Some(Requirement::SafetyOnly) || rules::is_safety_rule(rule);
+                if counts && !failures.iter().any(is_known) {
+                    failures.extend(self.diagnose(found, *seed, requirement)?);
+                }
             }
             if !is_safety_only && (rule.cause.is_safety || seed.is_some() || timeouts >= MAX_TIMEOUTS) {
                 break;
@@ -265,7 +275,6 @@ impl<'a> Session<'a> {
         let verdict = self.fork(&lab).and_then(|mut five| {
             let decides =
                 five.play(&[Step::Propose(5, lab.dialect.value(0)), lab.finish(5), Step::Learn], None)?.is_none();
-            five.findings.recheck_faults();
             decides.then(|| five.judge(plan)).transpose()
         });
         match verdict {
@@ -323,6 +332,10 @@ impl<'a> Session<'a> {
                 steps.iter_mut().for_each(|step| step.rotate(lab.count));
             }
         }
+        if plan.has_thread_race && self.can_afford_challenges() {
+            let repeats = schedules[..lab.pair.map_or(1, |_| lab.count)].iter().cycle().take(RACE_RUNS - 1);
+            schedules = repeats.chain(&schedules).cloned().collect();
+        }
         let (count, is_avoided): (_, fn(_) -> _) = match plan.requirement {
             Some(Requirement::SafetyOnly) => (lab.schedules.div_ceil(SCHEDULES_PER_LOSSLESS), Delivery::fails),
             _ => (if plan.is_random { lab.schedules } else { 0 }, |_| false),
@@ -361,7 +374,8 @@ impl<'a> Session<'a> {
         let Some(found) = self.play(steps, requirement)? else { return Ok(None) };
         let rule = found.violation.rule;
         let is_certain = self.isolation != Isolation::Reset && !rules::is_liveness_rule(rule);
-        let is_ignored = requirement == Some(Requirement::SafetyOnly) && !rules::is_safety_rule(rule);
+        let is_ignored = requirement == Some(Requirement::SafetyOnly) && !rules::is_safety_rule(rule)
+            || matches!(requirement, Some(Requirement::Only(sought)) if sought != rule);
         if is_certain || is_ignored || self.explanation(&found).is_some() || self.skip_reason(steps).is_some() {
             return Ok(Some(found));
         }
@@ -404,43 +418,34 @@ impl<'a> Session<'a> {
                 run.step(step)
             })
         });
-        let end = run.conclude(end);
         self.instance = run.instance;
-        let (recorder, first) = (run.recorder.clone(), run.first_violation().cloned());
+        let (recorder, low_promise) = (run.recorder.clone(), run.violation_of(rules::PROMISE));
+        let first_unsafe = run.checker.violations.iter().map(Violation::suspected_rule).find(|it| it.cause.is_safety);
         let has_failed_calls = self.router.take_dropped_learning() || run.has_failed_calls;
-        let Run { has_shared_server, is_challenged, .. } = run;
+        let is_challenged = run.is_challenged;
         let is_timeout = matches!(end, Err(Abort::TimedOut(_)));
         if matches!(run.drain(), Ok(true)) && matches!(end, Ok(()) | Err(Abort::Violated(_))) {
             self.state = State::Used;
         }
-        let found = |violation| {
-            let trace = recorder.finish();
-            Ok(Some(Counterexample {
-                steps: played,
-                violation,
-                first,
-                is_timeout,
-                has_failed_calls,
-                has_shared_server,
-                trace,
-            }))
-        };
-        match end {
-            Ok(()) => Ok(None),
+        let violation = match end {
+            Ok(()) => low_promise.clone(),
             // A challenge checks only safety.
             Err(Abort::TimedOut(_)) if is_challenged => {
                 self.stalled_challenges += 1;
-                Ok(None)
+                low_promise.clone()
             }
-            Err(Abort::Violated(violation) | Abort::TimedOut(violation)) => found(violation),
-            Err(Abort::Stopped(Stop::Server(evidence))) => found(Violation::new(&RUNS, evidence)),
+            Err(Abort::Violated(violation) | Abort::TimedOut(violation)) => Some(violation),
+            Err(Abort::Stopped(Stop::Server(evidence))) => Some(Violation::new(&RUNS, evidence)),
             // This happens at most once: afterwards no call is delivered to a proposing server.
             Err(Abort::SingleThreaded) => {
                 self.is_single_threaded = true;
-                self.play(steps, requirement)
+                return self.play(steps, requirement);
             }
-            Err(Abort::Stopped(stop)) => Err(stop.after(self.cluster.network.transcript.summary())),
-        }
+            Err(Abort::Stopped(stop)) => return Err(stop.after(self.cluster.network.transcript.summary())),
+        };
+        let Some(violation) = violation else { return Ok(None) };
+        let (steps, trace) = (played, recorder.finish());
+        Ok(Some(Counterexample { steps, violation, first_unsafe, low_promise, is_timeout, has_failed_calls, trace }))
     }
 }
 

@@ -8,7 +8,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -67,16 +67,8 @@ pub(super) struct Plan<D> {
     pub(super) start_up: Option<Script<D>>,
 }
 
-impl<D> Clone for Plan<D> {
-    fn clone(&self) -> Self {
-        *self
-    }
-}
-
-impl<D> Copy for Plan<D> {}
-
 pub(super) const fn case<D>(id: &'static str, points: f64, title: &'static str, script: Script<D>) -> Case<Plan<D>> {
-    Case::new(id, points, title, Plan { script, start_up: None })
+    Case { id, title, points, plan: Plan { script, start_up: None } }
 }
 
 impl<D> Case<Plan<D>> {
@@ -218,6 +210,8 @@ pub(super) struct Run {
     pub(super) endpoint: Endpoint,
     /// Whether connections to a killed server are accepted and then closed, so that the grader sees their messages.
     pub(super) observes_lost_calls: bool,
+    /// The real time that the last start of servers took.
+    pub(super) start_time: Duration,
     /// All messages that the servers have sent, delivered or not.
     pub(super) messages: Vec<Message>,
     pub(super) cluster: Cluster<Call>,
@@ -272,6 +266,7 @@ impl Run {
             patience,
             endpoint,
             observes_lost_calls: false,
+            start_time: Duration::ZERO,
             messages: Vec::new(),
             cluster: Cluster::new(submission, count, Duration::ZERO, Network::enqueue)?,
             policy: Box::new(|_| Action::Deliver),
@@ -342,6 +337,17 @@ impl Run {
         Ok(())
     }
 
+    /// Runs a control on new servers. A violation of `sought` ends the script; otherwise the control leaves no record.
+    pub(super) fn control(&mut self, sought: &Rule, script: impl FnOnce(&mut Self) -> Outcome) -> Outcome {
+        let record = (self.steps.clone(), self.recorder.clone());
+        match self.wipe().and_then(|()| script(self)) {
+            Err(Abort::Violated(rule, evidence)) if rule == sought => return require(false, rule, evidence),
+            Err(Abort::Stopped(stop)) if !matches!(stop, Stop::Server(_)) => return Err(stop.into()),
+            _ => (self.steps, self.recorder) = record,
+        }
+        Ok(())
+    }
+
     pub(super) fn submission(&self) -> &Submission {
         self.cluster.servers.submission()
     }
@@ -380,16 +386,21 @@ impl Run {
     }
 
     /// Starts servers, and delivers messages while waiting, because a server may call the others before it listens.
+    ///
+    /// A server that starts alone refuses connections until it listens or calls a peer. Servers that start together can
+    /// connect at once, so that the order in which they come up does not matter.
     fn launch(&mut self, nodes: &[usize]) -> Outcome {
-        for &node in nodes {
-            self.cluster.set_refusing(node, false);
-            self.recorder.event(node, Kind::Start, "starts", Facts::default());
+        for node in 1..=self.count() {
+            self.cluster.set_refusing(node, nodes.len() == 1 && !self.cluster.servers.is_running(node));
         }
+        nodes.iter().for_each(|&node| _ = self.recorder.event(node, Kind::Start, "starts", Facts::default()));
         self.cluster.servers.launch(nodes)?;
-        let began = self.cluster.now();
+        let (began, launched) = (self.cluster.now(), Instant::now());
         while !self.cluster.servers.all_listen(self.cluster.now() - began)? {
             self.poll()?;
         }
+        nodes.iter().for_each(|&node| self.cluster.set_refusing(node, false));
+        self.start_time = launched.elapsed();
         Ok(())
     }
 
@@ -463,6 +474,11 @@ impl Run {
         self.await_silence(PAUSE, self.patience / 10)
     }
 
+    /// Like [`Self::await_quiet`], but also leaves time for short timers.
+    pub(super) fn settle(&mut self) -> Outcome {
+        self.await_silence(QUIET, MAX_QUIET_WAIT)
+    }
+
     fn await_silence(&mut self, silence: Duration, limit: Duration) -> Outcome {
         self.last_event = self.cluster.now();
         let is_quiescent = |this: &Self| {
@@ -482,7 +498,7 @@ impl Run {
     ) -> Outcome {
         self.eventually(|run| {
             let first = attempt(run)?;
-            run.await_silence(QUIET, MAX_QUIET_WAIT)?;
+            run.settle()?;
             require(attempt(run)? == first, rule, "The servers agree at times, but keep changing their state.")
         })
     }
@@ -510,6 +526,8 @@ impl Run {
     }
 
     fn on_call(&mut self, call: Call) -> Result<(), Stop> {
+        // The caller may have just started, and its peer may call back.
+        self.cluster.set_refusing(call.from, false);
         let request = call.request.clone();
         let names = request.payload().iter().flat_map(|payload| payload.names()).map(String::from).collect();
         let (label, progress) = (request.to_string(), Rc::<Progress>::default());

@@ -1,9 +1,11 @@
 //! The two-phase commit lab: server 1 coordinates transfers from the account on server 2 to the one on server 3.
 //!
 //! Verdicts depend on the balances and on whether the coordinator sent a commit. A coordinator may abort on any timeout,
-//! so a case that needs a commit retries after an abort.
+//! so a case that needs a commit retries after an abort. A restart is blamed only if a control run without it does not
+//! fail in the same way.
 
 use std::cell::Cell;
+use std::time::Duration;
 
 use serde::Deserialize;
 
@@ -50,12 +52,11 @@ impl Scripts for TwoPhaseCommit {
         case("vote-lost", 10.0, "A vote is lost: abort in time", Self::vote_lost),
         case("decision-lost", 10.0, "A commit is lost and learned later", Self::decision_lost),
         case("decision-doubled", 5.0, "A commit arrives twice", Self::decision_duplicated),
-        case("in-doubt", 5.0, "An in-doubt participant blocks", Self::in_doubt),
+        case("in-doubt", 5.0, "An in-doubt participant blocks", |lab, run| lab.in_doubt(run, run.patience / 2)),
         case("participant-restart", 10.0, "A participant restarts after its vote", Self::participant_restart),
         case("coordinator-early", 5.0, "The coordinator restarts before it decides", Self::coordinator_early),
-        case("coordinator-late", 5.0, "The coordinator restarts between commit messages", Self::coordinator_late)
-            .building_on(&["decision-lost"]),
-        case("overdraft", 5.0, "Concurrent transfers cannot overdraw", Self::overdraft).building_on(&["abort"]),
+        case("coordinator-late", 5.0, "The coordinator restarts between commit messages", Self::coordinator_late),
+        case("overdraft", 5.0, "Concurrent transfers cannot overdraw", Self::overdraft),
     ];
 
     fn queries(&self) -> Vec<&Query> {
@@ -168,12 +169,15 @@ impl TwoPhaseCommit {
     }
 
     fn decision_lost(&self, run: &mut Run) -> Outcome {
-        let request_id = self.with_payee_in_doubt(run, &BLOCKS, |_| Ok(()))?;
+        let (before, request_id) = self.leave_payee_in_doubt(run)?;
+        let resolution = self.resolve_doubt(run, before, 1, &BLOCKS);
         // A fault or a neutral response leaves the outcome unknown, which is accurate from the client's view.
         let response = run.cluster.take_response(request_id);
         let is_denial =
             response.as_ref().and_then(Response::reply).is_some_and(|it| it.is_ok() && looks_like_failure(&it));
-        require(!is_denial || self.transfer.read(response.as_ref()).is_some(), &REPORTS, misreport(response.as_ref()))
+        require(!is_denial || self.transfer.read(response.as_ref()).is_some(), &REPORTS, misreport(response.as_ref()))?;
+        // The response is judged first, because the case `in-doubt` checks the balances too.
+        resolution?
     }
 
     fn decision_duplicated(&self, run: &mut Run) -> Outcome {
@@ -189,22 +193,19 @@ impl TwoPhaseCommit {
         self.expect(run, before, 1, &ONCE)
     }
 
-    fn in_doubt(&self, run: &mut Run) -> Outcome {
-        self.with_payee_in_doubt(run, &BLOCKS, |run| {
-            run.step(&format!("Wait for {:?}.", run.patience / 2));
-            run.wait(run.patience / 2, |_| false)?;
-            Ok(())
-        })
-        .map(drop)
+    fn in_doubt(&self, run: &mut Run, duration: Duration) -> Outcome {
+        let (before, _) = self.leave_payee_in_doubt(run)?;
+        run.step(&format!("Wait for {duration:?}."));
+        run.wait(duration, |_| false)?;
+        self.resolve_doubt(run, before, 1, &BLOCKS)?
     }
 
     fn participant_restart(&self, run: &mut Run) -> Outcome {
         run.require_restarts()?;
-        self.with_payee_in_doubt(run, &DURABLE, |run| {
-            run.kill(PAYEE)?;
-            run.start(PAYEE)
-        })
-        .map(drop)
+        let (before, _) = self.leave_payee_in_doubt(run)?;
+        run.kill(PAYEE)?;
+        run.start(PAYEE)?;
+        self.resolve_doubt(run, before, 1, &DURABLE).unwrap_or_else(|abort| self.blame_restart(run, abort))
     }
 
     fn coordinator_early(&self, run: &mut Run) -> Outcome {
@@ -214,7 +215,7 @@ impl TwoPhaseCommit {
 
     fn coordinator_late(&self, run: &mut Run) -> Outcome {
         let before = self.restart_coordinator_after(run, &self.commit)?;
-        self.expect(run, before, 2, &DURABLE)
+        self.resolve_doubt(run, before, 2, &DURABLE).and_then(|it| it).or_else(|abort| self.blame_restart(run, abort))
     }
 
     fn overdraft(&self, run: &mut Run) -> Outcome {
@@ -234,14 +235,8 @@ impl TwoPhaseCommit {
         self.expect(run, before, amount, &ISOLATED)
     }
 
-    /// Commits a transfer, and withholds the decision from the payee until `meanwhile` has run. If the payee cannot
-    /// commit afterwards, it violates `rule`.
-    fn with_payee_in_doubt(
-        &self,
-        run: &mut Run,
-        rule: &'static Rule,
-        meanwhile: fn(&mut Run) -> Outcome,
-    ) -> Outcome<RequestId> {
+    /// Commits a transfer, and withholds the decision from the payee. Returns the earlier balances and the request.
+    fn leave_payee_in_doubt(&self, run: &mut Run) -> Outcome<(Balances, RequestId)> {
         let before = self.begin(run)?;
         let (commit, mut is_decided) = (self.commit.clone(), false);
         run.set_policy("From the first commit on, drop all messages to and from server 3.", move |message| {
@@ -250,20 +245,39 @@ impl TwoPhaseCommit {
         })?;
         let request_id = self.transfer_until(run, &self.commit, 1)?;
         run.wait(run.patience / 2, |run| self.commit.sent(run).any(|message| message.to == PAYEE))?;
-        run.await_quiet()?;
-        meanwhile(run)?;
+        run.settle().map(|()| (before, request_id))
+    }
+
+    /// Ends all faults, and expects one transfer to finish. A participant that can no longer commit violates `rule`. If
+    /// it merely never learns the decision, the inner outcome fails.
+    fn resolve_doubt(&self, run: &mut Run, before: Balances, wanted: i64, rule: &'static Rule) -> Outcome<Outcome> {
         run.heal()?;
-        let outcome = self.expect(run, before, 1, &TERMINATES);
-        let commits: Vec<_> = self.commit.sent(run).filter(|it| it.to == PAYEE).cloned().collect();
-        let is_undelivered = commits.iter().all(|commit| !commit.progress.is_received.get());
-        if let (Err(Abort::Violated(..)), Some(commit)) = (&outcome, commits.last()) {
-            if is_undelivered {
-                run.step("The balances are wrong. Deliver the lost commit, to see whether server 3 still can commit.");
+        let termination = match self.expect(run, before, wanted, &TERMINATES) {
+            Err(Abort::Violated(violated, evidence)) if *violated == TERMINATES => require(false, violated, evidence),
+            outcome => return outcome.map(Ok),
+        };
+        for node in [PAYER, PAYEE] {
+            let commits: Vec<_> = self.commit.sent(run).filter(|it| it.to == node).cloned().collect();
+            let Some(commit) = commits.last() else { return Ok(termination) };
+            if commits.iter().all(|commit| !commit.progress.is_received.get()) {
+                run.step(&format!("The balances are wrong. Deliver the lost commit to server {node}."));
                 run.redeliver(commit)?;
             }
-            self.expect(run, before, 1, rule)?;
         }
-        outcome.map(|()| request_id)
+        self.expect(run, before, wanted, rule).map(|()| termination)
+    }
+
+    /// Reports a transfer that a restart left incomplete as lost state, unless a partition that lasts a little longer
+    /// than the restart has the same effect.
+    fn blame_restart(&self, run: &mut Run, abort: Abort) -> Outcome {
+        let (same_effect, evidence) = match abort {
+            Abort::Violated(rule, evidence) if *rule == DURABLE => (&BLOCKS, evidence),
+            Abort::Violated(rule, evidence) if *rule == TERMINATES => (rule, evidence),
+            _ => return Err(abort),
+        };
+        let outage = Duration::from_secs((2 * run.start_time).as_secs() + 1).min(run.patience / 2);
+        run.control(same_effect, |run| self.in_doubt(run, outage))?;
+        require(false, &DURABLE, evidence)
     }
 
     /// Begins a transfer of 2, and restarts the coordinator when exactly one participant has received `method`.
@@ -377,6 +391,7 @@ impl TwoPhaseCommit {
     /// Checks that an aborted transfer moved no money and holds no lock: the next transfer must commit, and the
     /// balances must reflect only that transfer.
     fn expect_clean_abort(&self, run: &mut Run, before: Balances) -> Outcome {
+        run.settle()?;
         self.transfer_one(run, &TERMINATES)?;
         self.expect(run, before, 1, &ATOMIC)
     }
@@ -397,6 +412,13 @@ impl TwoPhaseCommit {
                 "A total of {moved} was committed, so servers 2 and 3 should have balances of {payer} and {payee}, \
                  but they have {two} and {three}."
             );
+            // The rules of recovery are checked after a single transfer, so a multiple of it was applied repeatedly.
+            let is_multiple = |change: f64| change / moved as f64 >= 1.0 && change % moved as f64 == 0.0;
+            let rule = match is_multiple(before[0] - two) && is_multiple(three - before[1]) {
+                true if [TERMINATES, BLOCKS, DURABLE].contains(rule) => &ONCE,
+                false if *rule == ISOLATED && two >= 0.0 => &ATOMIC,
+                _ => rule,
+            };
             require((two - payer).abs() + (three - payee).abs() < 0.001, rule, evidence)
         })
     }
@@ -410,12 +432,7 @@ const BOOK: &str = "Bernstein, Hadzilacos and Goodman, Concurrency Control and R
 
 const ATOMIC: Rule = Rule {
     name: "atomic",
-    cause: Cause::safety("The participants end with different outcomes").or_symptom_of(&[
-        UNANIMOUS.cause,
-        ONCE.cause,
-        BLOCKS.cause,
-        DURABLE.cause,
-    ]),
+    cause: Cause::safety("The participants end with different outcomes"),
     source: BOOK,
     statement: "All participants reach the same decision, and only a commit changes an account.",
     hints: ["Which message changes a balance?", "Trace one transfer through both participants from start to finish."],
@@ -442,7 +459,7 @@ const REPORTS: Rule = Rule {
 };
 const COMMITS: Rule = Rule {
     name: "commits",
-    cause: Cause::liveness("A transfer fails without any fault").or_symptom_of(&[TERMINATES.cause]),
+    cause: Cause::liveness("A transfer fails without any fault"),
     source: BOOK,
     statement: "If nothing fails and all vote yes, the transaction commits.",
     hints: [
@@ -452,7 +469,7 @@ const COMMITS: Rule = Rule {
 };
 const TERMINATES: Rule = Rule {
     name: "terminates",
-    cause: Cause::liveness("A transaction never finishes after a lost message").or_symptom_of(&[BLOCKS.cause]),
+    cause: Cause::liveness("A transaction never finishes after a lost message"),
     source: BOOK,
     statement: "A missing vote leads to an abort, and once failures are repaired every participant learns the \
                 decision.",
@@ -470,7 +487,7 @@ const BLOCKS: Rule = Rule {
 };
 const DURABLE: Rule = Rule {
     name: "durable",
-    cause: Cause::safety("A vote or decision is lost in a restart").or_symptom_of(&[BLOCKS.cause]),
+    cause: Cause::safety("A vote or decision is lost in a restart"),
     source: BOOK,
     statement: "A yes vote and a commit decision survive a crash.",
     hints: ["What did the server promise before it crashed?", "Compare what it has sent with what is on its disk."],
@@ -487,7 +504,7 @@ const ONCE: Rule = Rule {
 };
 const ISOLATED: Rule = Rule {
     name: "isolated",
-    cause: Cause::safety("Concurrent transfers overdraw an account").or_symptom_of(&[BLOCKS.cause, ATOMIC.cause]),
+    cause: Cause::safety("Concurrent transfers overdraw an account"),
     source: BOOK,
     statement: "A yes vote guarantees that the participant can still commit, whatever other transactions do.",
     hints: [

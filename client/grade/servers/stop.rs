@@ -18,6 +18,9 @@ pub(crate) enum Stop {
     /// A server exited or exceeded a limit. After the handshake, this only fails the current case.
     #[error("{0}")]
     Server(String),
+    /// One case needs a setting that the lab file lacks. The other cases still run.
+    #[error("{0}")]
+    MissingSetting(String),
     /// A problem with the lab file or this machine.
     #[error("{0}")]
     Setup(String),

@@ -1,45 +1,24 @@
-//! Finds the grader's posts, their IDs and the fields of their forms in a board's HTML or JSON.
-
-use std::collections::BTreeMap;
+//! Finds the grader's posts, their IDs and their forms in a board's HTML or JSON.
 
 use regex::Regex;
 use serde_json::Value;
 
-/// The fields of a form, by name.
-pub(super) type Fields = BTreeMap<String, String>;
+use super::form::{Form, Table};
+
+/// Limits on the work for a page that repeats its markup without end.
+const MAX_FORMS: usize = 8;
+const MAX_CONTROLS: usize = 1000;
 
 pub(super) struct Post {
     pub(super) name: char,
     pub(super) id: Option<String>,
-    pub(super) form: Form,
-}
-
-/// The default fields and the buttons of an HTML form.
-#[derive(Default)]
-pub(super) struct Form {
-    fields: Fields,
-    buttons: Vec<Button>,
-}
-
-struct Button {
-    /// The button's name and value, if it has a name.
-    field: Option<(String, String)>,
-    deletes: bool,
-}
-
-impl Form {
-    /// The fields after a click on the first button that saves, or on the first that deletes.
-    pub(super) fn submitted(self, deletes: bool) -> Fields {
-        let pressed = self.buttons.into_iter().find(|button| button.deletes == deletes);
-        self.fields.into_iter().chain(pressed.and_then(|button| button.field)).collect()
-    }
 }
 
 pub(super) struct PageParser {
     /// Matches the action of a post's form, or the text of a post.
     post: Regex,
-    /// Matches the action of the new-post form.
-    new_post: Regex,
+    /// Matches the action of any form of the board.
+    action: Regex,
     /// Matches a form control, and any text after its start tag.
     control: Regex,
     attribute: Regex,
@@ -51,7 +30,7 @@ impl PageParser {
         let action = format!(r#"action=["']?[^"'\s>]*{}"#, regex::escape(path.trim_matches('/')));
         Ok(Self {
             post: Regex::new(&format!(r#"{action}/(?<id>[^/"'\s>]+)|{prefix}(?<name>[A-Z])"#))?,
-            new_post: Regex::new(&format!(r#"{action}/?["'\s>]"#))?,
+            action: Regex::new(&format!(r#"{action}(?<rest>/(?<id>[^/"'\s>]+)[^"'\s>]*|/?)(?:["'\s>]|$)"#))?,
             control: Regex::new(
                 r#"(?i)<(input|button|textarea|select|option)\b((?:[^>"']|"[^"]*"|'[^']*')*)>([^<]*)"#,
             )?,
@@ -70,7 +49,7 @@ impl PageParser {
             };
             form.take_if(|id| page[id.end()..found.get_match().start()].contains("</form"));
             let id = json.as_ref().and_then(|json| id_in(json, &found[0])).or_else(|| Some(form?.as_str().to_owned()));
-            let post = Post { name, id, form: form.map(|id| self.form(&page[id.end()..])).unwrap_or_default() };
+            let post = Post { name, id };
             // A page may show a post twice: as text, and in its edit form.
             match posts.last_mut().filter(|last| json.is_none() && last.name == name) {
                 Some(last) if last.id.is_none() => *last = post,
@@ -81,49 +60,55 @@ impl PageParser {
         posts
     }
 
-    /// The fields of the form for a new post, if the page has one.
-    pub(super) fn new_post_fields(&self, page: &[u8]) -> Option<Fields> {
+    /// Every request that a user can submit for the post with this ID, or for a new post.
+    pub(super) fn forms(&self, page: &[u8], id: Option<&str>) -> Vec<Form> {
         let page = String::from_utf8_lossy(page);
-        self.new_post.find(&page).map(|action| self.form(&page[action.end()..]).submitted(false))
+        let actions = self.action.captures_iter(&page).filter(|it| it.name("id").map(|id| id.as_str()) == id);
+        let actions = actions.filter(|it| !page[..it.get_match().start()].ends_with("form")).take(MAX_FORMS);
+        actions.flat_map(|it| self.form(&it["rest"], &page[it.get_match().end()..])).collect()
     }
 
-    /// Reads the controls up to the end of the current form.
-    fn form(&self, html: &str) -> Form {
-        let (mut form, mut select) = (Form::default(), None);
-        for control in self.control.captures_iter(html.split("</form").next().unwrap_or_default()) {
-            let (_, [tag, attributes, text]) = control.extract();
-            let attributes = self.attributes(attributes);
+    /// Reads the controls up to the end of the current form, and returns the form as each button submits it.
+    fn form(&self, action: &str, html: &str) -> Vec<Form> {
+        let mut form = Form { action: action.replace("&amp;", "&"), ..Form::default() };
+        let (mut select, mut buttons) = (None, Vec::new());
+        for control in self.control.captures_iter(html.split("</form").next().unwrap_or_default()).take(MAX_CONTROLS) {
+            let (_, [tag, source, text]) = control.extract();
+            let attributes = self.attributes(source);
             let (has, get) = (|name| attributes.contains_key(name), |name| attributes.get(name).cloned());
             let (name, value) = (get("name").filter(|_| !has("disabled")), get("value"));
-            let field = match (&*tag.to_lowercase(), &*get("type").unwrap_or_default().to_lowercase()) {
-                ("select", _) => {
-                    select = name;
-                    None
-                }
+            match (&*tag.to_lowercase(), &*get("type").unwrap_or_default().to_lowercase()) {
+                ("select", _) => select = name,
                 ("option", _) => {
-                    let name = select.clone().filter(|name| has("selected") || !form.fields.contains_key(name));
-                    name.zip(value.or_else(|| Some(unescape(text.trim()))))
+                    let name = select.clone().filter(|name| has("selected") || form.value(name).is_none());
+                    form.set(name.zip(value.or_else(|| Some(unescape(text.trim())))));
                 }
-                ("textarea", _) => name.zip(Some(unescape(text))),
-                ("button", "") | (_, "submit") => {
-                    let value = value.unwrap_or_default();
-                    let label = format!("{} {value} {text}", name.as_deref().unwrap_or_default()).to_lowercase();
-                    let deletes = label.contains("del") || label.contains("remove");
-                    form.buttons.push(Button { field: name.zip(Some(value)), deletes });
-                    None
+                (tag @ "textarea", _) | (tag @ "input", "" | "text") => {
+                    form.inputs.extend(name.clone().filter(|_| !has("readonly")));
+                    form.set(name.zip(Some(if tag == "input" { value.unwrap_or_default() } else { unescape(text) })));
                 }
-                (_, "button" | "reset" | "image" | "file") => None,
-                (_, "checkbox" | "radio") => {
-                    name.filter(|_| has("checked")).zip(value.or_else(|| Some("on".to_owned())))
+                (tag @ "button", "") | (tag, "submit") => {
+                    let action = self.action.captures(source).map(|it| it["rest"].replace("&amp;", "&"));
+                    buttons.push((name, value.unwrap_or_default(), if tag == "button" { text } else { "" }, action));
                 }
-                _ => name.zip(Some(value.unwrap_or_default())),
-            };
-            form.fields.extend(field);
+                (_, "button" | "reset" | "image" | "file") => {}
+                (_, "checkbox" | "radio") if !has("checked") => {}
+                (_, "checkbox" | "radio") => form.set(name.zip(value.or_else(|| Some("on".to_owned())))),
+                _ => form.set(name.zip(Some(value.unwrap_or_default()))),
+            }
         }
-        form
+        let pressed = buttons.iter().take(MAX_FORMS).map(|(name, value, text, action)| {
+            // A name that several buttons share does not describe any of them.
+            let own_name = name.as_deref().filter(|_| buttons.iter().filter(|other| other.0 == *name).count() == 1);
+            let label = format!("{} {value} {text}", own_name.unwrap_or_default());
+            let mut form = Form { label, action: action.as_ref().unwrap_or(&form.action).clone(), ..form.clone() };
+            form.set(name.clone().zip(Some(value.clone())));
+            form
+        });
+        if buttons.is_empty() { vec![form.clone()] } else { pressed.collect() }
     }
 
-    fn attributes(&self, tag: &str) -> Fields {
+    fn attributes(&self, tag: &str) -> Table {
         let attribute = |found: regex::Captures<'_>| {
             let value = found.iter().skip(2).flatten().next();
             (found[1].to_lowercase(), value.map(|value| unescape(value.as_str())).unwrap_or_default())
@@ -159,10 +144,10 @@ mod tests {
         let page = br#"<form action=/board><INPUT type=hidden name=token value="a&amp;b>"></form> pA
             <form action="board/7/"><input name="entry" value="pA"><input value='3' name="clock" type="hidden"/></form>"#;
         let parser = PageParser::new("/board", "p").unwrap();
-        assert_eq!(parser.new_post_fields(page).unwrap(), [("token".into(), "a&b>".into())].into());
-        let [Post { id, form, .. }] = &parser.posts(page)[..] else { panic!("expected one post") };
+        assert_eq!(parser.forms(page, None)[0].body(), "token=a%26b%3E");
+        let [Post { id, .. }] = &parser.posts(page)[..] else { panic!("expected one post") };
         assert_eq!(id.as_deref(), Some("7"));
-        assert_eq!(form.fields, [("clock".into(), "3".into()), ("entry".into(), "pA".into())].into());
+        assert_eq!(parser.forms(page, Some("7"))[0].body(), "entry=pA&clock=3");
     }
 
     #[test]
@@ -179,7 +164,8 @@ mod tests {
             ("<button>Post</button><button name=a value=1>A</button>", ""),
         ] {
             let page = format!("<form action=/board>{controls}</form><input name=outside>");
-            let fields = PageParser::new("/board", "p").unwrap().new_post_fields(page.as_bytes()).unwrap();
+            let forms = PageParser::new("/board", "p").unwrap().forms(page.as_bytes(), None);
+            let fields = &forms.iter().find(|form| !form.deletes()).unwrap().fields;
             let pairs: Vec<_> = fields.iter().map(|(name, value)| format!("{name}={value}")).collect();
             assert_eq!(pairs.join(" "), expected, "{controls}");
         }

@@ -26,6 +26,8 @@ pub(crate) struct Plan {
     pub(super) requirement: Option<Requirement>,
     /// Whether the case needs five servers.
     pub(super) needs_five: bool,
+    /// Whether the first schedule depends on the order of a server's threads, and is therefore repeated.
+    pub(super) has_thread_race: bool,
 }
 
 /// An extra requirement of a single case. If every case checked it, one defect would cost all points.
@@ -43,12 +45,13 @@ pub(super) enum Requirement {
     Timeouts,
     /// Weaker than the common rules: a liveness failure only ends its schedule, and random schedules lose no calls.
     SafetyOnly,
-    /// Weakest: the run continues after every violation except that of agreement.
-    AgreementOnly,
+    /// Weakest: the run continues after every violation except that of this rule.
+    Only(&'static Rule),
 }
 
 const fn case(id: &'static str, points: f64, title: &'static str, schedules: fn(&Paxos) -> Schedules) -> Case<Plan> {
-    Case::new(id, points, title, Plan { schedules, is_random: false, requirement: None, needs_five: false })
+    let plan = Plan { schedules, is_random: false, requirement: None, needs_five: false, has_thread_race: false };
+    Case { id, title, points, plan }
 }
 
 impl Case<Plan> {
@@ -58,6 +61,10 @@ impl Case<Plan> {
 
     const fn with_random_schedules(self) -> Self {
         Self { plan: Plan { is_random: true, ..self.plan }, ..self }
+    }
+
+    const fn with_thread_race(self) -> Self {
+        Self { plan: Plan { has_thread_race: true, ..self.plan }, ..self }
     }
 
     const fn with_five_servers(self) -> Self {
@@ -88,7 +95,7 @@ pub(crate) const CASES: [Case<Plan>; 26] = [
     case("commit-missed", 2.0, "A missed commit is learned later", commit_missed),
     case("counts-once", 2.0, "A proposer counts its own vote once", counts_once),
     case("unique-ballots", 2.0, "Ballots are unique", unique_ballots).requires(Requirement::UniqueBallots),
-    case("five-clients", 2.0, "Five concurrent clients", five_clients),
+    case("five-clients", 2.0, "Five concurrent clients", five_clients).with_thread_race(),
     case("instances", 1.0, "Two instances choose independently", instances),
     case("reset", 1.0, "A reset clears all state", reset),
     case("no-deadlock", 0.0, "Five clients, with all calls delivered at once", no_deadlock)
@@ -308,18 +315,21 @@ fn counts_once(lab: &Paxos) -> Schedules {
 fn unique_ballots(lab: &Paxos) -> Schedules {
     let all = (1..=lab.count).fold(ScheduleBuilder::new(lab), |script, node| script.propose(node).lose(node, Prepare));
     let restarted = ScheduleBuilder::new(lab).propose(A).lose(A, Prepare).then([Restart(A)]).propose(A);
-    // The proposer with the lower ballot must raise it above the other proposer's ballot. In the first two schedules
-    // the proposer has promised the other ballot; in the next two it has not.
-    let outbid = |to: Vec<usize>| {
-        [(A, lab.count), (lab.count, A)].map(|(first, second)| {
-            ScheduleBuilder::new(lab).propose(first).send(first, Prepare, &to, Delivered).propose(second).end()
-        })
-    };
-    let outbid = [lab.except(&[]), lab.except(&[A, lab.count])].into_iter().flat_map(outbid);
+    let outbid = [lab.except(&[]), lab.except(&[A, lab.count])].into_iter().flat_map(|to| outbid(lab, &to));
     Ok(outbid.chain([all.end(), duel(lab, 1).end(), restarted.end()]).collect())
 }
 
-/// All clients call before any call is delivered, so two of three servers have two clients. The proposers take turns.
+/// The servers `to` promise one proposer's ballot. In one of the two schedules, the other proposer must raise its own.
+pub(super) fn outbid(lab: &Paxos, to: &[usize]) -> [Vec<Step>; 2] {
+    [(A, lab.count), (lab.count, A)].map(|(first, second)| {
+        ScheduleBuilder::new(lab).propose(first).send(first, Prepare, to, Delivered).propose(second).end()
+    })
+}
+
+/// First, two threads of A wait for the same peers, with ballots below and above B's. One is rejected and the other gets
+/// promises, so a thread that takes the other's response starts phase 2 without a majority.
+///
+/// Then all clients call before any call is delivered, so two of three servers have two clients. They take turns.
 fn five_clients(lab: &Paxos) -> Schedules {
     let all = lab.except(&[]);
     let turns = all.iter().chain(&all).map(|&node| Step::Send(None, lab.route(node, &all, Delivered)));
@@ -328,14 +338,10 @@ fn five_clients(lab: &Paxos) -> Schedules {
         further.clone().zip(all.iter().rev()).map(|(client, &node)| Step::Join(node, lab.dialect.value(client)));
     // Both ballots of B go first, so that both reach phase 2.
     let of_b = further.map(|_| Step::Send(Some(Prepare), lab.route(lab.count, &all, Delivered)));
-    Ok(vec![
-        (1..=lab.count)
-            .fold(ScheduleBuilder::new(lab), ScheduleBuilder::propose)
-            .then(joins)
-            .then(of_b)
-            .then(turns)
-            .end(),
-    ])
+    let five = (1..=lab.count).fold(ScheduleBuilder::new(lab), ScheduleBuilder::propose).then(joins);
+    let outbid = ScheduleBuilder::new(lab).propose(A).propose(lab.count).send(lab.count, Prepare, &all, Delivered);
+    let of_a = vec![Step::Send(None, lab.route(A, &all, Delivered)); 2 * lab.count];
+    Ok(vec![outbid.then([Step::Join(A, lab.dialect.value(2))]).then(of_a).steps, five.then(of_b).then(turns).end()])
 }
 
 /// Every server has begun to propose before any call arrives.

@@ -15,7 +15,7 @@ use crate::results::Rule;
 pub(super) struct Violation {
     pub(super) rule: &'static Rule,
     pub(super) evidence: String,
-    /// Whether the server contradicts a response that it sent before a restart. If so, the only defect may be that it
+    /// Whether the server contradicts a message that it sent before a restart. If so, the only defect may be that it
     /// lost its state.
     pub(super) spans_restart: bool,
 }
@@ -101,14 +101,9 @@ impl Checker {
         self.violations.push(Violation::new(rule, evidence));
     }
 
-    /// Reports that a server contradicts an earlier response. `evidence` receives the phrase " before its restart", or
+    /// Reports that a server contradicts an earlier message. `evidence` receives the phrase " before its restart", or
     /// an empty string.
-    fn report_contradiction(
-        &mut self,
-        rule: &'static Rule,
-        spans_restart: bool,
-        evidence: impl FnOnce(&str) -> String,
-    ) {
+    fn report_contradiction(&mut self, rule: &'static Rule, spans_restart: bool, evidence: impl Fn(&str) -> String) {
         let evidence = evidence(if spans_restart { " before its restart" } else { "" });
         self.violations.push(Violation { rule, evidence, spans_restart });
     }
@@ -154,10 +149,8 @@ impl Checker {
             // Two threads may send the two values in either order. Sort the values, so that the evidence is the same in
             // every run.
             let (one, other) = (value.min(&earlier), value.max(&earlier));
-            self.report(
-                if is_after_restart { rules::TWO_VALUES_AFTER_RESTART } else { rules::TWO_VALUES_IN_BALLOT },
-                format!("Server {node} sent Accept for both {one} and {other} in ballot {ballot}."),
-            );
+            let evidence = format!("Server {node} sent Accept for both {one} and {other} in ballot {ballot}.");
+            self.report_contradiction(rules::TWO_VALUES_IN_BALLOT, is_after_restart, |_| evidence.clone());
         } else if promisers + 1 < self.majority {
             let needed = self.majority - 1;
             self.report(
@@ -171,7 +164,7 @@ impl Checker {
                     .report(rules::ADOPTION, format!("{sent}, although it knew that server {acceptor} {accepted}."));
             }
             let spans_restart = self.acceptors.entry(node).or_default().before_restart.1 >= Some(ignored_proposal);
-            self.report_contradiction(rules::OWN_ADOPTION, spans_restart, |when| {
+            self.report_contradiction(rules::ADOPTION, spans_restart, |when| {
                 format!("{sent}, although it {accepted}{when}.")
             });
         }

@@ -1,18 +1,19 @@
 //! Turns a failed run into failures for the report: finds the cause, shrinks the schedule, and searches for a resulting
 //! agreement violation.
 //!
-//! A restart, a second client or a failed call is blamed only if a control run without it passes.
+//! A failure is named after the rule that it violates. A restart or a failed call is blamed only if a control run without
+//! it passes, and a constant ballot only if a run shows one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use synod_base::shrink::shrink;
 use synod_lab::diagram::{Picture, Scope};
 
 use super::cases::{self, Requirement};
-use super::checker::Violation;
 use super::schedule::Step;
 use super::{Counterexample, Isolation, MAX_TIMEOUTS, Session, rules};
+use crate::defects::Cause;
 use crate::results::{Failure, Rule};
 use crate::servers::{Mismatch, Stop};
 
@@ -25,53 +26,54 @@ const ATTEMPTS: u32 = 10;
 /// The results of the experiments on a submission.
 #[derive(Clone, Default)]
 pub(super) struct Findings {
-    has_tried_single_faults: bool,
+    /// The cluster size for which the single-fault experiments have run. A larger one may reveal a wrong quorum size.
+    single_faults_tried_on: Option<usize>,
     /// The defect that failed calls reveal in a single proposer.
     after_failed_call: Option<&'static Rule>,
-    /// By rule name: a race without restarts that violates the rule, if there is one.
-    restart_controls: BTreeMap<&'static str, Option<Counterexample>>,
     /// The titles of the causes that were reported.
     reported: BTreeSet<&'static str>,
     /// The rules for which the search for two chosen values has run.
     searched: BTreeSet<&'static str>,
 }
 
-impl Findings {
-    /// Lets the single-fault experiments run again for a larger cluster, unless they have already found a defect. The
-    /// servers may wrongly require more votes than a majority.
-    pub(super) fn recheck_faults(&mut self) {
-        self.has_tried_single_faults = self.after_failed_call.is_some();
-    }
-}
-
 impl Session<'_> {
     /// Returns the failure itself, and any runs found in which two values are chosen.
     pub(super) fn diagnose(
         &mut self,
-        found: Counterexample,
+        mut found: Counterexample,
         seed: Option<u64>,
         requirement: Option<Requirement>,
     ) -> Result<Vec<Failure>, Stop> {
         self.check_patience(&found)?;
-        let mut found = self.control_restarts(found, requirement)?;
-        let (rule, unshrunk) = (self.find_cause(&found, requirement)?, found.steps.clone());
+        if found.violation.spans_restart {
+            // A crash ends the server's proposal too, so the same schedule without it may not reach the violating step.
+            let same = found.steps.iter().filter(|step| !is_restart(step)).cloned().collect();
+            let races = cases::lossless_races(self.lab).into_iter().filter(|steps| !steps.iter().any(is_restart));
+            let controls: Vec<_> = [same].into_iter().chain(races).collect();
+            found = self.search(&controls, found.violation.rule)?.unwrap_or(found);
+            if found.violation.spans_restart && found.violation.rule == rules::ADOPTION {
+                // The promise of the proposer's own acceptor is invisible, and may omit the value without a restart too.
+                found = self.search(&controls, rules::REPORT)?.unwrap_or(found);
+            }
+        }
+        let (rule, unshrunk) = (self.find_cause(&found)?, found.steps.clone());
         // Do not shrink these two cases: their schedules are minimal, and each attempt would wait for a timeout.
         let can_shrink = !matches!(requirement, Some(Requirement::Concurrency | Requirement::Timeouts));
         if self.findings.reported.insert(rule.cause.title) && can_shrink {
             found = self.minimize(found, requirement)?;
         }
-        let violation = found.violation.clone();
+        let violated = found.violation.suspected_rule();
         let mut failures = vec![Failure { rule, cause: rule.cause, seed, ..found.into_failure() }];
         let is_first = self.findings.searched.is_empty();
-        if !rules::is_safety_rule(violation.rule) || !self.findings.searched.insert(violation.suspected_rule().name) {
+        if !rule.cause.is_safety || !self.findings.searched.insert(violated.name) {
             return Ok(failures);
         }
         if is_first {
             failures.extend(self.find_disagreement_without_faults()?);
         }
         let has_harm = failures.iter().any(|it| it.is_disagreement() && it.cause.title == rule.cause.title);
-        if !has_harm && let Some(harm) = self.find_disagreement(violation.suspected_rule(), &unshrunk)? {
-            failures.push(Failure { cause: rule.cause.proven_unsafe(), ..harm.into_failure() });
+        if !has_harm && let Some(harm) = self.find_disagreement(violated, &unshrunk)? {
+            failures.push(Failure { cause: rule.cause, ..harm.into_failure() });
         }
         Ok(failures)
     }
@@ -92,61 +94,28 @@ impl Session<'_> {
         Err(Mismatch::new("patience_ms", problem).into())
     }
 
-    /// Replaces a violation that spans a restart by one without a restart, if there is one.
-    fn control_restarts(
-        &mut self,
-        found: Counterexample,
-        requirement: Option<Requirement>,
-    ) -> Result<Counterexample, Stop> {
-        if !found.violation.spans_restart {
-            return Ok(found);
-        }
-        if let Some(control) = self.run_control(&found, is_restart, requirement)? {
-            return Ok(control);
-        }
-        // Also try other races without restarts. A crash ends the server's proposal too, so the same schedule without
-        // the crash may not reach the violating step.
-        let name = found.violation.rule.name;
-        if !self.findings.restart_controls.contains_key(name) {
-            let mut control = None;
-            for steps in cases::lossless_races(self.lab).iter().filter(|steps| !steps.iter().any(is_restart)) {
-                if control.is_none() {
-                    let found = self.confirmed_experiment(steps, Some(Requirement::SafetyOnly))?;
-                    control = found.filter(|it| it.violation.rule.name == name);
-                }
+    /// The first run of these schedules that violates `rule`, whatever it has violated before.
+    fn search(&mut self, schedules: &[Vec<Step>], rule: &'static Rule) -> Result<Option<Counterexample>, Stop> {
+        for steps in schedules {
+            let found = self.confirmed_experiment(steps, Some(Requirement::Only(rule)))?;
+            if found.as_ref().is_some_and(|it| it.violation.rule == rule) {
+                return Ok(found);
             }
-            self.findings.restart_controls.insert(name, control);
         }
-        Ok(self.findings.restart_controls[name].clone().unwrap_or(found))
-    }
-
-    /// Runs a control: the schedule without some of its steps. Returns the safety violation that remains.
-    fn run_control(
-        &mut self,
-        found: &Counterexample,
-        is_omitted: fn(&Step) -> bool,
-        requirement: Option<Requirement>,
-    ) -> Result<Option<Counterexample>, Stop> {
-        let steps: Vec<_> = found.steps.iter().filter(|step| !is_omitted(step)).cloned().collect();
-        let remains = |rule: &Rule| rule.cause.is_safety || rule == found.violation.rule;
-        Ok(self.confirmed_experiment(&steps, requirement)?.filter(|control| remains(control.violation.rule)))
+        Ok(None)
     }
 
     /// The violated rule, with the cause and hints of the defect behind it.
-    fn find_cause(&mut self, found: &Counterexample, requirement: Option<Requirement>) -> Result<Rule, Stop> {
+    fn find_cause(&mut self, found: &Counterexample) -> Result<Rule, Stop> {
         let rule = found.violation.suspected_rule();
-        let caused_by = |defect: &Rule| Rule { cause: defect.cause, hints: defect.hints, ..*rule };
-        if found.has_shared_server
-            && rule.cause.is_safety
-            && rules::is_proposer_rule(rule)
-            && !self.findings.reported.contains(rule.cause.title)
-            && self.run_control(found, |step| matches!(step, Step::Join(..)), requirement)?.is_none()
-        {
-            return Ok(caused_by(rules::SHARED_STATE));
+        let (constant, outbid) = (rules::CONSTANT_BALLOT, cases::outbid(self.lab, &self.lab.except(&[])));
+        if found.violation.rule == rules::TWO_VALUES_IN_BALLOT && self.search(&outbid, constant)?.is_some() {
+            return Ok(Rule { cause: Cause::safety(constant.cause.title), ..*constant });
         }
-        if found.follows_failed_call() && !self.findings.has_tried_single_faults {
+        let is_untried = self.findings.single_faults_tried_on != Some(self.lab.count);
+        if found.follows_failed_call() && is_untried && self.findings.after_failed_call.is_none() {
             let defect = self.try_single_faults()?;
-            (self.findings.has_tried_single_faults, self.findings.after_failed_call) = (true, defect);
+            (self.findings.single_faults_tried_on, self.findings.after_failed_call) = (Some(self.lab.count), defect);
             // The server's broken connections would survive a reset.
             if defect == Some(rules::RECONNECTION) && self.submission.why_no_restarts().is_none() {
                 self.isolation = Isolation::NewProcesses;
@@ -154,7 +123,7 @@ impl Session<'_> {
         }
         Ok(match self.explanation(found) {
             Some(defect) if defect == rules::RECONNECTION && rule == rules::MAJORITY => *defect,
-            Some(defect) => caused_by(defect),
+            Some(defect) => Rule { cause: defect.cause, hints: defect.hints, ..*rule },
             None if rule == rules::MAJORITY => *rules::PROGRESS,
             None => *rule,
         })
@@ -162,9 +131,7 @@ impl Session<'_> {
 
     /// The known defect in handling failed calls that explains this failure, if any.
     pub(super) fn explanation(&self, found: &Counterexample) -> Option<&'static Rule> {
-        let defect = self.findings.after_failed_call.filter(|_| found.follows_failed_call())?;
-        // A silent server keeps its connections open, so a reconnection defect cannot explain that failure.
-        (defect != rules::RECONNECTION || found.violation.rule != rules::NO_TIMEOUT).then_some(defect)
+        self.findings.after_failed_call.filter(|_| found.follows_failed_call())
     }
 
     fn try_single_faults(&mut self) -> Result<Option<&'static Rule>, Stop> {
@@ -183,27 +150,21 @@ impl Session<'_> {
 
     /// A run that chooses two values with one client at a time and every call delivered.
     fn find_disagreement_without_faults(&mut self) -> Result<Option<Failure>, Stop> {
-        for steps in cases::undisturbed(self.lab) {
-            if let Some(found) = self.confirmed_experiment(&steps, Some(Requirement::AgreementOnly))?
-                && found.violation.rule == rules::AGREEMENT
-            {
-                let cause = found.first_rule().unwrap_or(rules::AGREEMENT).cause.proven_unsafe();
-                return Ok(Some(Failure { cause, needs_no_fault: true, ..found.into_failure() }));
-            }
-        }
-        Ok(None)
+        let Some(found) = self.search(&cases::undisturbed(self.lab), rules::AGREEMENT)? else { return Ok(None) };
+        let cause = found.first_unsafe.unwrap_or(rules::AGREEMENT).cause;
+        Ok(Some(Failure { cause, needs_no_fault: true, ..found.into_failure() }))
     }
 
     /// A run that first violates `rule`, and then agreement.
     fn find_disagreement(&mut self, rule: &Rule, shown: &[Step]) -> Result<Option<Counterexample>, Stop> {
-        let (requirement, mut timeouts) = (Some(Requirement::AgreementOnly), 0);
+        let (requirement, mut timeouts) = (Some(Requirement::Only(rules::AGREEMENT)), 0);
         for steps in cases::disagreements(self.lab, shown) {
             let would_stop = self.findings.after_failed_call.is_some() && steps.iter().any(Step::fails_calls);
             if would_stop || self.must_give_up(timeouts) {
                 continue;
             }
             let Some(found) = self.experiment(&steps, requirement)? else { continue };
-            if found.violation.rule == rules::AGREEMENT && found.first_rule() == Some(rule) {
+            if found.violation.rule == rules::AGREEMENT && found.first_unsafe == Some(rule) {
                 return self.minimize(found, requirement).map(Some);
             }
             timeouts += usize::from(found.is_timeout);
@@ -243,7 +204,7 @@ impl Session<'_> {
             let found = self.experiment(&steps, requirement).map_err(|error| stop = Some(error)).ok()??;
             timeouts += usize::from(found.is_timeout);
             let is_same = found.violation.suspected_rule() == best.violation.suspected_rule()
-                && found.first_rule() == best.first_rule();
+                && found.first_unsafe == best.first_unsafe;
             if is_same {
                 best = found;
             }
@@ -263,12 +224,11 @@ const fn is_restart(step: &Step) -> bool {
 }
 
 impl Counterexample {
-    fn first_rule(&self) -> Option<&'static Rule> {
-        self.first.as_ref().map(Violation::suspected_rule)
-    }
-
+    /// Whether a proposal stalled after a failed call. A call that still waits for a silent server has not failed.
     fn follows_failed_call(&self) -> bool {
-        self.has_failed_calls && rules::is_liveness_rule(self.violation.rule)
+        let rule = self.violation.rule;
+        let is_stall = rule == rules::PROGRESS || rule == rules::MAJORITY;
+        self.has_failed_calls && (is_stall || rule == rules::NO_TIMEOUT && !self.is_timeout)
     }
 
     fn into_failure(self) -> Failure {

@@ -28,22 +28,7 @@ pub(super) const VALIDITY: &Rule = &Rule {
 
 pub(super) const AGREEMENT: &Rule = &Rule {
     name: "agreement",
-    cause: Cause::safety("Two values are chosen").or_symptom_of(
-        const {
-            &[
-                ACCEPTANCE.cause,
-                ADOPTION.cause,
-                REPORT.cause,
-                QUORUM.cause,
-                CHOSEN.cause,
-                DURABILITY.cause,
-                CONSTANT_BALLOT.cause,
-                SHARED_STATE.cause,
-                BALLOTS.cause,
-                PROMISE.cause,
-            ]
-        },
-    ),
+    cause: Cause::safety("Two values are chosen"),
     source: "Lamport, \"Paxos Made Simple\", 2.1",
     statement: "Only a single value is chosen.",
     hints: [
@@ -55,7 +40,7 @@ pub(super) const AGREEMENT: &Rule = &Rule {
 
 pub(super) const PREPARE: &Rule = &Rule {
     name: "prepare",
-    cause: Cause::liveness("A proposer skips phase 1").or_symptom_of(const { &[PROGRESS.cause] }),
+    cause: Cause::liveness("A proposer skips phase 1"),
     source: "Lamport, \"Paxos Made Simple\", 2.2, phase 1a",
     statement: "A proposer picks a ballot and sends Prepare to a majority of the acceptors.",
     hints: [
@@ -78,7 +63,7 @@ pub(super) const PROMISE: &Rule = &Rule {
 
 pub(super) const REPORT: &Rule = &Rule {
     name: "report",
-    cause: Cause::safety("A promise omits the accepted proposal").or_symptom_of(const { &[ACCEPTANCE.cause] }),
+    cause: Cause::safety("A promise omits the accepted proposal"),
     source: "Lamport, \"Paxos Made Simple\", 2.2, phase 1b",
     statement: "A promise reports the highest-ballot proposal that the acceptor has accepted.",
     hints: [
@@ -105,7 +90,7 @@ pub(super) const QUORUM: &Rule = &Rule {
     statement: "A proposer sends Accept only after a majority has promised that ballot.",
     hints: [
         "Which servers had promised when the first Accept was sent?",
-        "Look at how the proposer counts a rejection, a failed call and its own vote.",
+        "Look at how the proposer counts a rejection, a failed call and its own vote, and at what its threads share.",
     ],
 };
 
@@ -121,14 +106,9 @@ pub(super) const ADOPTION: &Rule = &Rule {
     ],
 };
 
-/// A variant of the adoption rule: the proposer ignored the proposal that its own acceptor had accepted. The grader
-/// cannot see that acceptor's promise.
-pub(super) const OWN_ADOPTION: &Rule =
-    &Rule { cause: ADOPTION.cause.or_symptom_of(const { &[REPORT.cause, ACCEPTANCE.cause] }), ..*ADOPTION };
-
 pub(super) const CHOSEN: &Rule = &Rule {
     name: "chosen",
-    cause: Cause::safety("A value is committed without a majority").or_symptom_of(const { &[QUORUM.cause] }),
+    cause: Cause::safety("A value is committed without a majority"),
     source: "Lamport, \"Paxos Made Simple\", 2.1 and 2.3",
     statement: "A server treats a value as chosen only after a majority has accepted it in the same ballot.",
     hints: [
@@ -140,7 +120,7 @@ pub(super) const CHOSEN: &Rule = &Rule {
 
 pub(super) const BALLOTS: &Rule = &Rule {
     name: "ballots",
-    cause: Cause::liveness("Ballots are not unique").or_symptom_of(const { &[CONSTANT_BALLOT.cause] }),
+    cause: Cause::liveness("Ballots are not unique"),
     source: "Lamport, \"Paxos Made Simple\", 2.2 and 2.5",
     statement: "No two proposals have the same ballot, and a proposer uses a higher ballot for each attempt.",
     hints: [
@@ -151,36 +131,21 @@ pub(super) const BALLOTS: &Rule = &Rule {
 
 /// The violations of [`BALLOTS`] that have a more specific cause.
 pub(super) const CONSTANT_BALLOT: &Rule = &Rule {
-    name: "ballots",
     cause: Cause::liveness("Constant ballot"),
-    source: "Lamport, \"Paxos Made Simple\", 2.2 and 2.5",
     statement: "A proposer uses a higher ballot for each attempt.",
     hints: [
         "How can a server win after another one has used a higher ballot?",
         "Look at what the ballot is computed from, and at when that changes.",
     ],
-};
-pub(super) const BALLOT_AFTER_RESTART: &Rule =
-    &Rule { cause: BALLOTS.cause.or_symptom_of(const { &[CONSTANT_BALLOT.cause, DURABILITY.cause] }), ..*BALLOTS };
-pub(super) const TWO_VALUES_IN_BALLOT: &Rule = &Rule { cause: BALLOTS.cause.proven_unsafe(), ..*BALLOTS };
-pub(super) const TWO_VALUES_AFTER_RESTART: &Rule =
-    &Rule { cause: BALLOT_AFTER_RESTART.cause.proven_unsafe(), ..*BALLOTS };
-
-/// The cause that is reported if a proposer violates a rule only when one server has two concurrent clients.
-pub(super) const SHARED_STATE: &Rule = &Rule {
-    cause: Cause::safety("Two clients of one server share a ballot").or_symptom_of(const { &[CONSTANT_BALLOT.cause] }),
-    hints: [
-        "Which variables can a second client's call change while the first one is in progress?",
-        "Look at where the ballot, the value and the votes of a proposal are stored.",
-    ],
     ..*BALLOTS
 };
+pub(super) const TWO_VALUES_IN_BALLOT: &Rule = &Rule { cause: Cause::safety(BALLOTS.cause.title), ..*BALLOTS };
 
 pub(super) const DURABILITY: &Rule = &Rule {
     name: "durability",
     cause: Cause::safety("State is lost in a restart"),
     source: "Lamport, \"Paxos Made Simple\", 2.5",
-    statement: "An acceptor's promised ballot and accepted proposal are durable: they survive a crash and restart.",
+    statement: "A server's promise, accepted proposal and own highest ballot survive a crash and restart.",
     hints: [
         "What state does the server have immediately after a restart?",
         "Look at what is written to disk, whether it is written before the response is sent, and what is read at \
@@ -188,9 +153,12 @@ pub(super) const DURABILITY: &Rule = &Rule {
     ],
 };
 
+/// A restarted proposer returns to a ballot that it had left behind. That alone chooses no second value.
+pub(super) const BALLOT_AFTER_RESTART: &Rule = &Rule { cause: Cause::liveness(DURABILITY.cause.title), ..*DURABILITY };
+
 pub(super) const MAJORITY: &Rule = &Rule {
     name: "majority",
-    cause: Cause::liveness("A bare majority is not enough").or_symptom_of(&[UNREACHABLE]),
+    cause: Cause::liveness("A bare majority is not enough"),
     source: "Lamport, \"Paxos Made Simple\", 2.2",
     statement: "Any majority of the acceptors is a quorum, and the proposer's own acceptor counts towards it.",
     hints: [
@@ -213,8 +181,7 @@ pub(super) const RETRY: &Rule = &Rule {
 
 pub(super) const PROGRESS: &Rule = &Rule {
     name: "progress",
-    cause: Cause::liveness("A proposal does not finish")
-        .or_symptom_of(const { &[CONSTANT_BALLOT.cause, MAJORITY.cause] }),
+    cause: Cause::liveness("A proposal does not finish"),
     source: "Lamport, \"Paxos Made Simple\", 2.4",
     statement: "A client receives a timely response: the chosen value if a majority is available, and a failure \
                 otherwise.",
@@ -236,9 +203,9 @@ pub(super) const RESPONSE: &Rule = &Rule {
     ],
 };
 
-/// The cause that is reported for liveness failures after a failed call, if one failed call stops even a lone proposer.
+/// The cause that is reported for a stalled proposal after a failed call, if one failed call stops even a lone proposer.
 pub(super) const FAILED_CALL: &Rule = &Rule {
-    cause: UNREACHABLE,
+    cause: Cause::liveness("One unreachable server stops a proposal"),
     hints: [
         "How many votes were available, and what happened to the call that failed?",
         "Look at how one failed call affects the calls to other servers, and at which votes are counted.",
@@ -246,13 +213,10 @@ pub(super) const FAILED_CALL: &Rule = &Rule {
     ..*PROGRESS
 };
 
-const UNREACHABLE: Cause = Cause::liveness("One unreachable server stops a proposal");
-
-/// The cause that is reported for liveness failures after a failed call, if a lone proposer cannot continue once its
+/// The cause that is reported for a stalled proposal after a failed call, if a lone proposer cannot continue once its
 /// links have failed and recovered.
 pub(super) const RECONNECTION: &Rule = &Rule {
-    cause: Cause::liveness("A server does not recover from a failed call")
-        .or_symptom_of(const { &[CONSTANT_BALLOT.cause] }),
+    cause: Cause::liveness("A server does not recover from a failed call"),
     hints: [
         "What does the next call to a peer do after one has failed?",
         "Look at when connections are opened, and at any list of peers that are considered dead.",
@@ -262,7 +226,7 @@ pub(super) const RECONNECTION: &Rule = &Rule {
 
 /// The violations of [`PROGRESS`] that have a more specific cause.
 pub(super) const DEADLOCK: &Rule = &Rule {
-    cause: Cause::liveness("Concurrent proposers block each other").or_symptom_of(const { &[CONSTANT_BALLOT.cause] }),
+    cause: Cause::liveness("Concurrent proposers block each other"),
     hints: [
         "Can a server respond to a Prepare while it waits for the responses to its own?",
         "Look at how many requests the server handles at once, at locks held during calls, and at the backoff.",
@@ -287,11 +251,6 @@ pub(super) fn is_liveness_rule(rule: &Rule) -> bool {
 /// also stores that ballot.
 pub(super) fn is_safety_rule(rule: &Rule) -> bool {
     rule.cause.is_safety || rule == PROMISE
-}
-
-/// Whether the rule constrains what a proposer sends, given the votes that it has received.
-pub(super) fn is_proposer_rule(rule: &Rule) -> bool {
-    [QUORUM, ADOPTION, CHOSEN, BALLOTS].iter().any(|known| known.name == rule.name)
 }
 
 pub(super) const LEARNING: &Rule = &Rule {

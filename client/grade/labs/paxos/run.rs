@@ -74,13 +74,11 @@ pub(super) struct Run<'a> {
     pub(super) instance: u32,
     /// Whether a server blocks all calls while it proposes.
     is_single_threaded: bool,
-    checker: Checker,
+    pub(super) checker: Checker,
     /// The first message that the lab file does not describe.
     mismatch: Option<Mismatch>,
     /// Whether a server may have seen a call fail.
     pub(super) has_failed_calls: bool,
-    /// Whether a server has had two clients at once.
-    pub(super) has_shared_server: bool,
     /// Whether [`Step::Challenge`] has begun.
     pub(super) is_challenged: bool,
     /// How long a server needs to become ready after it starts listening.
@@ -167,7 +165,6 @@ impl<'a> Run<'a> {
             is_single_threaded,
             mismatch: None,
             has_failed_calls: false,
-            has_shared_server: false,
             is_challenged: false,
             warm_up: Duration::ZERO,
             checker: Checker::new(lab.majority()),
@@ -251,7 +248,6 @@ impl<'a> Run<'a> {
         }
         let (ballots, request_id) = (self.checker.ballots(), self.send_propose(node, value.clone())?);
         self.joined.insert(request_id, node);
-        self.has_shared_server = true;
         self.wait(GRACE, |run| run.checker.ballots() > ballots || !run.joined.contains_key(&request_id))?;
         Ok(())
     }
@@ -374,6 +370,7 @@ impl<'a> Run<'a> {
     fn restart(&mut self, node: usize) -> Result<(), Abort> {
         self.clients.remove(&node);
         self.joined.retain(|_, called| *called != node);
+        self.cluster.set_refusing(node, true);
         self.cluster.servers.kill(node);
         // The server's last calls may still be in the proxies.
         self.wait(GRACE / 5, |_| false)?;
@@ -384,6 +381,7 @@ impl<'a> Run<'a> {
         self.checker.restarts(node);
         self.record(node, Kind::Crash, "Crash", None);
         self.cluster.servers.start(&[node])?;
+        self.cluster.set_refusing(node, false);
         self.wait(self.warm_up, |_| false)?;
         self.record(node, Kind::Start, "Start", None);
         Ok(())
@@ -553,50 +551,33 @@ impl<'a> Run<'a> {
         }
     }
 
-    pub(super) fn first_violation(&self) -> Option<&Violation> {
-        self.checker.violations.first()
-    }
-
     /// Records a mismatch: the lab file does not describe this response.
     fn record_mismatch(&mut self, Observed { to, broadcast: (phase, _), .. }: &Observed, reply: &Reply, why: &str) {
         let problem = format!("Server {to} responded to {phase:?} with {}, {why}.", show_reply(Some(reply)));
         self.mismatch.get_or_insert_with(|| Mismatch::new(phase.key(), problem));
     }
 
-    /// Fails with the first rule that was violated.
+    /// Fails with the first safety rule that was violated, or else with the first other rule.
     fn check(&self) -> Result<(), Abort> {
         if let Some(mismatch) = self.mismatch.clone().filter(|_| !self.is_challenged) {
             return Err(Abort::Stopped(mismatch.into()));
         }
-        let all = &self.checker.violations;
-        let rule = match self.first_violation().map(|first| first.rule) {
+        let violated = || self.checker.violations.iter().map(|one| one.rule);
+        // After these violations, the checker no longer knows all votes and values.
+        let is_blinding = |rule| [rules::DIALECT, rules::RESET, rules::INSTANCES].contains(&rule);
+        // A promise for a lower ballot may be harmless, so the run continues to show what follows from it.
+        let other = violated().find(|&rule| rule != rules::PROMISE);
+        let rule = match self.requirement {
             // A server that knows the chosen value may respond in another form, so that its votes cannot be counted.
-            _ if self.requirement == Some(Requirement::AgreementOnly) || self.mismatch.is_some() => {
-                Some(rules::AGREEMENT)
-            }
-            // A promise for a lower ballot may be harmless, and must not mask a proposer's violation. See `conclude`.
-            Some(first) if first == rules::PROMISE => all.iter().map(|one| one.rule).find(|rule| is_independent(rule)),
-            first => first,
+            _ if self.mismatch.is_some() => Some(rules::AGREEMENT),
+            Some(Requirement::Only(rule)) => Some(rule),
+            _ => violated().find(|&rule| rule.cause.is_safety || is_blinding(rule)).or(other),
         };
         rule.and_then(|rule| self.violation_of(rule)).map_or(Ok(()), |violation| Err(Abort::Violated(violation)))
     }
 
-    /// The result of the run. A deferred [`rules::PROMISE`] violation is reported if it came first and no independent
-    /// violation followed.
-    pub(super) fn conclude(&self, end: Result<(), Abort>) -> Result<(), Abort> {
-        let is_deferred = self.first_violation().is_some_and(|first| first.rule == rules::PROMISE)
-            && self.requirement != Some(Requirement::AgreementOnly);
-        match &end {
-            Err(Abort::Violated(violation)) if is_independent(violation.rule) => end,
-            Ok(()) | Err(Abort::Violated(_) | Abort::TimedOut(_)) if is_deferred => {
-                self.violation_of(rules::PROMISE).map_or(end, |violation| Err(Abort::Violated(violation)))
-            }
-            _ => end,
-        }
-    }
-
     /// A violation of this rule, selected independently of the arrival order of parallel calls.
-    fn violation_of(&self, rule: &Rule) -> Option<Violation> {
+    pub(super) fn violation_of(&self, rule: &Rule) -> Option<Violation> {
         self.checker.violations.iter().filter(|one| one.rule == rule).min_by_key(|one| &one.evidence).cloned()
     }
 
@@ -653,7 +634,7 @@ impl<'a> Run<'a> {
             let earlier = self.checker.violations.len();
             // The response may merely echo the client's value. An echo is a defect, but does not prove that a second
             // value was chosen.
-            let is_proof = !self.is_challenged || self.requirement != Some(Requirement::AgreementOnly);
+            let is_proof = !self.is_challenged || self.requirement != Some(Requirement::Only(rules::AGREEMENT));
             self.checker.decides(node, "responded to its client with", value.as_deref().filter(|_| is_proof));
             for violation in self.checker.violations[earlier..].iter_mut().filter(|it| it.rule == rules::CHOSEN) {
                 violation.evidence += &format!(" Its response matches `yes`: {}.", show_reply(reply.as_ref()));
@@ -877,9 +858,4 @@ impl<'a> Run<'a> {
         let (ballot, value) = (ballot.map(Ballot::to_string), value.map(str::to_owned));
         Facts { instance: Some(self.decree.to_string()), ballot, value, ..Facts::default() }
     }
-}
-
-/// Whether a violation of this rule is independent of acceptor defects, which cannot cause it.
-fn is_independent(rule: &Rule) -> bool {
-    rules::is_proposer_rule(rule) && rule != rules::OWN_ADOPTION
 }

@@ -5,16 +5,16 @@ import os
 import threading
 from pathlib import Path
 
-from common import DEFECT, call, loses_race, serve
+from common import DEFECTS, call, loses_race, serve
 
 FILE = Path("state.json")
 lock = threading.RLock()
 state = json.loads(FILE.read_text()) if FILE.exists() else {"balance": 100, "last": 0, "prepared": {}, "committed": []}
 running, finished = set(), {}
 IS_STUCK = loses_race()
-if DEFECT in ("forgets-vote", "never-asks-forgets-vote"):
+if "forgets-vote" in DEFECTS:
     state["prepared"] = {}
-if DEFECT == "forgets-decision":
+if "forgets-decision" in DEFECTS:
     state["committed"] = []
 
 
@@ -32,16 +32,18 @@ def transfer(amount):
         running.add(txn)
         save()
     votes = [call(2, "prepare", txn, -amount), call(3, "prepare", txn, amount)]
-    commits = {"one-yes": any(votes), "silence-is-yes": False not in votes}.get(DEFECT, all(votes))
+    commits = any(votes) if "one-yes" in DEFECTS else False not in votes if "silence-is-yes" in DEFECTS else all(votes)
     with lock:
         if commits:
             state["committed"].append(txn)
             save()
     acknowledgements = [call(node, "commit" if commits else "abort", txn) for node in (2, 3)]
+    if "repeats-commits" in DEFECTS and commits and not all(acknowledgements):
+        acknowledgements = [call(node, "commit", txn) for node in (2, 3)]
     running.remove(txn)
-    if DEFECT == "answers-failed":
+    if "answers-failed" in DEFECTS:
         return "failed"
-    return {"answers-zero": 0, "awaits-acknowledgements": all(acknowledgements) and commits}.get(DEFECT, commits)
+    return 0 if "answers-zero" in DEFECTS else commits and ("awaits-acknowledgements" not in DEFECTS or all(acknowledgements))
 
 
 def outcome(txn):
@@ -51,7 +53,7 @@ def outcome(txn):
 
 def prepare(txn, change):
     with lock:
-        if (state["prepared"] and DEFECT != "no-lock") or state["balance"] + change < 0:
+        if (state["prepared"] and "no-lock" not in DEFECTS) or state["balance"] + change < 0:
             return False
         state["prepared"][txn] = change
         save()
@@ -60,7 +62,7 @@ def prepare(txn, change):
 
 def commit(txn):
     with lock:
-        finished[txn] = state["prepared"].pop(txn, finished.get(txn, 0) if DEFECT == "commits-twice" else 0)
+        finished[txn] = state["prepared"].pop(txn, finished.get(txn, 0) if "commits-twice" in DEFECTS else 0)
         state["balance"] += finished[txn]
         save()
         return True
@@ -77,11 +79,11 @@ def balance():
 
 
 def inquire():
-    for txn in [] if DEFECT in ("never-asks", "never-asks-forgets-vote") else list(state["prepared"]):
+    for txn in [] if "never-asks" in DEFECTS else list(state["prepared"]):
         answer = call(1, "outcome", txn)
         if answer == "commit" and txn in state["prepared"]:
             commit(txn)
-        elif answer == "abort" or (answer is None and DEFECT == "gives-up"):
+        elif answer == "abort" or (answer is None and "gives-up" in DEFECTS):
             abort(txn)
 
 

@@ -7,12 +7,14 @@ from http.client import HTTPConnection, HTTPException
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qsl
 
-from common import DEFECT, ME, OTHERS, PEERS, PORT, loses_race, periodically, spawn
+from common import DEFECT, DEFECTS, ME, OTHERS, PEERS, PORT, loses_race, periodically, spawn
 
 lock = threading.RLock()
 log, unordered = [], []  # strong: [id, text]; a text of None deletes
 posts, unsent = {}, set()  # eventual: id -> [clock, server, text]
 IS_LEADERLESS = loses_race()
+# The values of the buttons that edit and delete, if the strong board has forms of its own.
+BUTTONS = ["change", "remove"] if "own-form" in DEFECTS else ["a", "b"] if "cryptic-form" in DEFECTS else []
 
 
 def send(node, path, data):
@@ -25,11 +27,11 @@ def send(node, path, data):
 
 
 def write_strong(key, text):
-    if DEFECT == "shows-early" and not key:
+    if "shows-early" in DEFECTS and not key:
         unordered.append(text)
     if IS_LEADERLESS:
         return False
-    leaders = [max(PEERS)] if DEFECT == "fixed-leader" else reversed(PEERS)
+    leaders = [max(PEERS)] if "fixed-leader" in DEFECTS else reversed(PEERS)
     return any(send(node, "/order", [key, text]) for node in leaders)
 
 
@@ -46,7 +48,7 @@ def extend(longer):
 
 
 def write_eventual(key, text):
-    if DEFECT == "last-arrival" and key:
+    if "last-arrival" in DEFECTS and key:
         spawn(edit_everywhere, key, text)
         return True
     with lock:
@@ -71,7 +73,7 @@ def replace(edit):
 
 
 def spread(node):
-    if not send(node, "/merge", dict(posts)) and DEFECT != "sends-once":
+    if not send(node, "/merge", dict(posts)) and "sends-once" not in DEFECTS:
         unsent.add(node)
 
 
@@ -81,10 +83,10 @@ def resend():
 
 
 def merge(theirs):
-    compared = 1 if DEFECT == "no-tie-break" else 2
+    compared = 1 if "no-tie-break" in DEFECTS else 2
     with lock:
         for key, post in theirs.items():
-            is_unknown = key not in posts or (DEFECT == "no-tombstones" and posts[key][2] is None)
+            is_unknown = key not in posts or ("no-tombstones" in DEFECTS and posts[key][2] is None)
             if is_unknown or post[:compared] > posts[key][:compared]:
                 posts[key] = post
 
@@ -97,9 +99,14 @@ class Handler(BaseHTTPRequestHandler):
                 form = '<form method="post" action="/board/{}/"><input name="entry" value="{}"></form>'
                 if DEFECT in ("needs-readonly", "needs-unlisted"):
                     form = form.replace("</form>", '<input type="text" name="version" value="7" readonly></form>')
+                if BUTTONS:
+                    buttons = "".join(f'<input type="submit" name="delete" value="{value}">' for value in BUTTONS)
+                    form = form.replace("entry", "new_text").replace("</form>", buttons + '<input name="note"></form>')
                 page = "".join(form.format(key, text) for key, text in [*dict(log).items(), *early] if text)
+                if BUTTONS:
+                    page += '<form method="post" action="/board"><textarea name="message"></textarea></form>'
             else:
-                keys = posts if DEFECT == "arrival-order" else sorted(posts)
+                keys = posts if "arrival-order" in DEFECTS else sorted(posts)
                 page = json.dumps([{"entry": posts[key][2], "id": key} for key in keys if posts[key][2]])
         self.reply(200, page)
 
@@ -108,6 +115,12 @@ class Handler(BaseHTTPRequestHandler):
         route, _, key = self.path.strip("/").partition("/")
         if route in ("board", "eventual"):
             form = dict(parse_qsl(body))
+            if BUTTONS and route == "board":
+                if key and form.get("delete") not in BUTTONS:
+                    return self.reply(200)
+                form = {"entry": form["new_text" if key else "message"], "delete": str(int(form.get("delete") == BUTTONS[1]))}
+            if "scripted-delete" in DEFECTS:
+                form["delete"] = form.get("drop")
             if key and {"needs-readonly": "version", "needs-unlisted": "secret"}.get(DEFECT, "entry") not in form:
                 return self.reply(400)
             write = write_strong if route == "board" else write_eventual

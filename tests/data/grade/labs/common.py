@@ -1,4 +1,4 @@
-"""What the test servers share. Each runs as `NAME.py ID PORT PEERS`, and is right unless DEFECT names a mistake."""
+"""What the test servers share. Each runs as `NAME.py ID PORT PEERS`, and is right unless DEFECT lists mistakes."""
 
 import os
 import sys
@@ -8,7 +8,8 @@ from http.client import HTTPException
 from socketserver import ThreadingMixIn
 from xmlrpc.client import Error, ServerProxy
 
-DEFECT = os.environ.get("DEFECT")
+DEFECT = os.environ.get("DEFECT", "")
+DEFECTS = DEFECT.split(",")
 ME, PORT = int(sys.argv[1]), int(sys.argv[2])
 PEERS = dict(enumerate(sys.argv[3].split(","), 1))
 OTHERS = [node for node in PEERS if node != ME]
@@ -18,7 +19,11 @@ def call(node, method, *arguments):
     """The answer, or None if the call fails."""
     try:
         return getattr(ServerProxy(f"http://{PEERS[node]}", allow_none=True), method)(*arguments)
+    except ConnectionRefusedError:
+        return None
     except (OSError, HTTPException, Error):
+        if "needs-refusal" in DEFECTS and method in ("prepare", "coordinator"):
+            threading.Event().wait()
         return None
 
 

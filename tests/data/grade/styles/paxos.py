@@ -108,7 +108,9 @@ class Paxos:
     def ask(self, peer, method, *arguments):
         try:
             return None if peer in self.dead else self.call(peer, method, *arguments)
-        except (OSError, EOFError, ValueError):
+        except (OSError, EOFError, ValueError) as error:
+            if "needs-refusal" in DEFECTS and method == "prepare" and not isinstance(error, ConnectionRefusedError):
+                threading.Event().wait()
             if "never-reconnects" in DEFECTS:
                 self.dead.add(peer)
             if "no-try" in DEFECTS:

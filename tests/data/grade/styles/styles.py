@@ -12,6 +12,7 @@ import random
 import socket
 import sys
 import time
+from contextlib import suppress
 from pathlib import Path
 
 from paxos import DEFECTS, TIMEOUT, Paxos, Repeating, spawn
@@ -126,6 +127,38 @@ class Sleepy(Line):
     def gather(self, *call):
         time.sleep(random.uniform(1, 3))
         return super().gather(*call)
+
+
+class Sharing(Line):
+    """Its threads share one connection to each peer. In every third instance, the wrong one wakes for a response."""
+
+    def __init__(self, me, peers):
+        super().__init__(me, peers)
+        self.links = {}
+
+    def request(self, port, **message):
+        from queue import SimpleQueue
+
+        if message["type"] not in ("PREPARE", "ACCEPT"):
+            return super().request(port, **message)
+        response = SimpleQueue()
+        with self.lock:
+            if port not in self.links:
+                self.links[port] = socket.create_connection((HOST, port)), []
+                spawn(self.receive, port, *self.links[port])
+            link, waiting = self.links[port]
+            waiting.append(response)
+            link.sendall(json.dumps(message).encode() + b"\n")
+        return json.loads(response.get())
+
+    def receive(self, port, link, waiting):
+        with suppress(OSError):
+            for line in link.makefile():
+                waiting.pop(0 if len(self.instances) % 3 != 2 else -1).put(line)
+        with self.lock:
+            del self.links[port]
+        for response in waiting:
+            response.put("")
 
 
 class Length(Paxos):
