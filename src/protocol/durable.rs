@@ -241,7 +241,7 @@ impl Durable {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Durable {
     /// Whether the log has lost data although no record is corrupt: its recovery was incomplete when the process ended,
@@ -249,6 +249,7 @@ impl Durable {
     pub(super) fn has_lost_log(&self) -> bool {
         let newest = self.log.entries.get(self.log.length()).map(|last| last.epoch);
         let is_older = newest > self.log.accepted || self.log.accepted > self.log.promised;
-        (self.recovery.is_founded && !self.log.proven) || (is_older && !mutant!(StaleEpochBelieved))
+        mutant!(StaleEpochBelieved => let is_older = false);
+        (self.recovery.is_founded && !self.log.proven) || is_older
     }
 }

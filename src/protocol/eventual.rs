@@ -749,70 +749,78 @@ impl Eventual {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// A tombstone can be collected once every member's version vector includes both the delete and the original post.
 fn is_collectable(tombstone: &Tombstone, everywhere: &VectorClock) -> bool {
-    let is_stable = everywhere.covers(tombstone.stamp) && everywhere.covers(tombstone.id);
-    is_stable || mutant!(ForgetsTooSoon) || mutant!(ForgetsThatItForgot)
+    mutant!(ForgetsTooSoon | ForgetsThatItForgot => return true);
+    everywhere.covers(tombstone.stamp) && everywhere.covers(tombstone.id)
 }
 
 impl Eventual {
     /// Lamport's clock condition: a new operation gets a higher stamp than every operation that this node has seen.
     fn next_stamp(&self) -> Stamp {
-        let seen = if !mutant!(ClockSeesNothing) { self.clock } else { self.board.durable().versions.of(self.id) };
-        Stamp { clock: seen + 1, server: self.id }
+        let clock = self.clock + 1;
+        mutant!(ClockSeesNothing => let clock = self.board.durable().versions.of(self.id) + 1);
+        Stamp { clock, server: self.id }
     }
 
     /// Raises the local clock towards a received clock. The increase is limited, so that no single message can exhaust
     /// the clock.
     fn advance_clock(&mut self, received: u64) {
-        let leap = if !mutant!(ClockLeaps) { MAX_LEAP } else { MAX_CLOCK };
-        self.clock = self.clock.max(received.min(self.clock + leap)).min(MAX_CLOCK);
+        mutant!(ClockLeaps => self.clock = self.clock.max(received).min(MAX_CLOCK));
+        self.clock = self.clock.max(received.min(self.clock + MAX_LEAP)).min(MAX_CLOCK);
     }
 
     /// Whether this node lacks the server's operation before the one just received. The version vector advances only in
     /// order, so such a gap needs a repair.
     fn has_gap(&self, server: NodeId, previous: u64) -> bool {
-        self.board.durable().versions.of(server) < previous && !mutant!(GapsIgnored)
+        mutant!(GapsIgnored => return false);
+        self.board.durable().versions.of(server) < previous
     }
 
     /// Whether `members` differs from the board's members. The board must follow every membership change in the
     /// replicated log.
     fn is_new_membership(&self, members: &Members) -> bool {
-        *members != self.members && !mutant!(FoundersForEver)
+        mutant!(FoundersForEver => return false);
+        *members != self.members
     }
 
     /// A joining node without a board must receive one before it accepts writes: see [`Refusal::Newcomer`].
     fn await_board_if_blank(&mut self) {
         let is_blank = self.board.durable().versions == VectorClock::default();
-        self.newcomer = (is_blank && !mutant!(NewcomerWrites)).then(BTreeSet::new);
+        mutant!(NewcomerWrites => let is_blank = false);
+        self.newcomer = is_blank.then(BTreeSet::new);
     }
 
     /// After a possible state loss, a node rejects client writes until enough peers have sent their boards. See
     /// [`crate::recovery`].
     fn await_full_state(&mut self, losses: u64) {
-        self.newcomer = (!mutant!(ForgottenVotes)).then(BTreeSet::new);
+        self.newcomer = Some(BTreeSet::new());
         self.pending_leaps = losses.clamp(1, MAX_STATE_LOSS_LEAPS);
+        mutant!(ForgottenVotes => self.newcomer = None);
     }
 
     /// Whether this node needs a full state transfer from the peer before sending it anything: it was away longer than
     /// the peer retains tombstones, or has lost state.
     fn needs_full_state_from(&self, peer: NodeId) -> bool {
+        mutant!(NeverAstray => return false);
         let versions = &self.board.durable().versions;
         let lacks = self.known.get(&peer).is_some_and(|have| !versions.covers_all(&have.forgotten));
-        (self.lost.is_some() || lacks) && !mutant!(NeverAstray)
+        self.lost.is_some() || lacks
     }
 
     /// Whether this node has lost operations that it issued. It must not issue new ones then, because that would
     /// advance its version vector past the lost ones.
     fn lacks_own_operations(&self) -> bool {
-        self.lost.is_some() && !mutant!(NeverAstray)
+        mutant!(NeverAstray => return false);
+        self.lost.is_some()
     }
 
     /// Recovery lasts until the node has both the board and its own operations again.
     fn is_recovery_complete(&self) -> bool {
-        !self.is_newcomer() && (!self.may_have_lost_operations() || mutant!(BoardRecoversEarly))
+        mutant!(BoardRecoversEarly => return !self.is_newcomer());
+        !self.is_newcomer() && !self.may_have_lost_operations()
     }
 }
 

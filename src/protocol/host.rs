@@ -506,12 +506,13 @@ fn fork_rng(rng: &mut Pcg64Mcg) -> Pcg64Mcg {
     Pcg64Mcg::seed_from_u64(rng.random())
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Host {
     /// Rejects a message whose sender is not a member of the message's protocol. The log and the election check their
     /// senders themselves.
     fn check_membership(&self, from: NodeId, message: &Message) -> Screening {
+        mutant!(StrangersHeard => return Ok(()));
         let (initial, has_log) = (self.members(), self.strong.is_some());
         let is_member = match message {
             Message::Registered(message) => self.registered.accepts(from, message, initial, self.current_members()),
@@ -519,14 +520,14 @@ impl Host {
             Message::Elsewhere => initial.contains(from) || self.current_members().contains(from),
             _ => self.acceptors().contains(from),
         };
-        (is_member || mutant!(StrangersHeard)).then_some(()).ok_or("the sender is not a member")
+        is_member.then_some(()).ok_or("the sender is not a member")
     }
 }
 
 /// Timeouts grow with the measured latency, up to a bound.
 fn effective_latency(measured_ticks: u64) -> u64 {
-    let ticks = measured_ticks.min(MAX_LATENCY_TICKS);
-    if mutant!(LatencyIgnored) { 0 } else { ticks }
+    mutant!(LatencyIgnored => return 0);
+    measured_ticks.min(MAX_LATENCY_TICKS)
 }
 
 #[cfg(feature = "testing")]

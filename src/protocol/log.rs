@@ -642,12 +642,13 @@ impl Log {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Log {
     /// A snapshot must belong to this log, cover only committed entries, and be newer than the last one.
     fn may_compact(&self, slot: u64, hash: u64) -> bool {
-        let is_of_this_log = self.durable.entries.hash_at(slot) == Some(hash) || mutant!(SnapshotOfAnotherLog);
+        let is_of_this_log = self.durable.entries.hash_at(slot) == Some(hash);
+        mutant!(SnapshotOfAnotherLog => let is_of_this_log = true);
         is_of_this_log
             && slot <= self.durable.committed
             && self.durable.snapshot.as_ref().is_none_or(|old| old.slot < slot)
@@ -656,21 +657,23 @@ impl Log {
     /// Builds the snapshot at `slot`. It must include the membership, because compaction discards the membership
     /// entries.
     fn snapshot_at(&self, slot: u64, hash: u64, state: Services) -> Snapshot {
-        let members = self.durable.members_at(slot).cloned().filter(|_| !mutant!(SnapshotForgetsMembers));
-        Snapshot { slot, hash, state, members }
+        mutant!(SnapshotForgetsMembers => return Snapshot { slot, hash, state, members: None });
+        Snapshot { slot, hash, state, members: self.durable.members_at(slot).cloned() }
     }
 
     /// The last slot to discard after a snapshot at `slot`. Compaction discards only entries that the snapshot covers,
     /// and keeps a tail for lagging followers.
     fn compaction_point(&self, slot: u64) -> u64 {
-        if !mutant!(CompactsAll) { slot.saturating_sub(self.options.tail) } else { self.durable.length() }
+        mutant!(CompactsAll => return self.durable.length());
+        slot.saturating_sub(self.options.tail)
     }
 
     /// Sets the effective membership to the last one in the log, so truncating a membership entry undoes its change.
     fn update_membership(&mut self) {
         let found = self.durable.members_at(self.durable.length());
+        mutant!(MembersOutliveTheirEntry if found.is_none() => return);
         let effective = found.map_or(&self.initial_members, |members| &**members);
-        if *effective != self.membership && !(mutant!(MembersOutliveTheirEntry) && found.is_none()) {
+        if *effective != self.membership {
             self.membership = effective.clone();
             self.mark_peers_changed();
         }

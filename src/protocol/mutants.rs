@@ -1,7 +1,13 @@
 //! Mutants are deliberately injected defects: a suite that has never failed proves nothing.
 //!
-//! A protocol's rule checks `mutant!(NameOfTheDefect)` to break itself on purpose. That is the constant `false`, and
-//! nothing of the defect is compiled in, with three exceptions:
+//! A rule breaks itself on purpose with a statement that a reader can skip. The rest is the correct rule:
+//!
+//! ```text
+//! mutant!(AcceptsLower => return true);
+//! ballot >= promised
+//! ```
+//!
+//! Nothing of the defect is compiled in, with three exceptions:
 //!
 //! | build | mutants | enabled |
 //! |---|---|---|
@@ -20,8 +26,8 @@
 //! # To add a mutant
 //!
 //! 1. Name it in `mutants/list.rs`, with a description and the tests that must kill it.
-//! 2. Put `mutant!(Name)` into a *rule*: a small function that is named and documented after the correct behaviour,
-//!    such as `may_accept` in `paxos/acceptor.rs`. The correct expression comes first, and the defect after it.
+//! 2. Put its statement into a *rule*: a small function that is named and documented after the correct behaviour,
+//!    such as `may_accept` in `paxos/acceptor.rs`.
 //!    Handlers call rules, and never contain `mutant!`. (For a defect in the order of effects, add its record to
 //!    `tamper` instead.)
 //! 3. Keep the rule at the end of its file, below the comment that begins with "The rules.", or in the module's
@@ -29,10 +35,21 @@
 //!
 //! If no test kills the mutant, either it changes nothing that matters, or the suite misses something: find out which.
 
-/// Whether a mutant is enabled; the constant `false` if it is not compiled into this build.
+/// A defect, written like a match arm: `Name | Other if condition => statement`. The statement runs only while one of
+/// these mutants is enabled. `let variable = value` replaces a variable's value for the rest of the block.
+///
+/// A name alone tells whether that mutant is enabled; it is the constant `false` if the mutant is not compiled in.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! mutant {
+    ($name:ident $(if $guard:expr)? => let $variable:ident = $value:expr) => {
+        let $variable = if $crate::mutant!($name) $(&& $guard)? { $value } else { $variable };
+    };
+    ($($name:ident)|+ $(if $guard:expr)? => $defect:expr) => {
+        if ($($crate::mutant!($name))||+) $(&& $guard)? {
+            $defect
+        }
+    };
     ($name:ident) => {
         (const { $crate::mutants::Mutant::$name.is_compiled_in() }
             && $crate::mutants::is_active($crate::mutants::Mutant::$name))

@@ -577,11 +577,12 @@ fn done(request: RequestId, result: Result<Answer, Failure>, out: &mut Out) {
     out.done(request, result.into());
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Overlay {
     /// A node is blank only if no overlay has a key or a reserved sequence number.
     fn has_no_durable_state(&self) -> bool {
-        (self.chord.is_blank() && self.flood.is_blank() && self.index.is_blank()) || mutant!(RestartForgetsKeys)
+        mutant!(RestartForgetsKeys => return true);
+        self.chord.is_blank() && self.flood.is_blank() && self.index.is_blank()
     }
 }

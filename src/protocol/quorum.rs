@@ -118,22 +118,22 @@ impl Tally {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Tally {
     /// Counts a response. A node counts only once.
     pub fn add(&mut self, from: NodeId) {
-        let again = !self.0.insert(from);
-        if again && mutant!(CountsTwice) {
-            self.0.insert(NodeId::GUEST);
-        }
+        mutant!(CountsTwice if self.0.contains(&from) => let from = NodeId::GUEST);
+        self.0.insert(from);
     }
 
     /// Whether a majority of these members has responded.
     #[must_use]
     pub fn is_majority(&self, members: &Members) -> bool {
-        let counts = |node: &&NodeId| members.contains(**node) || mutant!(CountsTwice);
-        self.0.iter().filter(counts).count() + usize::from(mutant!(MajorityMinusOne)) >= members.majority()
+        let votes = self.0.iter().filter(|&&node| members.contains(node)).count();
+        mutant!(CountsTwice => let votes = self.0.len());
+        mutant!(MajorityMinusOne => let votes = votes + 1);
+        votes >= members.majority()
     }
 }
 

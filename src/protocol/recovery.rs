@@ -781,21 +781,20 @@ impl std::hash::Hash for Recovery {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Recovery {
     /// Whether a part may have lost data, so that its protocol must not vote.
     #[must_use]
     pub fn is_lost(&self, part: Part) -> bool {
-        (self.is_blank() || self.durable.forgotten.contains(&part)) && !mutant!(ForgottenVotes)
+        mutant!(ForgottenVotes => return false);
+        self.is_blank() || self.durable.forgotten.contains(&part)
     }
 
     /// Discards a peer's responses after that peer has lost its state, and queries it again. The responses no longer
     /// count, because the peer has also lost its record of this node's incarnation.
     pub fn renewed(&mut self, node: NodeId) {
-        if mutant!(EarlierAnswersCount) {
-            return;
-        }
+        mutant!(EarlierAnswersCount => return);
         self.unused.remove(&node);
         for PendingInquiry { done, pending, abstained, logs, salvaged } in self.inquiries.values_mut() {
             salvaged.remove(&node);
@@ -808,33 +807,38 @@ impl Recovery {
 
     /// Crash-consistent quorums: a node learns of a new incarnation from any peer, not only from the node itself.
     fn is_new_incarnation(&self, node: NodeId, incarnation: u64) -> bool {
-        incarnation > self.peer(node).life.incarnation && !mutant!(IncarnationsUntold)
+        mutant!(IncarnationsUntold => return false);
+        incarnation > self.peer(node).life.incarnation
     }
 
     /// If a peer has seen a later boot ID of this node than the node's own, the node has lost state and must recover
     /// all parts.
     fn recover_if_behind(&mut self, is_behind: bool, seen: BootId, from: NodeId, out: &mut Out) {
-        if is_behind && !mutant!(GoneBackUntold) {
+        mutant!(GoneBackUntold => return);
+        if is_behind {
             self.on_rollback(seen.incarnation, from, out);
         }
     }
 
     /// An empty node without contacts listens for former peers before it bootstraps.
     fn has_listened(&self, members: &Members) -> bool {
-        members.len() > 1 || self.now_ticks >= LISTEN_TICKS || mutant!(BootstrapsAtOnce)
+        mutant!(BootstrapsAtOnce => return true);
+        members.len() > 1 || self.now_ticks >= LISTEN_TICKS
     }
 }
 
 /// Whether a message must be ignored, because its boot ID is neither the newest known one nor a valid successor.
 fn is_stale(boot_id: BootId, newest: BootId, progress: u64) -> bool {
-    !is_newer(boot_id, newest, progress) && !mutant!(EarlierLifeHeard)
+    mutant!(EarlierLifeHeard => return false);
+    !is_newer(boot_id, newest, progress)
 }
 
 /// The number of other members that must respond. With N members and majorities of size m it is N − m + 1, so that the
 /// responders intersect every majority.
 #[must_use]
 pub fn needed(members: &Members) -> usize {
-    members.blocking() - usize::from(mutant!(AsksOneTooFew))
+    mutant!(AsksOneTooFew => return members.blocking() - 1);
+    members.blocking()
 }
 
 #[cfg(test)]

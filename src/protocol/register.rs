@@ -636,36 +636,40 @@ impl std::hash::Hash for Register {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// A query's result is the copy with the highest timestamp.
 fn newest(responses: &BTreeMap<NodeId, Option<Timestamped>>) -> Option<&Timestamped> {
-    let mut copies = responses.values().flatten();
-    if !mutant!(ReadTakesTheFirst) { copies.max_by_key(|held| held.timestamp) } else { copies.next() }
+    mutant!(ReadTakesTheFirst => return responses.values().flatten().next());
+    responses.values().flatten().max_by_key(|held| held.timestamp)
 }
 
 impl Register {
     /// The query phase needs a read quorum, which intersects every write quorum.
     fn has_read_quorum(&self, call: &Call, responses: &BTreeMap<NodeId, Option<Timestamped>>) -> bool {
-        self.is_quorum(call.sizes.read - usize::from(mutant!(ReadQuorumMinusOne)), |node| responses.contains_key(node))
+        mutant!(ReadQuorumMinusOne => return self.is_quorum(call.sizes.read - 1, |node| responses.contains_key(node)));
+        self.is_quorum(call.sizes.read, |node| responses.contains_key(node))
     }
 
     /// The store phase needs a write quorum, which intersects every read quorum.
     fn has_write_quorum(&self, call: &Call, stored: &BTreeSet<NodeId>) -> bool {
-        self.is_quorum(call.sizes.write - usize::from(mutant!(WriteQuorumMinusOne)), |node| stored.contains(node))
+        mutant!(WriteQuorumMinusOne => return self.is_quorum(call.sizes.write - 1, |node| stored.contains(node)));
+        self.is_quorum(call.sizes.write, |node| stored.contains(node))
     }
 
     /// Only the nodes that reported a timestamp count as having its value. A read writes it back to the others.
     fn holders(&self, responses: &BTreeMap<NodeId, Option<Timestamped>>, top: Option<Timestamp>) -> BTreeSet<NodeId> {
         let reported = responses.iter().filter(|(_, held)| held.as_ref().map(|held| held.timestamp) == top);
-        reported.map(|(&node, _)| node).chain(self.members.iter().filter(|_| mutant!(ReadsDoNotWriteBack))).collect()
+        mutant!(ReadsDoNotWriteBack => return reported.map(|(&node, _)| node).chain(self.members.iter()).collect());
+        reported.map(|(&node, _)| node).collect()
     }
 
     /// The highest sequence number that a write must exceed. It considers the query's result and also the local copy,
     /// because a concurrent write may have raised that since the query.
     fn highest_sequence(&self, name: &str, found: Option<&Timestamped>) -> u64 {
-        let found = found.filter(|_| !mutant!(WritesWithoutAsking));
-        let own = self.durable.registers.get(name).filter(|_| !mutant!(OwnTimestampForgotten));
+        let own = self.durable.registers.get(name);
+        mutant!(WritesWithoutAsking => let found = None);
+        mutant!(OwnTimestampForgotten => let own = None);
         found.into_iter().chain(own).map(|held| held.timestamp.counter).max().unwrap_or(0)
     }
 
@@ -675,13 +679,15 @@ impl Register {
     /// random gap. It does so only once per register: a gap per write would soon add up to more than [`MAX_LEAP`], and
     /// a node that was down would then reject the timestamps.
     fn next_sequence(&mut self, name: &Arc<str>, top: u64) -> u64 {
-        let is_first = self.renewed && (self.with_gap.insert(name.clone()) || mutant!(GapAtEveryWrite));
+        mutant!(GapAtEveryWrite => self.with_gap.clear());
+        let is_first = self.renewed && self.with_gap.insert(name.clone());
         top.saturating_add(1 + if is_first { self.rng.random_range(0..1 << STATE_LOSS_GAP_BITS) } else { 0 })
     }
 
     /// A node's timestamps never decrease.
     fn is_newer(&self, name: &str, timestamp: Timestamp) -> bool {
-        self.durable.registers.get(name).is_none_or(|own| own.timestamp < timestamp) || mutant!(StoresLower)
+        mutant!(StoresLower => return true);
+        self.durable.registers.get(name).is_none_or(|own| own.timestamp < timestamp)
     }
 }
 

@@ -635,19 +635,17 @@ impl Services {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl State {
     /// Ending a session deletes its keys and releases its locks, in the same entry. Returns whether it was open.
     fn end_session(&mut self, id: u64, limits: &Limits, ended: &mut Vec<EndedWait>, notices: &mut Vec<Notice>) -> bool {
         let now = Now { at: self.applied, time_ms: self.time_ms };
         let was_open = self.ext.sessions.close(id);
-        if !mutant!(SessionLeavesKeys) {
-            self.kv.end_session(now.at, id, limits, notices);
-        }
-        if !mutant!(SessionLeavesLocks) {
-            self.locks.end_session(now, id, ended);
-        }
+        mutant!(SessionLeavesKeys => { self.locks.end_session(now, id, ended); return was_open; });
+        self.kv.end_session(now.at, id, limits, notices);
+        mutant!(SessionLeavesLocks => return was_open);
+        self.locks.end_session(now, id, ended);
         was_open
     }
 }

@@ -811,68 +811,71 @@ fn finish_call(request: RequestId, result: Result<Reply, Failure>, out: &mut Out
     out.done(request, Done::Applied { result, entry: None });
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// Whether the entry committed in a slot is the one that the caller appended there: epoch and slot identify an entry.
 fn is_same_entry(appended: Ballot, committed: Ballot) -> bool {
-    appended == committed || mutant!(AnswersByAnyEntry)
+    mutant!(AnswersByAnyEntry => return true);
+    appended == committed
 }
 
 impl Strong {
     /// Only committed entries are applied.
     fn last_applicable_slot(&self) -> u64 {
-        if !mutant!(AppliesUncommitted) { self.log.durable().committed } else { self.log.durable().length() }
+        mutant!(AppliesUncommitted => return self.log.durable().length());
+        self.log.durable().committed
     }
 
     /// Applying is deterministic: a command runs at the time in its entry, never at the local time.
     fn apply_command(&mut self, at: Position, command: &[u8]) -> Reply {
-        if !mutant!(AppliesByOwnTime) {
-            return self.services.apply(at, command, &mut self.changes);
-        }
-        self.services.apply(at, &calls::with_log_time(command.to_vec(), self.now_ticks * TICK_MS), &mut self.changes)
+        mutant!(AppliesByOwnTime => {
+            let command = calls::with_log_time(command.to_vec(), self.now_ticks * TICK_MS);
+            return self.services.apply(at, &command, &mut self.changes);
+        });
+        self.services.apply(at, command, &mut self.changes)
     }
 
     /// When the first entry of a new epoch is committed, returns the calls pending from earlier epochs for
     /// resubmission.
     fn return_superseded_calls(&mut self, committed: Ballot, out: &mut Out) {
-        if committed.round > self.services.applied().epoch && !mutant!(AnswersByAnyEntry) {
+        mutant!(AnswersByAnyEntry => return);
+        if committed.round > self.services.applied().epoch {
             self.return_calls_before_round(committed.round, out);
         }
     }
 
     /// Only a node that may vote stands for election.
     fn may_lead(&self) -> bool {
-        (self.log.votes() || mutant!(NonVoterStands)) && !self.declines_to_lead()
+        mutant!(NonVoterStands => return !self.declines_to_lead());
+        self.log.votes() && !self.declines_to_lead()
     }
 
     /// Winning the election only starts phase 1. The winner leads once a quorum has promised its epoch.
     fn claim_epoch(&mut self, out: &mut Out) {
         self.campaign(out);
-        if let Some(epoch) = self.log.durable().promised.filter(|_| mutant!(VictoryIsAuthority)) {
+        mutant!(VictoryIsAuthority => if let Some(epoch) = self.log.durable().promised {
             self.bully.established(epoch, out);
-        }
+        });
     }
 
     /// Notifies the election that this node was deposed. Pending calls are kept, even if their entries were truncated
     /// here, because another node may still commit those entries.
     fn report_deposed(&mut self, epoch: Ballot, out: &mut Out) {
-        if mutant!(EarlierEntryTakenBack) {
-            self.return_unsent_calls(epoch, self.log.durable().length(), out);
-        }
+        mutant!(EarlierEntryTakenBack => self.return_unsent_calls(epoch, self.log.durable().length(), out));
         self.bully.deposed(epoch, out);
     }
 
     /// Each epoch starts without session deadlines, because other leaders may have renewed the sessions meanwhile.
     fn reset_deadlines(&mut self) {
-        if !mutant!(SessionTimeKept) {
-            self.deadlines = Deadlines::with_barrier(self.log.durable().length());
-        }
+        mutant!(SessionTimeKept => return);
+        self.deadlines = Deadlines::with_barrier(self.log.durable().length());
     }
 
     /// Clears the pending leadership transfer as soon as its target leads, which is when the client gets its response.
     /// If the request stayed until the next retry, it could undo a later transfer.
     fn end_transfer(&mut self) {
-        if self.transfer.is_some_and(|transfer| self.is_led_by(transfer.node)) && !mutant!(TransferOutlivesItsCall) {
+        mutant!(TransferOutlivesItsCall => return);
+        if self.transfer.is_some_and(|transfer| self.is_led_by(transfer.node)) {
             self.transfer = None;
         }
     }
@@ -881,10 +884,7 @@ impl Strong {
     /// changes in between did not affect it. Returns `seen` if a snapshot was installed since, because the changes in a
     /// snapshot are not reported.
     pub(crate) fn unchanged_through(&self, seen: u64) -> u64 {
-        if seen >= self.reported.snapshot && !mutant!(QuietWatchFallsBehind) {
-            seen.max(self.reported.quiet)
-        } else {
-            seen
-        }
+        mutant!(QuietWatchFallsBehind => return seen);
+        if seen >= self.reported.snapshot { seen.max(self.reported.quiet) } else { seen }
     }
 }

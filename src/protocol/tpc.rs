@@ -657,30 +657,34 @@ impl Protocol for Tpc {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// Atomicity: a transaction commits only if every participant has voted yes.
 fn is_unanimous(voting: &Voting) -> bool {
-    voting.prepared.len() == voting.changes.len() || mutant!(TpcCommitsWithoutAll)
+    mutant!(TpcCommitsWithoutAll => return true);
+    voting.prepared.len() == voting.changes.len()
 }
 
 /// Removes the transaction ID from an abort that is reported while the disk is full. The abort is final, but the ID's
 /// reservation may be unsaved, so a later transaction may reuse the ID.
 fn hide_unsaved_id(failure: Failure) -> Failure {
+    mutant!(TpcReportsUnsavedId => return failure);
     let has_id = matches!(failure, Failure::Refused(..) | Failure::Unavailable(..));
-    if has_id && !mutant!(TpcReportsUnsavedId) { Failure::NoRoom } else { failure }
+    if has_id { Failure::NoRoom } else { failure }
 }
 
 impl Tpc {
     /// Whether a `Prepare` is for a transaction that has already ended here. Voting on it again could apply the
     /// transaction twice.
     fn is_late_prepare(&self, id: TransactionId) -> bool {
-        self.durable.has_ended(id) && !mutant!(TpcVotesAgain)
+        mutant!(TpcVotesAgain => return false);
+        self.durable.has_ended(id)
     }
 
     /// A prepared transaction locks its accounts until the decision.
     fn is_locked(&self, account: &str) -> bool {
-        self.durable.prepared.values().any(|changes| changes.contains_key(account)) && !mutant!(TpcLocksNothing)
+        mutant!(TpcLocksNothing => return false);
+        self.durable.prepared.values().any(|changes| changes.contains_key(account))
     }
 }
 

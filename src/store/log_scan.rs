@@ -401,10 +401,11 @@ impl LogScan {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// Returns the bytes of a corrupt row in which to search for intact entries. The whole row is searched, so that only
 /// unverifiable entries are lost.
 fn salvageable_bytes(entries: rusqlite::types::ValueRef<'_>) -> &[u8] {
-    as_blob(entries).filter(|_| !mutant!(RowLostWhole)).unwrap_or_default()
+    mutant!(RowLostWhole => return &[]);
+    as_blob(entries).unwrap_or_default()
 }

@@ -53,7 +53,14 @@ fn mutants_occur_only_in_named_rules() {
     for file in rust_files(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src")) {
         let text = fs::read_to_string(&file).unwrap();
         switches += text.matches("mutant!(").count();
-        if !file.ends_with("rules.rs") && !file.ends_with("mutants.rs") {
+        if file.ends_with("mutants.rs") {
+            continue;
+        }
+        for line in text.lines().filter(|line| line.contains("mutant!(")) {
+            let is_statement = line.trim_start().trim_start_matches("synod_protocol::").starts_with("mutant!(");
+            assert!(is_statement && line.contains(" => "), "{}: make this a statement: {line}", file.display());
+        }
+        if !file.ends_with("rules.rs") {
             let main_path = text.split(RULES).next().unwrap();
             assert!(!main_path.contains("mutant!("), "{}: move the mutant into a named rule", file.display());
         }

@@ -113,13 +113,15 @@ impl Peer {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Peer {
     /// Records a message from the peer. Returns `false` if the message may have been sent before the peer exited; it
     /// then does not show that the peer is alive.
     pub(super) fn record_message(&mut self, now: u64) -> bool {
-        if now < self.dropped_until && !mutant!(LastWordsCount) {
+        let is_late = now < self.dropped_until;
+        mutant!(LastWordsCount => let is_late = false);
+        if is_late {
             return false;
         }
         self.last_message_at = Some(now);
@@ -129,16 +131,19 @@ impl Peer {
 
     /// An earlier release would count quiet followers as failed.
     pub(super) fn supports_quiet(&self) -> bool {
-        self.quiet.is_some() || mutant!(QuietBesideEarlierRelease)
+        mutant!(QuietBesideEarlierRelease => return true);
+        self.quiet.is_some()
     }
 
     /// Whether this node and the peer are connected in both directions.
     pub(super) fn is_connected(&self, now: u64, silence: u64) -> bool {
-        (self.receives_from_us || mutant!(HearsOneWay)) && self.is_alive(now, silence)
+        mutant!(HearsOneWay => return self.is_alive(now, silence));
+        self.receives_from_us && self.is_alive(now, silence)
     }
 
     /// The epoch whose coordinator the peer has recently reported to be alive and directly connected.
     pub(super) fn vouched_epoch(&self, now: u64, silence: u64) -> Option<Ballot> {
-        self.vouches.filter(|_| self.beat.is_some_and(|beat| now - beat < silence) && !mutant!(VouchesIgnored))
+        mutant!(VouchesIgnored => return None);
+        self.vouches.filter(|_| self.beat.is_some_and(|beat| now - beat < silence))
     }
 }

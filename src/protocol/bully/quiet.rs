@@ -85,7 +85,7 @@ impl Bully {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Bully {
     /// Takes a quiet coordinator's heartbeat as a message from each of its followers. This neither revives a peer nor
@@ -94,9 +94,7 @@ impl Bully {
         if beat.quiet != Some(true) || self.coordinator() != beat.coordinator.map(|epoch| (from, epoch)) {
             return;
         }
-        if mutant!(QuietPeersExpire) {
-            return;
-        }
+        mutant!(QuietPeersExpire => return);
         for (id, peer) in &mut self.peers {
             if beat.hears.contains(id) && !peer.is_probed && peer.is_alive(self.now, self.options.silence_ticks) {
                 peer.last_message_at = Some(self.now);
@@ -109,7 +107,8 @@ impl Bully {
         self.next_beat = self.now + PROBE_TICKS;
         let turn = self.now / PROBE_TICKS % self.live_peers().count().max(1) as u64;
         let Some((id, _)) = self.live_peers().nth(turn as usize) else { return };
-        self.peers.entry(id).and_modify(|peer| peer.is_probed = !mutant!(ProbeNeedsNoResponse));
         out.send(id, Message::Heartbeat(self.heartbeat(true)));
+        mutant!(ProbeNeedsNoResponse => return);
+        self.peers.entry(id).and_modify(|peer| peer.is_probed = true);
     }
 }

@@ -151,13 +151,14 @@ impl Repair {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Eventual {
     /// A peer gets the full state if it requests it, or if it may have missed a delete whose tombstone this node has
     /// collected.
     fn must_send_full_state(&self, ask: &Ask) -> bool {
-        (ask.whole || !ask.have.versions.covers_all(&self.board.durable().forgotten)) && !mutant!(NeverAstray)
+        mutant!(NeverAstray => return false);
+        ask.whole || !ask.have.versions.covers_all(&self.board.durable().forgotten)
     }
 }
 
@@ -165,22 +166,25 @@ impl Eventual {
 /// operation beyond both nodes' version vectors is sent while the boards differ, because the node that issued it may
 /// have failed permanently while propagating it.
 fn may_lack(peer: &Have, own: &Have, stamp: Stamp) -> bool {
-    let differs = own.digest != peer.digest && !mutant!(UncoveredUntold);
-    !peer.versions.covers(stamp) && (differs || own.versions.covers(stamp))
+    mutant!(UncoveredUntold if !own.versions.covers(stamp) => return false);
+    !peer.versions.covers(stamp) && (own.digest != peer.digest || own.versions.covers(stamp))
 }
 
 /// The version vector advances only after the last page; before that the state is incomplete.
 fn is_last_page(tell: &Tell) -> bool {
-    !tell.more || mutant!(CoversBeforeTheEnd)
+    mutant!(CoversBeforeTheEnd => return true);
+    !tell.more
 }
 
 /// All pages of a repair must have the same [`Tell::era`], or the requester could miss a delete.
 fn is_same_era(target: &Target, tell: &Tell) -> bool {
-    target.era == tell.era || mutant!(ErasIgnored)
+    mutant!(ErasIgnored => return true);
+    target.era == tell.era
 }
 
 /// Whether this node still lacks some of its own lost operations. A transfer restores them only if it reaches the
 /// highest lost clock.
 fn is_still_lost(lost_clock: u64, transferred_clock: u64) -> bool {
-    transferred_clock < lost_clock && !mutant!(LossForgiven)
+    mutant!(LossForgiven => return false);
+    transferred_clock < lost_clock
 }

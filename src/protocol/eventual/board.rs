@@ -282,20 +282,20 @@ fn hash(id: Stamp, entry: &Entry) -> u64 {
     hash.digest()
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Board {
     /// Whether an entry that is absent from the board was deleted: that is so if the version vector includes its post.
     /// A deleted entry must not reappear.
     fn was_deleted(&self, absent: Stamp) -> bool {
-        self.durable.versions.covers(absent) && !mutant!(CoveredComesBack)
+        mutant!(CoveredComesBack => return false);
+        self.durable.versions.covers(absent)
     }
 
     /// Removes a tombstone and records its delete in `forgotten`, so that peers can detect a missed delete.
     pub(super) fn collect_tombstone(&mut self, tombstone: Tombstone) {
         self.drop_entry(tombstone.id);
-        if !mutant!(ForgetsThatItForgot) {
-            self.durable.forgotten.raise_to(tombstone.stamp.server, tombstone.stamp.clock);
-        }
+        mutant!(ForgetsThatItForgot => return);
+        self.durable.forgotten.raise_to(tombstone.stamp.server, tombstone.stamp.clock);
     }
 }

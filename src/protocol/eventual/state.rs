@@ -212,7 +212,7 @@ impl VectorClock {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Operation {
     /// Whether this operation wins against another one on the same entry, on every node and in any order: a delete
@@ -220,8 +220,8 @@ impl Operation {
     /// state loss; the text then breaks the tie, so that all nodes agree.)
     #[must_use]
     pub fn beats(&self, other: &Self) -> bool {
-        let wins = (self.text.is_none(), self.stamp, &self.text) > (other.text.is_none(), other.stamp, &other.text);
-        let wins = if !mutant!(StampsBeatDeletes) { wins } else { self.stamp > other.stamp };
-        wins || mutant!(LastArrivalWins)
+        mutant!(LastArrivalWins => return true);
+        mutant!(StampsBeatDeletes => return self.stamp > other.stamp);
+        (self.text.is_none(), self.stamp, &self.text) > (other.text.is_none(), other.stamp, &other.text)
     }
 }

@@ -182,12 +182,13 @@ impl Host {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Host {
     /// Only lab nodes and earlier releases skip admission. Earlier releases report no progress, and do not respond to
     /// probes.
     fn is_exempt(&self, caller: &Identity) -> bool {
-        self.options.lab || caller.progress.is_none() || mutant!(AnyCallerIsMember)
+        mutant!(AnyCallerIsMember => return true);
+        self.options.lab || caller.progress.is_none()
     }
 }

@@ -119,7 +119,7 @@ impl Host {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Host {
     /// Whether this node may report to an empty peer that it is empty too: it has no votes, and has lost none.
@@ -129,7 +129,8 @@ impl Host {
     pub(super) fn has_no_votes(&self) -> bool {
         let durable = self.recovery.durable();
         let has_log = self.log().is_some_and(|log| log.durable().accepted.is_some());
-        let is_intact = durable.forgotten.is_empty() && durable.damages.is_empty() || mutant!(DamageCountsAsBlank);
+        let is_intact = durable.forgotten.is_empty() && durable.damages.is_empty();
+        mutant!(DamageCountsAsBlank => let is_intact = true);
         !self.has_accepted() && !has_log && is_intact
     }
 }

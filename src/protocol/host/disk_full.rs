@@ -77,12 +77,13 @@ impl Done {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// Restarts the log's recovery after a failed save. The recovery's target length was only in memory, and is now lost.
 /// The node keeps its incarnation: it has not voted in this one, and could not save a new one anyway.
 fn resume_log_recovery(durable: &mut Durable) {
-    if durable.has_lost_log() && !mutant!(FullDiskEndsRepair) {
+    mutant!(FullDiskEndsRepair => return);
+    if durable.has_lost_log() {
         durable.apply(&Record::Recovery(RecoveryRecord::Forget { parts: [Part::Log].into() }));
     }
 }

@@ -228,21 +228,19 @@ impl Host {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Host {
     /// Rejects a message from another cluster, so that votes of two clusters are never counted together.
     fn check_cluster_id(&mut self, from: NodeId, theirs: &Cluster) -> Screening {
-        if self.is_foreign(theirs) && !mutant!(ClustersMix) {
-            self.cluster_identity.reject(from, theirs)
-        } else {
-            Ok(())
-        }
+        mutant!(ClustersMix => return Ok(()));
+        if self.is_foreign(theirs) { self.cluster_identity.reject(from, theirs) } else { Ok(()) }
     }
 
     /// Whether only peers with a known boot ID are trusted. A production node needs this to keep two clusters' votes
     /// apart while one cluster has no ID yet.
     fn requires_known_boot_id(&self) -> bool {
-        !self.options.lab && !mutant!(ClustersMix)
+        mutant!(ClustersMix => return false);
+        !self.options.lab
     }
 }

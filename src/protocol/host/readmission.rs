@@ -383,17 +383,18 @@ impl From<Recovery> for Message {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Host {
     /// A restarted node that is a quorum by itself first listens for former peers, because no other vote would reveal
     /// that its disk was rolled back.
     pub(super) fn listen_if_alone(&mut self) {
+        mutant!(SoleMemberLeadsAtOnce => return);
         let Some(log) = self.log() else { return };
         let acceptors = self.cluster().view.as_ref().map_or_else(|| self.members(), |view| &view.acceptors.members);
         let has_run = self.identity().life.start > 1 || log.durable().length() > 0;
         let is_alone = [log.members(), acceptors].iter().any(|quorum| quorum.iter().eq([self.id]));
-        if has_run && is_alone && !mutant!(SoleMemberLeadsAtOnce) {
+        if has_run && is_alone {
             self.readmission.listening_ticks = LISTEN_TICKS;
         }
     }
@@ -401,16 +402,13 @@ impl Host {
     /// Voids the earlier votes of nodes that have a new incarnation. This must happen even if the reporting message is
     /// ignored: the incarnation is already saved, so no later message would report it as new.
     fn void_earlier_incarnations(&mut self, renewed: Vec<NodeId>, disposition: Disposition) {
-        if disposition == Disposition::Counts || !mutant!(LossInIgnoredMessageUntold) {
-            renewed.into_iter().for_each(|node| self.void_votes(node));
-        }
+        mutant!(LossInIgnoredMessageUntold if disposition != Disposition::Counts => return);
+        renewed.into_iter().for_each(|node| self.void_votes(node));
     }
 
     /// Crash-consistent quorums: once a node has lost state, its earlier messages no longer count.
     pub(super) fn void_votes(&mut self, node: NodeId) {
-        if mutant!(EarlierVotesCount) {
-            return;
-        }
+        mutant!(EarlierVotesCount => return);
         self.recovery.renewed(node);
         self.on_verdict(node, Verdict::of_both(true));
         self.paxos.renewed(node);
@@ -421,17 +419,17 @@ impl Host {
     /// Whether this part of the state is intact, so that the node may send it to a recovering peer. The eventual board
     /// always counts as intact: it has no votes, and its own protocol tracks which peers are complete.
     fn is_intact(&self, part: Part) -> bool {
-        part == Part::Board || !self.recovery.is_lost(part) || mutant!(ForgetfulTells)
+        mutant!(ForgetfulTells => return true);
+        part == Part::Board || !self.recovery.is_lost(part)
     }
 
     /// Builds a page with the promises and acceptances of the instances. Decided instances are left out if their values
     /// are sent separately.
     fn instance_page(&self, after: Option<&str>, omits_learned: bool) -> Page {
+        mutant!(AcceptancesUntold => return Page::Single { rows: Vec::new(), more: false });
         let first = after.map_or(Unbounded, Excluded);
         let weight = |_: &Instance, state: &InstanceState| state.weight();
-        let (rows, more) = if mutant!(AcceptancesUntold) {
-            (Vec::new(), false)
-        } else if omits_learned {
+        let (rows, more) = if omits_learned {
             let all = self.paxos.instances().range::<str, _>((first, Unbounded));
             Page::of(all.filter(|(_, state)| state.decided.is_none()), weight)
         } else {
@@ -443,7 +441,8 @@ impl Host {
     /// The retired prefixes to send with a page of instances. The receiver needs them, because this node may have
     /// deleted their instances.
     fn retired_prefixes_for(&self, page: Option<&Page>) -> Vec<Instance> {
-        let has_instances = matches!(page, Some(Page::Single { .. })) && !mutant!(RecoveryOmitsRetirements);
+        mutant!(RecoveryOmitsRetirements => return Vec::new());
+        let has_instances = matches!(page, Some(Page::Single { .. }));
         if has_instances { self.paxos.retired().iter().cloned().collect() } else { Vec::new() }
     }
 
@@ -451,9 +450,8 @@ impl Host {
     /// must be equally durable.
     fn inherit_instances(&mut self, rows: &[(Instance, InstanceState)], out: &mut Out) {
         rows.iter().for_each(|(instance, known)| self.paxos.inherit(instance, known, out));
-        if !mutant!(CopiedArchiveUnsynced) {
-            self.paxos.sync_archive(out);
-        }
+        mutant!(CopiedArchiveUnsynced => return);
+        self.paxos.sync_archive(out);
     }
 
     /// The nodes that form the quorums for a part of the state. For the log, these are the members named in the most
@@ -463,11 +461,13 @@ impl Host {
             return self.acceptors().clone();
         }
         let ids = |set: &Option<Arc<Membership>>| set.as_deref().map(Membership::members).cloned();
-        let initial = if mutant!(ContactsAreMembers) { self.contacts.members() } else { self.members() };
+        let initial = self.members();
+        mutant!(ContactsAreMembers => let initial = self.contacts.members());
         match (self.recovery.newest_log(), &self.strong) {
             (Some(log), _) => {
-                let previous = ids(&log.previous).filter(|_| !mutant!(RecoversFromNewMembersOnly));
-                Configuration { members: ids(&log.members).unwrap_or_else(|| initial.clone()), previous }
+                let members = ids(&log.members).unwrap_or_else(|| initial.clone());
+                mutant!(RecoversFromNewMembersOnly => return members.into());
+                Configuration { members, previous: ids(&log.previous) }
             }
             (None, Some(strong)) => strong.log().members().clone().into(),
             (None, None) => initial.clone().into(),
@@ -478,5 +478,6 @@ impl Host {
 /// The page of open instances marks a response as complete. So it may be sent only after all learned values have been
 /// sent.
 fn may_send_open_instances(learned: Option<&learner::Answer>) -> bool {
-    learned.is_none_or(|learned| !learned.more) || mutant!(RecoversWithoutArchive)
+    mutant!(RecoversWithoutArchive => return true);
+    learned.is_none_or(|learned| !learned.more)
 }

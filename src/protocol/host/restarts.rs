@@ -249,33 +249,33 @@ fn has_cluster_id(sender: &Sender) -> bool {
     sender.identity.as_ref().is_some_and(|identity| identity.cluster.id.is_some())
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Host {
     /// A production node stays in its generation permanently.
     fn may_follow_generation(&self, sender: &Sender) -> bool {
-        self.shares_lab_with(sender.identity.as_deref()) || mutant!(ServiceFollows)
+        mutant!(ServiceFollows => return true);
+        self.shares_lab_with(sender.identity.as_deref())
     }
 
     /// A node discards its state before it handles a message of a later generation.
     fn adopt_generation(&mut self, generation: u64, out: &mut Out) {
-        if !mutant!(LaterGenerationHeard) {
-            self.enter_generation(generation, true, out);
-        }
+        mutant!(LaterGenerationHeard => return);
+        self.enter_generation(generation, true, out);
     }
 
     /// A message sent before a restart never takes effect after it.
     fn is_stale_generation(&self, generation: u64) -> bool {
-        generation < self.generation() && !mutant!(EarlierGenerationHeard)
+        mutant!(EarlierGenerationHeard => return false);
+        generation < self.generation()
     }
 
     /// No promise, acceptance or decision survives a restart.
     fn discard_paxos_state(&mut self, retired: Prefixes, out: &mut Out) {
         let rng = fork_rng(&mut self.rng);
-        if !mutant!(RestartForgetsNothing) {
-            let durable = Durable { archive: self.paxos.empty_archive(), retired, ..Durable::default() };
-            self.paxos = Paxos::new(self.id, self.members().clone(), self.options.paxos, durable, rng);
-            self.configure_paxos(out);
-        }
+        mutant!(RestartForgetsNothing => return);
+        let durable = Durable { archive: self.paxos.empty_archive(), retired, ..Durable::default() };
+        self.paxos = Paxos::new(self.id, self.members().clone(), self.options.paxos, durable, rng);
+        self.configure_paxos(out);
     }
 }

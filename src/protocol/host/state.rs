@@ -43,7 +43,7 @@ impl Host {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Host {
     /// Whether this node *has its state*: the log, the Paxos instances and the registers. Only then does it count
@@ -53,6 +53,7 @@ impl Host {
     #[doc(hidden)]
     #[must_use]
     pub fn has_state(&self) -> bool {
-        self.state() == State::Voting && (self.recovery.durable().has_acceptor_state() || mutant!(ReadyWithLogAlone))
+        mutant!(ReadyWithLogAlone => return self.state() == State::Voting);
+        self.state() == State::Voting && self.recovery.durable().has_acceptor_state()
     }
 }

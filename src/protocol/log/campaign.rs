@@ -161,7 +161,7 @@ impl Log {
         let start = self.durable.length();
         let began = Beginning { accepted: adopted.accepted, length: adopted.length, start };
         self.mark_peers_changed();
-        self.learn_committed(self.initial_commit_index(&logs, adopted));
+        self.learn_committed(self.initial_commit_index(&logs, adopted.length));
         let votes = |node| self.members().contains(node) || self.leaving() == Some(node);
         let others = logs.into_iter().filter(|(node, _)| *node != self.id && votes(*node));
         let followers = others.map(|(node, log)| (node, Follower::new(log.holds))).collect();
@@ -207,25 +207,21 @@ impl Log {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// P2c for all log indexes at once: among the logs of a quorum, the longest one of the highest epoch contains every
 /// entry that may have been chosen.
 fn rank(log: Holding) -> (Option<Ballot>, u64) {
-    let mut rank = (log.accepted, log.length);
-    if mutant!(AdoptsShortestLog) {
-        rank = (log.accepted, u64::MAX - log.length);
-    } else if mutant!(AdoptsLongestLog) {
-        rank = (None, log.length);
-    } else if mutant!(AdoptsOwnLog) {
-        rank = (None, 0);
-    }
-    rank
+    mutant!(AdoptsShortestLog => return (log.accepted, u64::MAX - log.length));
+    mutant!(AdoptsLongestLog => return (None, log.length));
+    mutant!(AdoptsOwnLog => return (None, 0));
+    (log.accepted, log.length)
 }
 
 /// An epoch is used only once: its round exceeds every round that the candidate has seen.
 fn next_round(known_round: u64) -> Option<u64> {
-    if !mutant!(EpochUsedAgain) { known_round.checked_add(1) } else { Some(known_round.max(1)) }
+    mutant!(EpochUsedAgain => return Some(known_round.max(1)));
+    known_round.checked_add(1)
 }
 
 impl Campaign {
@@ -237,24 +233,28 @@ impl Campaign {
 
     /// An epoch begins only after a quorum has promised it.
     fn has_quorum(&self, configuration: &Configuration) -> bool {
-        self.promised.is_quorum(configuration) || mutant!(EpochBeforeMajority)
+        mutant!(EpochBeforeMajority => return true);
+        self.promised.is_quorum(configuration)
     }
 
     /// A promise counts only for the epoch that it names.
     fn is_for_epoch(&self, epoch: Ballot) -> bool {
-        self.epoch == epoch || mutant!(LatePromiseOfEpochCounts)
+        mutant!(LatePromiseOfEpochCounts => return true);
+        self.epoch == epoch
     }
 
     /// Whether a promise must be ignored, because it is non-voting and the same node has already sent a voting promise.
     /// The non-voting one was sent before the node recovered, and describes an incomplete log.
     fn is_superseded(&self, from: NodeId, votes: bool) -> bool {
-        !votes && self.promised.contains(from) && !mutant!(LatePromiseReplacesVote)
+        mutant!(LatePromiseReplacesVote => return false);
+        !votes && self.promised.contains(from)
     }
 
     /// Records a promise. Only a voting one counts towards the quorum.
     fn record_promise(&mut self, from: NodeId, votes: bool, log: PromisedLog) {
+        mutant!(CountsNonVoters => let votes = true);
         self.logs.insert(from, log);
-        if votes || mutant!(CountsNonVoters) {
+        if votes {
             self.promised.add(from);
         }
     }
@@ -264,17 +264,17 @@ impl Log {
     /// Promises are counted in the configuration of the log to adopt, which includes the previous members while it is
     /// joint (rules 4 and 5 in [`super::members`]).
     fn configuration_of(&self, log: &PromisedLog) -> Configuration {
-        let adopted = log.members.as_deref().unwrap_or(&self.initial_members);
-        let members = if !mutant!(CountsByOwnMembers) { adopted } else { &self.membership }.members().clone();
-        let previous = log.previous.as_ref().filter(|_| !mutant!(ElectsWithoutOldMembers));
-        Configuration { members, previous: previous.map(|previous| previous.members().clone()) }
+        let members = log.members.as_deref().unwrap_or(&self.initial_members).members().clone();
+        mutant!(CountsByOwnMembers => let members = self.members().clone());
+        mutant!(ElectsWithoutOldMembers => return members.into());
+        Configuration { members, previous: log.previous.as_ref().map(|previous| previous.members().clone()) }
     }
 
     /// A new leader keeps its own commit index; the remaining adopted entries are committed with the epoch's first
     /// entry. The leader ignores the commit indexes in promises. A sender may have repaired its log with a snapshot of
     /// a later epoch, so its commit index may refer to different entries.
-    fn initial_commit_index(&self, logs: &BTreeMap<NodeId, PromisedLog>, adopted: Holding) -> u64 {
-        let reported = logs.values().map(|log| log.holds.committed.min(adopted.length));
-        if !mutant!(CommitsAsPromisesTell) { self.durable.committed } else { reported.max().unwrap_or(0) }
+    fn initial_commit_index(&self, logs: &BTreeMap<NodeId, PromisedLog>, adopted: u64) -> u64 {
+        mutant!(CommitsAsPromisesTell => return logs.values().fold(0, |n, it| it.holds.committed.max(n)).min(adopted));
+        self.durable.committed
     }
 }

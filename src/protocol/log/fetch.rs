@@ -537,7 +537,7 @@ impl Log {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Fetching {
     /// Repaired entries must lead to the expected hash. Entries beyond the goal cannot be verified, and are dropped.
@@ -546,7 +546,8 @@ impl Fetching {
         let excess = usize::try_from(self.last_slot().saturating_sub(self.goal)).unwrap_or(usize::MAX);
         self.entries.truncate(self.entries.len().saturating_sub(excess));
         self.hash = self.entries.last().map_or(self.hash, |last| last.hash);
-        self.hash == expected || mutant!(RepairUnproven)
+        mutant!(RepairUnproven => return true);
+        self.hash == expected
     }
 }
 
@@ -554,15 +555,16 @@ impl Log {
     /// An interrupted fetch keeps its data, so that a state transfer survives new epochs and changes of source.
     pub(super) fn suspend_fetch(&mut self) {
         if let Some(fetching) = self.fetching.take().filter(Fetching::has_progress) {
-            self.suspended = Some(fetching).filter(|_| !mutant!(EpochCancelsTransfer) && !mutant!(TransferRestarts));
+            self.suspended = Some(fetching);
+            mutant!(EpochCancelsTransfer | TransferRestarts => self.suspended = None);
         }
     }
 
     /// Resends an overdue Fetch as the response to a message from the leader. If the leader joined the cluster after
     /// the last local entry, the local log lacks its address, so only a response can reach it.
     pub(super) fn resend_overdue_fetch(&mut self, from: NodeId, out: &mut Out) {
-        let late = self.overdue_source() == Some(from) && !mutant!(FetchesByAddress);
-        if late && !self.correspondents().contains_key(&from) {
+        mutant!(FetchesByAddress => return);
+        if self.overdue_source() == Some(from) && !self.correspondents().contains_key(&from) {
             self.request_next_chunk(out);
         }
     }

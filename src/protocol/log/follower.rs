@@ -217,64 +217,71 @@ impl Log {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// A promise never decreases. The promised epoch itself is allowed, so that a duplicate Prepare gets a response.
 fn may_promise(epoch: Ballot, promised: Ballot) -> bool {
-    epoch >= promised || mutant!(EpochPromisedLower)
+    mutant!(EpochPromisedLower => return true);
+    epoch >= promised
 }
 
 /// P1a: an acceptor may accept entries if and only if it has not promised a higher epoch.
 fn may_accept(epoch: Ballot, promised: Ballot) -> bool {
-    epoch >= promised || mutant!(EpochAcceptedLower)
+    mutant!(EpochAcceptedLower => return true);
+    epoch >= promised
 }
 
 /// A follower confirms only the leader of the epoch that it promised last.
 fn may_confirm(epoch: Ballot, promised: Ballot) -> bool {
-    epoch == promised || mutant!(ConfirmsDeposed)
+    mutant!(ConfirmsDeposed => return true);
+    epoch == promised
 }
 
 /// Whether entries up to `through` reach the epoch's `start` slot. A follower installs the epoch's initial log either
 /// completely or not at all.
 pub(super) fn covers_initial_log(through: u64, start: u64) -> bool {
-    through >= start || mutant!(SynchronisesInPart)
+    mutant!(SynchronisesInPart => return true);
+    through >= start
 }
 
 impl Log {
     /// A promise reports the log and its configuration, and is a vote only if the node's durable state is complete.
     fn promise_message(&self, epoch: Ballot) -> Message {
         let PromisedLog { holds, members, previous } = self.promised_log();
-        let members = members.filter(|_| !mutant!(PromiseHidesMembers));
-        Message::Promise { epoch, holds, votes: self.votes() || mutant!(BlankVotes), members, previous }
+        mutant!(PromiseHidesMembers => let members = None);
+        mutant!(BlankVotes => return Message::Promise { epoch, holds, votes: true, members, previous });
+        Message::Promise { epoch, holds, votes: self.votes(), members, previous }
     }
 
     /// A recovering node accepts nothing, because it may have lost a higher promise.
     fn must_abstain(&self) -> bool {
-        self.repair.recovering && !mutant!(ForgottenVotes)
+        mutant!(ForgottenVotes => return false);
+        self.repair.recovering
     }
 
     /// Log matching: the leader's hash at the slot before the new entries must equal the local hash. The check is
     /// skipped if that slot is compacted locally.
     fn matches_chain(&self, after: u64, hash: u64) -> bool {
-        self.durable.entries.hash_at(after).is_none_or(|ours| ours == hash) || mutant!(ChainUnchecked)
+        mutant!(ChainUnchecked => return true);
+        self.durable.entries.hash_at(after).is_none_or(|ours| ours == hash)
     }
 
     /// The commit index never decreases, and never passes the end of the log.
     pub(super) fn learn_committed(&mut self, slot: u64) {
-        let slot = if !mutant!(CommitsBeyondLength) { slot.min(self.durable.length()) } else { slot };
-        self.durable.committed = self.durable.committed.max(slot);
+        mutant!(CommitsBeyondLength => self.durable.committed = self.durable.committed.max(slot));
+        self.durable.committed = self.durable.committed.max(slot.min(self.durable.length()));
     }
 
     /// A leader that steps down discards the entries that it has neither persisted nor sent.
     fn discard_unflushed(&mut self, flushed: u64) {
-        if !mutant!(UnflushedKept) {
-            self.durable.entries.truncate(flushed);
-        }
+        mutant!(UnflushedKept => return);
+        self.durable.entries.truncate(flushed);
     }
 
     /// Steps down and suspends any fetch when a higher epoch is promised. A repair belongs to no epoch, and continues.
     fn leave_earlier_epoch(&mut self, epoch: Ballot) {
-        if !self.fetching.as_ref().is_some_and(Fetching::is_repair) || mutant!(EpochCancelsTransfer) {
+        mutant!(EpochCancelsTransfer => self.suspend_fetch());
+        if !self.fetching.as_ref().is_some_and(Fetching::is_repair) {
             self.suspend_fetch();
         }
         self.followed_ticks = None;

@@ -826,15 +826,15 @@ impl Follower {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Log {
     /// The last slot that a quorum has accepted: a majority of the effective members, and also of the previous members
     /// while the configuration is joint.
     fn accepted_by_quorum(&self, leading: &Leading) -> u64 {
-        let members =
-            if !mutant!(CommitsByOldMembers) { &self.membership } else { self.membership_at(self.durable.committed) };
-        let previous = self.previous_if_joint(self.durable.length()).filter(|_| !mutant!(CommitsWithoutOldMembers));
+        let (members, previous) = (&self.membership, self.previous_if_joint(self.durable.length()));
+        mutant!(CommitsByOldMembers => let members = self.membership_at(self.durable.committed));
+        mutant!(CommitsWithoutOldMembers => let previous = None);
         let accepted = |membership: &Membership| self.accepted_by_majority(leading, membership.members());
         previous.map_or(u64::MAX, accepted).min(accepted(members))
     }
@@ -843,95 +843,105 @@ impl Log {
     fn accepted_by_majority(&self, leading: &Leading, members: &Members) -> u64 {
         let accepted = |node| if node == self.id { leading.durable } else { leading.accepted_by(node).unwrap_or(0) };
         let mut lengths: Vec<u64> = members.iter().map(accepted).collect();
-        if mutant!(LeaverCountsItself) && !members.contains(self.id) {
-            lengths.push(leading.durable);
-        } else if mutant!(LearnersVote) {
-            lengths.extend(self.current_learners().filter_map(|node| leading.accepted_by(node)));
-        } else if mutant!(FollowerCountsTwice) {
-            lengths.extend_from_within(..1);
-        }
+        mutant!(LeaverCountsItself if !members.contains(self.id) => lengths.push(leading.durable));
+        mutant!(LearnersVote => lengths.extend(self.current_learners().filter_map(|node| leading.accepted_by(node))));
+        mutant!(FollowerCountsTwice => lengths.extend_from_within(..1));
         lengths.sort_unstable_by(|a, b| b.cmp(a));
-        let needed = members.majority() - usize::from(mutant!(CommitsMinusOne));
-        lengths.get(needed.saturating_sub(1)).copied().unwrap_or(0)
+        mutant!(CommitsMinusOne => return lengths[members.majority().saturating_sub(2)]);
+        lengths.get(members.majority() - 1).copied().unwrap_or(0)
     }
 
     /// Whether the last membership change still needs its second entry, which ends the joint configuration.
     fn needs_second_entry(&self) -> bool {
-        self.previous_if_joint(self.durable.length()).is_some() && !mutant!(ChangeNotRepeated)
+        mutant!(ChangeNotRepeated => return false);
+        self.previous_if_joint(self.durable.length()).is_some()
     }
 
     /// A change begins only after the previous change and an entry of this epoch are committed (rules 2 and 3 in
     /// [`super::members`]).
     fn may_begin_change(&self) -> bool {
-        (!self.durable.is_changing() || mutant!(ChangesOverlap))
-            && (!self.is_commit_index_stale() || mutant!(ChangesTooSoon))
+        mutant!(ChangesOverlap => return !self.is_commit_index_stale());
+        mutant!(ChangesTooSoon => return !self.durable.is_changing());
+        !self.durable.is_changing() && !self.is_commit_index_stale()
     }
 
     /// The effective membership is no reason to refuse a change while it is uncommitted: the next leader may drop it.
     fn refusal(&self, why: ChangeRefusal) -> ChangeRefusal {
-        if self.durable.is_changing() && !mutant!(RefusalUnconfirmed) { ChangeRefusal::Busy } else { why }
+        mutant!(RefusalUnconfirmed => return why);
+        if self.durable.is_changing() { ChangeRefusal::Busy } else { why }
     }
 
     /// Counts the leader's own confirmation for a batch of reads. It never confirms for other members, even during a
     /// leadership transfer.
     fn count_own_confirmation(&mut self, epoch: Ballot, round: u64, out: &mut Out) {
         self.on_confirmed(self.id, epoch, round, out);
-        let has_sent_lead = |leading: &Leading| leading.successor.is_some_and(|successor| successor.is_notified);
-        let is_transferred = matches!(&self.role, Role::Leader(leading) if has_sent_lead(leading));
-        if mutant!(ReadsUnconfirmed) || (mutant!(ReadsAfterTransfer) && is_transferred) {
-            self.members().clone().iter().for_each(|node| self.on_confirmed(node, epoch, round, out));
-        }
+        mutant!(ReadsUnconfirmed => for node in self.members().clone().iter() {
+            self.on_confirmed(node, epoch, round, out);
+        });
+        mutant!(ReadsAfterTransfer => {
+            if matches!(&self.role, Role::Leader(leading) if leading.successor.is_some_and(|it| it.is_notified)) {
+                self.members().clone().iter().for_each(|node| self.on_confirmed(node, epoch, round, out));
+            }
+        });
     }
 
     /// Only the leader of the promised epoch may transfer leadership to this node.
     fn is_led_by(&self, from: NodeId, epoch: Ballot) -> bool {
+        mutant!(AnyoneHandsOver => return true);
         let follows = self.durable.promised == Some(epoch) && matches!(self.role, Role::Follower);
-        (follows && epoch.node == from) || mutant!(AnyoneHandsOver)
+        follows && epoch.node == from
     }
 }
 
 impl Leading {
     /// An acceptance counts only for the epoch that it names.
     fn is_for_epoch(&self, epoch: Ballot) -> bool {
-        self.epoch == epoch || mutant!(AcceptedAcrossEpochs)
+        mutant!(AcceptedAcrossEpochs => return true);
+        self.epoch == epoch
     }
 
     /// The last slot that a follower has accepted in this epoch. The log in its promise does not count.
     fn accepted_by(&self, node: NodeId) -> Option<u64> {
         let follower = self.followers.get(&node)?;
-        follower.matched.or_else(|| mutant!(CommitsByPromises).then_some(follower.holding.length))
+        mutant!(CommitsByPromises if follower.matched.is_none() => return Some(follower.holding.length));
+        follower.matched
     }
 
     /// Entries of earlier epochs are committed only together with an entry of this epoch.
     fn may_commit(&self, slot: u64) -> bool {
-        slot >= self.began.start || mutant!(CommitsByPromises)
+        mutant!(CommitsByPromises => return true);
+        slot >= self.began.start
     }
 
     /// Reads wait until an entry of this epoch is committed: before that, the leader's commit index may be stale.
     fn may_read(&self, committed: u64) -> bool {
-        committed >= self.began.start || mutant!(ReadsBeforeEpochCommits)
+        mutant!(ReadsBeforeEpochCommits => return true);
+        committed >= self.began.start
     }
 
     /// Queues a read for the next batch. The read must not join the batch that is being confirmed, because that batch's
     /// Confirm was sent before the read began.
     fn queue_read(&mut self, read: u64) {
-        let waits = !self.is_confirming() || !mutant!(ReadJoinsRunningRound);
-        if waits { self.waiting_reads.push(read) } else { self.round.reads.push(read) }
+        mutant!(ReadJoinsRunningRound if self.is_confirming() => return self.round.reads.push(read));
+        self.waiting_reads.push(read);
     }
 
     /// A confirmation counts only for the epoch and the round that it names.
     fn is_current_round(&self, epoch: Ballot, round: u64) -> bool {
-        self.epoch == epoch && (self.round.number == round || mutant!(ConfirmedAcrossRounds))
+        mutant!(ConfirmedAcrossRounds => return self.epoch == epoch);
+        self.epoch == epoch && self.round.number == round
     }
 
     /// A joining node is admitted only once it has the log up to `goal`.
     fn has_caught_up(&self, node: NodeId, goal: u64) -> bool {
-        self.matched(node) >= Some(goal) || mutant!(AdmitsTooEarly)
+        mutant!(AdmitsTooEarly => return true);
+        self.matched(node) >= Some(goal)
     }
 
     /// The successor may campaign only once it has all entries that the leader has flushed, and all these entries are
     /// committed.
     fn may_hand_over(&self, matched: u64, committed: u64) -> bool {
-        (matched >= self.flushed && committed >= self.flushed) || mutant!(LeadsTooEarly)
+        mutant!(LeadsTooEarly => return true);
+        matched >= self.flushed && committed >= self.flushed
     }
 }

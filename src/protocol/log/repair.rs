@@ -368,18 +368,20 @@ impl DurableState {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// The longest log of the highest epoch contains every entry that this node may have accepted as part of a quorum.
 fn most_up_to_date<'a>(reports: &[(NodeId, &'a message::Log)]) -> Option<&'a message::Log> {
-    reports.iter().map(|(_, log)| *log).max_by_key(|log| rank(log)).filter(|_| !mutant!(LogUninherited))
+    mutant!(LogUninherited => return None);
+    reports.iter().map(|(_, log)| *log).max_by_key(|log| rank(log))
 }
 
 impl Log {
     /// Adopts the highest epoch that the peers have promised, because this node may have promised it before losing
     /// state.
     fn inherit_promise(&mut self, highest: Option<Ballot>, out: &mut Out) {
-        if let Some(epoch) = highest.filter(|_| highest > self.durable.promised && !mutant!(EpochUninherited)) {
+        mutant!(EpochUninherited => return);
+        if let Some(epoch) = highest.filter(|_| highest > self.durable.promised) {
             self.highest_round = self.highest_round.max(epoch.round);
             self.save(Record::Promise { epoch }, out);
         }
@@ -388,14 +390,15 @@ impl Log {
     /// A node reports its log to a recovering peer only if the log is complete, because a gap may contain a membership
     /// change.
     fn may_report(&self) -> bool {
-        self.durable.votes() || (mutant!(AnswersDespiteGaps) && self.durable.proven)
+        mutant!(AnswersDespiteGaps if self.durable.proven => return true);
+        self.durable.votes()
     }
 
     /// A fetch of an epoch's log ends when its source loses state, because the source may now have a different log. A
     /// repair continues, because it verifies the hash.
     fn cancel_fetch_from(&mut self, node: NodeId) {
-        let is_source = self.fetching.as_ref().is_some_and(|fetching| fetching.is_epoch_fetch_from(node));
-        if is_source && !mutant!(FetchesFromForgetful) {
+        mutant!(FetchesFromForgetful => return);
+        if self.fetching.as_ref().is_some_and(|fetching| fetching.is_epoch_fetch_from(node)) {
             self.give_up_fetching();
         }
     }
@@ -403,17 +406,19 @@ impl Log {
     /// The highest slot that this node may have accepted in `epoch` but has lost, or holds only beyond a gap; 0 if
     /// none. Synchronisation must restore the log at least up to this slot.
     pub(super) fn last_lost_slot(&self, epoch: Ballot) -> u64 {
-        let goal = self.repair.goal.as_ref().filter(|goal| goal.accepted == epoch && !mutant!(ProvenByBeginning));
-        let has_gaps =
-            self.durable.accepted == Some(epoch) && !self.durable.gaps.is_empty() && !mutant!(GapEndsOwnEpoch);
+        let goal = self.repair.goal.as_ref().filter(|goal| goal.accepted == epoch);
+        let has_gaps = self.durable.accepted == Some(epoch) && !self.durable.gaps.is_empty();
+        mutant!(ProvenByBeginning => let goal = None);
+        mutant!(GapEndsOwnEpoch => let has_gaps = false);
         goal.map_or(0, |goal| goal.length).max(if has_gaps { self.durable.end().0 } else { 0 })
     }
 
     /// Picks the next node to fetch from, skipping those that lack the entries. The order is round-robin, so that a
     /// silent node cannot block the repair.
     fn next_source(&mut self, sources: Vec<NodeId>) -> Option<NodeId> {
+        mutant!(RepairAsksOneSource => self.repair.last_source = None);
         let Repair { lacking, last_source, .. } = &mut self.repair;
-        let is_behind = |node: &NodeId| Some(*node) <= *last_source && !mutant!(RepairAsksOneSource);
+        let is_behind = |node: &NodeId| Some(*node) <= *last_source;
         let next =
             sources.into_iter().filter(|node| !lacking.contains(node)).min_by_key(|node| (is_behind(node), *node));
         *last_source = next;

@@ -133,15 +133,15 @@ impl Checker {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Checker {
     /// Options have limits too: checks each string that is present, under its own name.
     #[inline]
     pub(crate) fn strings(self, strings: &[(&str, &Option<String>)]) -> Result<(), Fault> {
+        mutant!(OptionsUnlimited => return Ok(()));
         let bytes = |string: &Option<String>| string.as_ref().map_or(0, String::len);
-        let mut checked = strings.iter().filter(|_| !mutant!(OptionsUnlimited));
-        checked.try_for_each(|(name, string)| self.size(name, bytes(string), Unit::Bytes))
+        strings.iter().try_for_each(|(name, string)| self.size(name, bytes(string), Unit::Bytes))
     }
 }
 

@@ -737,12 +737,13 @@ fn fail_all(requests: impl Iterator<Item = RequestId>, why: &'static str, out: &
     requests.for_each(|request| done(request, Err(Failure::Unknown(why)), out));
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// A starting node joins the ring, unless it had left the ring before. A node that had left finishes handing off its
 /// remaining keys.
 fn initial_phase(durable: &DurableState) -> Phase {
-    match (durable.left, durable.dht.is_empty() || mutant!(DhtLeavesWithKeys)) {
+    mutant!(DhtLeavesWithKeys if durable.left => return Phase::Left);
+    match (durable.left, durable.dht.is_empty()) {
         (false, _) => Phase::Joining { pause: 0, defers: false },
         (true, true) => Phase::Left,
         (true, false) => Phase::Leaving { waiting: Vec::new(), deadline: 0 },
@@ -753,14 +754,13 @@ impl Chord {
     /// `notify` (§4.4 of the Chord paper): a virtual node accepts a candidate that is closer than its predecessor. It
     /// accepts any candidate if its predecessor has been silent for too long.
     fn accepts_predecessor(&self, candidate: Point, (current, seen_at): (Point, u64), own: Position) -> bool {
-        let is_closer = candidate.at.is_within(current.at, own) && !mutant!(DhtKeepsPredecessor);
-        candidate == current || is_closer || seen_at + LATE_TICKS <= self.now
+        mutant!(DhtKeepsPredecessor => return candidate == current || seen_at + LATE_TICKS <= self.now);
+        candidate == current || candidate.at.is_within(current.at, own) || seen_at + LATE_TICKS <= self.now
     }
 
     /// A leaving node notifies all nodes in its tables, so that they need not wait for a timeout.
     fn announce_leave(&self, out: &mut Out) {
-        if !mutant!(DhtLeavesUnsaid) {
-            self.known_nodes().into_iter().for_each(|node| out.send(node, Message::Leaving {}));
-        }
+        mutant!(DhtLeavesUnsaid => return);
+        self.known_nodes().into_iter().for_each(|node| out.send(node, Message::Leaving {}));
     }
 }

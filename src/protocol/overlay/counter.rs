@@ -80,23 +80,23 @@ pub(super) const fn floor_after_loss(reserved: u64, losses: u64) -> u64 {
     next_aligned(least, losses % STEP)
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl DurableSequence {
     /// A new number must exceed every number that this node has issued, as well as `above`, the number of the version
     /// that it replaces.
     fn first_unused_above(&self, above: u64) -> u64 {
-        let last = if !mutant!(NumbersFollowWhatIsHeld) { self.last } else { 0 };
-        next_aligned(last.max(above), if self.reserved < FIRST_INCARNATION_LIMIT { 0 } else { self.reserved % STEP })
+        let highest = self.last.max(above);
+        mutant!(NumbersFollowWhatIsHeld => let highest = above);
+        next_aligned(highest, if self.reserved < FIRST_INCARNATION_LIMIT { 0 } else { self.reserved % STEP })
     }
 
     /// A number is reserved durably before it is used, together with the next batch.
     fn reserve(&mut self, out: &mut Out) {
         let (last, limit) = (self.last, FIRST_INCARNATION_LIMIT);
         self.reserved = if last < limit { (last + BATCH).min(limit - 1) } else { last + BATCH * STEP };
-        if !mutant!(NumbersUnreserved) {
-            out.save(Record::Reserve { shelf: self.shelf, upto: self.reserved }.into());
-        }
+        mutant!(NumbersUnreserved => return);
+        out.save(Record::Reserve { shelf: self.shelf, upto: self.reserved }.into());
     }
 }
 

@@ -455,37 +455,39 @@ fn request_deletion(holders: &BTreeSet<NodeId>, id: u64, key: &Key, upto: Stamp,
     holders.iter().for_each(|&node| out.send(node, Message::Forget { id, key: key.clone(), upto }));
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// The highest stamp wins, regardless of the order of the hits.
 fn newest_hit(hits: &[(Version, Vec<NodeId>)]) -> Option<&(Version, Vec<NodeId>)> {
-    if !mutant!(FloodFirstHitCounts) { hits.iter().max_by_key(|(version, _)| version.stamp) } else { hits.first() }
+    mutant!(FloodFirstHitCounts => return hits.first());
+    hits.iter().max_by_key(|(version, _)| version.stamp)
 }
 
 impl Flood {
     /// A node handles and forwards a query at most once.
     fn is_first_visit(&mut self, origin: NodeId, id: u64, route: &[NodeId]) -> bool {
-        let is_loop = route.contains(&self.me) && !mutant!(FloodPassesOnAgain);
-        !is_loop && (self.mark_seen(origin, id) || mutant!(FloodPassesOnAgain))
+        mutant!(FloodPassesOnAgain => return true);
+        !route.contains(&self.me) && self.mark_seen(origin, id)
     }
 
     /// Every hop decrements the TTL, which never exceeds the local limit.
     fn remaining_ttl(&self, ttl: u32) -> u32 {
-        if !mutant!(FloodLivesForEver) { ttl.min(self.options.time_to_live).saturating_sub(1) } else { ttl }
+        mutant!(FloodLivesForEver => return ttl);
+        ttl.min(self.options.time_to_live).saturating_sub(1)
     }
 
     /// A new stamp must exceed the newest hit and the local copy, which another call may have set meanwhile.
     fn next_stamp(&mut self, key: &Key, newest: Option<Stamp>, out: &mut Out) -> Option<Stamp> {
-        let known = newest.max(self.items.stamp(key)).filter(|_| !mutant!(FloodStampsAnew));
+        let known = newest.max(self.items.stamp(key));
+        mutant!(FloodStampsAnew => let known = None);
         Some(Stamp { counter: self.numbers.next(known.map_or(0, |stamp| stamp.counter), out)?, node: self.me })
     }
 
     /// A set is durable before it is acknowledged.
     fn store(&mut self, item: Item, out: &mut Out) {
-        if !mutant!(FloodHoldsUnsaved) {
-            out.save(Record::Hold { shelf: Namespace::Flood, item: item.clone() }.into());
-        }
-        self.items.put(item);
+        self.items.put(item.clone());
+        mutant!(FloodHoldsUnsaved => return);
+        out.save(Record::Hold { shelf: Namespace::Flood, item }.into());
     }
 }
 

@@ -504,70 +504,73 @@ fn entry_of(key: &Key, stamp: Stamp) -> Item {
     Item { key: key.clone(), version: Version { stamp, value: None } }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// Whether an `Enter` message is a duplicate: it is only if it equals the current entry. Any other `Enter` replaces the
 /// entry.
 fn is_registered(current: Option<Stamp>, entry: Stamp) -> bool {
-    current.is_some_and(|current| current == entry || mutant!(IndexKeepsFirst))
+    mutant!(IndexKeepsFirst => return current.is_some());
+    current == Some(entry)
 }
 
 /// A removal may delete only the index entry that it has read. If a set has replaced that entry since, the new entry
 /// stays.
 fn may_delete_entry(current: Stamp, entry: Stamp) -> bool {
-    current == entry || mutant!(IndexStrikesAny)
+    mutant!(IndexStrikesAny => return true);
+    current == entry
 }
 
 /// A copy is superseded once the entry names another holder.
 fn is_superseded(entry: Stamp, holder: NodeId) -> bool {
-    entry.node != holder && !mutant!(IndexLeavesCopies)
+    mutant!(IndexLeavesCopies => return false);
+    entry.node != holder
 }
 
 /// Whether a concurrent set on this node has saved a copy with a higher serial number. That copy must not be
 /// overwritten, because the index may register it.
 fn would_replace_newer(running: &Running, serial: u64) -> bool {
-    serial < running.saved && !mutant!(IndexOlderReplaces)
+    mutant!(IndexOlderReplaces => return false);
+    serial < running.saved
 }
 
 /// A copy is durable before it is registered.
 fn persist_copy(item: &Item, out: &mut Out) {
-    if !mutant!(IndexEntersUnsaved) {
-        out.save(Record::Hold { shelf: Namespace::Index, item: item.clone() }.into());
-    }
+    mutant!(IndexEntersUnsaved => return);
+    out.save(Record::Hold { shelf: Namespace::Index, item: item.clone() }.into());
 }
 
 impl Index {
     /// Whether the index issued this serial number to this node for this key, and has not registered it yet.
     fn is_issued(&self, serial: u64, holder: NodeId, key: &Key) -> bool {
-        self.open_serials.get(&serial).is_some_and(|(to, of)| *to == holder && of == key) || mutant!(IndexEntersAgain)
+        mutant!(IndexEntersAgain => return true);
+        self.open_serials.get(&serial).is_some_and(|(to, of)| *to == holder && of == key)
     }
 
     /// Invalidates the holder's unregistered serial numbers for this key, up to the given one. The holder keeps only
     /// its newest copy, so they refer to nothing.
     fn invalidate_serials(&mut self, holder: NodeId, key: &Key, upto: u64) {
-        let is_void = |serial: u64| if !mutant!(IndexEntersEarlier) { serial <= upto } else { serial == upto };
-        self.open_serials.retain(|&serial, (to, of)| !(is_void(serial) && *to == holder && of == key));
+        mutant!(IndexEntersEarlier => return self.open_serials.retain(|&serial, _| serial != upto));
+        self.open_serials.retain(|&serial, (to, of)| !(serial <= upto && *to == holder && of == key));
     }
 
     /// An entry is durable before it is confirmed.
     fn register_entry(&mut self, item: Item, out: &mut Out) {
-        if !mutant!(IndexEntryUnsaved) {
-            out.save(Record::Hold { shelf: Namespace::Directory, item: item.clone() }.into());
-        }
-        self.directory.put(item);
+        self.directory.put(item.clone());
+        mutant!(IndexEntryUnsaved => return);
+        out.save(Record::Hold { shelf: Namespace::Directory, item }.into());
     }
 
     /// An entry is deleted durably before the removal is confirmed.
     fn delete_entry(&mut self, key: &Key, out: &mut Out) {
-        if !mutant!(IndexStrikesNothing) {
-            out.save(Record::Release { shelf: Namespace::Directory, key: key.clone() }.into());
-            self.directory.forget(key);
-        }
+        mutant!(IndexStrikesNothing => return);
+        out.save(Record::Release { shelf: Namespace::Directory, key: key.clone() }.into());
+        self.directory.forget(key);
     }
 
     /// A holder deletes only the copy that the index names, not a newer one.
     fn drop_copy(&mut self, key: Key, serial: u64, out: &mut Out) {
-        if self.items.stamp(&key).is_some_and(|held| held.counter == serial || mutant!(IndexDropsAny)) {
+        mutant!(IndexDropsAny => let serial = self.items.stamp(&key).map_or(serial, |held| held.counter));
+        if self.items.stamp(&key).is_some_and(|held| held.counter == serial) {
             self.items.forget(&key);
             out.save(Record::Release { shelf: Namespace::Index, key }.into());
         }

@@ -121,13 +121,14 @@ fn weight(key: &Key, version: &Version) -> usize {
     64 + key.as_str().len() + version.bytes()
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Items {
     /// Whether this version may replace the stored one: only a higher stamp does.
     #[must_use]
     pub fn is_news(&self, item: &Item) -> bool {
-        self.version(&item.key).is_none_or(|held| held.stamp < item.version.stamp || mutant!(DhtOlderReplaces))
+        mutant!(DhtOlderReplaces => return true);
+        self.version(&item.key).is_none_or(|held| held.stamp < item.version.stamp)
     }
 }
 

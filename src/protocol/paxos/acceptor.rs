@@ -46,32 +46,37 @@ impl Paxos {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// A promise never decreases. The promised ballot itself is allowed, so that a duplicate Prepare gets a response.
 fn may_promise(ballot: Ballot, promised: Ballot) -> bool {
-    ballot >= promised || mutant!(PromisesLower)
+    mutant!(PromisesLower => return true);
+    ballot >= promised
 }
 
 /// P1a: an acceptor may accept a proposal if and only if it has not promised a higher ballot.
 fn may_accept(ballot: Ballot, promised: Ballot) -> bool {
-    ballot >= promised || mutant!(AcceptsLower)
+    mutant!(AcceptsLower => return true);
+    ballot >= promised
 }
 
 impl InstanceState {
     /// Whether a Prepare is a duplicate, so that its promise is already durable.
     fn has_promised(&self, ballot: Ballot) -> bool {
-        self.promised == Some(ballot) && !mutant!(SavesPromiseAgain)
+        mutant!(SavesPromiseAgain => return false);
+        self.promised == Some(ballot)
     }
 
     /// The accepted proposal that a Promise reports (P2c).
     fn highest_accepted(&self) -> Option<(Ballot, Value)> {
-        self.accepted.clone().filter(|_| !mutant!(PromiseHidesAccepted))
+        mutant!(PromiseHidesAccepted => return None);
+        self.accepted.clone()
     }
 
     /// Whether an Accept is a duplicate, so that its acceptance is already durable.
     fn has_accepted(&self, ballot: Ballot) -> bool {
-        self.accepted_ballot() == Some(ballot) && !self.is_inherited && !mutant!(SavesAcceptanceAgain)
+        mutant!(SavesAcceptanceAgain => return false);
+        self.accepted_ballot() == Some(ballot) && !self.is_inherited
     }
 
     /// Returns the reason to ignore a proposal that no correct proposer can have made. A ballot has only one value, and
@@ -81,18 +86,17 @@ impl InstanceState {
         if self.decided.as_ref().is_some_and(differs) {
             return Some("a different value was already chosen in this instance");
         }
+        mutant!(AcceptsTwoValues => return None);
         let is_second_value = self.accepted_ballot() == Some(ballot) && self.accepted.as_ref().is_some_and(differs);
-        (is_second_value && !mutant!(AcceptsTwoValues))
-            .then_some("a different value was already accepted in this ballot")
+        is_second_value.then_some("a different value was already accepted in this ballot")
     }
 
     /// Accepts a proposal. This also promises its ballot, whose Prepare may not have arrived.
     fn accept(&mut self, ballot: Ballot, value: Value) {
-        if !mutant!(AcceptKeepsPromise) {
-            self.promised = Some(ballot);
-        }
         self.accepted = Some((ballot, value));
         self.is_inherited = false;
+        mutant!(AcceptKeepsPromise => return);
+        self.promised = Some(ballot);
     }
 
     pub(super) fn accepted_ballot(&self) -> Option<Ballot> {

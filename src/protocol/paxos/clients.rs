@@ -107,13 +107,12 @@ impl Clients {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Clients {
     /// Records that an Accept or an Offer has carried this value. From then on the value may be chosen.
     pub(super) fn record_sent(&mut self, ballot: Ballot, value: &Value) {
-        if !mutant!(OfferForgotten) {
-            self.sent.insert(value.clone(), ballot);
-        }
+        mutant!(OfferForgotten => return);
+        self.sent.insert(value.clone(), ballot);
     }
 }

@@ -258,14 +258,16 @@ impl Paxos {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// A node may use only its own ballots, so that proposers never share one. A guest of the lab may use any ballot.
 fn may_use_ballot(proposer: NodeId, ballot: Ballot) -> bool {
-    proposer == ballot.node || proposer == NodeId::GUEST || mutant!(AnyonesBallot)
+    mutant!(AnyonesBallot => return true);
+    proposer == ballot.node || proposer == NodeId::GUEST
 }
 
 /// Rejects a ballot whose round is too high, so that a single message cannot use up all round numbers.
 fn is_plausible(ballot: Ballot, max_round: u64) -> bool {
-    ballot.round <= max_round || mutant!(BallotsLeap)
+    mutant!(BallotsLeap => return true);
+    ballot.round <= max_round
 }

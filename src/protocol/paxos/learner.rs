@@ -36,11 +36,12 @@ impl Paxos {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Paxos {
     /// Whether to learn a value: the instance must be neither retired nor already decided on this node.
     fn should_learn(&self, instance: &Instance) -> bool {
-        !self.is_retired(instance) && (!self.is_learned(instance) || mutant!(DecidesAgain))
+        mutant!(DecidesAgain => return !self.is_retired(instance));
+        !self.is_retired(instance) && !self.is_learned(instance)
     }
 }

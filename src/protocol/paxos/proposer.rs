@@ -214,78 +214,86 @@ impl Proposer {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// The first round above this node's own promise and above every rejection.
 fn next_round(promised: Option<Ballot>, highest_rejected: u64) -> u64 {
-    let promised = promised.filter(|_| !mutant!(BallotBelowPromise)).map_or(0, |ballot| ballot.round);
-    promised.max(highest_rejected).saturating_add(u64::from(!mutant!(BallotUsedAgain)))
+    mutant!(BallotBelowPromise => let promised = None);
+    let highest = promised.map_or(0, |ballot| ballot.round).max(highest_rejected);
+    mutant!(BallotUsedAgain => return highest);
+    highest.saturating_add(1)
 }
 
 /// Whether this node has never used `ballot`. A node promises every ballot that it uses, so any ballot above its
 /// promise is unused.
 fn is_unused(ballot: Ballot, promised: Ballot) -> bool {
-    ballot > promised || mutant!(BallotBelowPromise) || mutant!(BallotUsedAgain)
+    mutant!(BallotBelowPromise | BallotUsedAgain => return true);
+    ballot > promised
 }
 
 /// The proposal that this node's own acceptor has accepted. The proposer must consider it like a proposal reported in a
 /// peer's promise.
 fn own_acceptance(acceptor: &InstanceState) -> Option<(Ballot, Value)> {
-    acceptor.accepted.clone().filter(|_| !mutant!(OwnAcceptanceForgotten))
+    mutant!(OwnAcceptanceForgotten => return None);
+    acceptor.accepted.clone()
 }
 
 /// Only acceptors vote.
 fn may_vote(node: NodeId, acceptors: &Members) -> bool {
-    acceptors.contains(node) || mutant!(StrangersVote)
+    mutant!(StrangersVote => return true);
+    acceptors.contains(node)
 }
 
 /// A promise counts only for its own ballot.
 fn promise_counts(ballot: Ballot, running: Ballot) -> bool {
-    ballot == running || mutant!(LatePromiseCounts)
+    mutant!(LatePromiseCounts => return true);
+    ballot == running
 }
 
 /// P2c: of the proposals that the promises report, the one with the highest ballot is adopted.
 fn must_adopt(reported: Option<&(Ballot, Value)>, adopted: Option<&(Ballot, Value)>) -> bool {
-    match (reported, adopted) {
-        (None, _) => false,
-        (Some(_), None) => true,
-        (Some((reported, _)), Some((adopted, _))) => {
-            (reported > adopted) != mutant!(AdoptsLowest) || mutant!(AdoptsLast)
-        }
-    }
+    let Some((reported, _)) = reported else { return false };
+    let Some((adopted, _)) = adopted else { return true };
+    mutant!(AdoptsLast => return true);
+    mutant!(AdoptsLowest => return reported <= adopted);
+    reported > adopted
 }
 
 /// Phase 2 may begin only when a majority has promised.
 fn is_promised_by_majority(promised: &Tally, acceptors: &Configuration) -> bool {
-    promised.is_quorum(acceptors) || mutant!(AcceptBeforeMajority)
+    mutant!(AcceptBeforeMajority => return true);
+    promised.is_quorum(acceptors)
 }
 
 /// P2c: an adopted value takes precedence over the client's.
 fn adopted_value(adopted: Option<&(Ballot, Value)>) -> Option<&Value> {
-    adopted.map(|(_, value)| value).filter(|_| !mutant!(AdoptsNothing))
+    mutant!(AdoptsNothing => return None);
+    adopted.map(|(_, value)| value)
 }
 
 /// An acceptance counts only for the running ballot; acceptances of different ballots must not be counted together.
 fn acceptance_counts(ballot: Ballot, running: Ballot) -> bool {
-    ballot == running || mutant!(AcceptedAcrossBallots)
+    mutant!(AcceptedAcrossBallots => return true);
+    ballot == running
 }
 
 /// A value is chosen only when a majority has accepted it.
 fn is_accepted_by_majority(accepted: &Tally, acceptors: &Configuration) -> bool {
-    accepted.is_quorum(acceptors) || mutant!(CommitBeforeMajority)
+    mutant!(CommitBeforeMajority => return true);
+    accepted.is_quorum(acceptors)
 }
 
 /// The rejection of an earlier ballot does not end the running one.
 fn rejection_counts(ballot: Ballot, running: Option<Ballot>) -> bool {
-    Some(ballot) == running || mutant!(LateRejectStops)
+    mutant!(LateRejectStops => return true);
+    Some(ballot) == running
 }
 
 impl Proposer {
     /// The next ballot must exceed the one named in a rejection.
     fn record_rejection(&mut self, higher: Ballot) {
-        if !mutant!(RejectTeachesNothing) {
-            self.highest_round = self.highest_round.max(higher.round);
-        }
         self.clients.rejected_by = Some(higher);
+        mutant!(RejectTeachesNothing => return);
+        self.highest_round = self.highest_round.max(higher.round);
     }
 }

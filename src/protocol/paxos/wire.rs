@@ -240,10 +240,11 @@ impl Message {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// A vote counts for the instance and ballot named in the response, not for those in the request. The two can differ,
 /// because a proxy may deliver the result of another call.
 fn voted_for(named: (Instance, Ballot), request: (&Instance, Ballot), is_granted: bool) -> (Instance, Ballot) {
-    if !is_granted || !mutant!(VoteByPosition) { named } else { (request.0.clone(), request.1) }
+    mutant!(VoteByPosition if is_granted => return (request.0.clone(), request.1));
+    named
 }

@@ -465,11 +465,12 @@ pub(crate) fn failed(node_info: &NodeInfo, failure: &Failure, nothing: &str) -> 
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// Every entry must fit into a message: one that cannot be replicated would block all later entries.
 fn check_entry_size(bytes: usize) -> Result<(), Fault> {
-    if bytes <= MAX_ENTRY_BYTES || mutant!(OptionsUnlimited) {
+    mutant!(OptionsUnlimited => return Ok(()));
+    if bytes <= MAX_ENTRY_BYTES {
         return Ok(());
     }
     Err(TOO_LARGE.fault(format!("a log entry of {bytes} bytes is larger than {MAX_ENTRY_BYTES}; nothing was written")))

@@ -309,32 +309,33 @@ impl ClientTable {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// The number of records above which eviction starts. Until then all records stay, so that a retry finds its cached
 /// reply.
 fn max_records(limits: &Limits) -> u64 {
-    if mutant!(RequestsForgottenAtOnce) { 1 } else { limits.clients }
+    mutant!(RequestsForgottenAtOnce => return 1);
+    limits.clients
 }
 
 /// The record of a client that holds a lock or waits for one is never evicted, because its next call depends on it.
 fn is_pinned(client: &str, record: &ClientRecord, locks: &Locks) -> bool {
+    mutant!(LockRecordEvicted => return false);
     matches!(record.reply, Reply::Lock { standing, .. } if locks.is_current(client, standing))
-        && !mutant!(LockRecordEvicted)
 }
 
 /// Whether a request has certainly not been applied. That holds only if its number is above the client's last applied
 /// one.
 fn is_unapplied(sequence: u64, last: u64) -> bool {
-    sequence > last || (sequence < last && mutant!(OutcomeDeniesEarlier))
+    mutant!(OutcomeDeniesEarlier => return sequence != last);
+    sequence > last
 }
 
 impl EvictedRequests {
     /// At most once: an evicted record leaves a tombstone, so that a retry is refused instead of applied again.
     fn add(&mut self, client: &str, sequence: u64, limits: &Limits) {
         self.runs.remove(client);
-        if !mutant!(EvictedRequestAppliedAgain) {
-            self.tombstones.add(client, sequence, limits);
-        }
+        mutant!(EvictedRequestAppliedAgain => return);
+        self.tombstones.add(client, sequence, limits);
     }
 }

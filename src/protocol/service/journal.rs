@@ -228,23 +228,26 @@ impl<'de, E: Clone + Serialize + Deserialize<'de>> Visitor<'de> for RowsVisitor<
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// A watch has no gaps: it fails if events after `since` were compacted.
 pub(super) fn check_retained(since: u64, oldest: u64) -> Result<(), Refusal> {
-    if since >= oldest || mutant!(ForgottenIsSkipped) { Ok(()) } else { Err(Refusal::Forgotten { since, oldest }) }
+    mutant!(ForgottenIsSkipped => return Ok(()));
+    if since >= oldest { Ok(()) } else { Err(Refusal::Forgotten { since, oldest }) }
 }
 
 impl<E> Pager<E> {
     /// Whether another event fits into the response. The events of one entry always stay together.
     pub(super) fn accepts(&self, at: Position, bytes: usize) -> bool {
         let is_same_entry = self.events.last().is_some_and(|(last, _)| *last == at);
-        (is_same_entry && !mutant!(TxnEventsParted)) || (self.events.len() < self.limit && self.fits(bytes))
+        mutant!(TxnEventsParted => let is_same_entry = false);
+        is_same_entry || (self.events.len() < self.limit && self.fits(bytes))
     }
 
     /// Completes a response that is full. `revision` is that of the first event that did not fit, and the next call
     /// resumes there. Any events between the last returned one and `revision` did not match, so skipping them is safe.
     pub(super) fn end_before(self, revision: u64) -> Watched<E> {
-        self.until(revision - 1 + u64::from(mutant!(FullPageSkips)))
+        mutant!(FullPageSkips => return self.until(revision));
+        self.until(revision - 1)
     }
 }

@@ -387,13 +387,14 @@ pub(super) mod fragment {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Kv {
     /// From command version 6 on, history is kept until an administrator disables it.
     pub(super) fn start_history(&mut self, at: Position) {
         self.history.count_new_values();
-        if !self.history.is_kept() && !mutant!(HistoryNotStarted) {
+        mutant!(HistoryNotStarted => return);
+        if !self.history.is_kept() {
             self.history.begin(at, &std::mem::take(&mut self.journal), &HistoryChange::default());
         }
     }
@@ -401,14 +402,14 @@ impl Kv {
     /// A deletion is a change like any other, which watchers and historical reads must see.
     fn record_deletion(&mut self, at: Position, key: &Arc<str>, deleted: KvEntry, limits: &Limits) {
         let event = KvEvent { key: Arc::clone(key), change: KvChange::Deleted, version: deleted.version };
-        if !mutant!(DeletesUntold) {
-            self.publish(at, event, Some(deleted), limits);
-        }
+        mutant!(DeletesUntold => return);
+        self.publish(at, event, Some(deleted), limits);
     }
 
     /// A key expires once the log time reaches its deadline. Returns the key with the earliest such deadline.
     fn first_expired(&self, time_ms: u64) -> Option<Arc<str>> {
+        mutant!(KeyOutlivesItsTime => return None);
         let (ends_ms, key) = self.lifetimes.first()?;
-        (ends_ms <= time_ms && !mutant!(KeyOutlivesItsTime)).then(|| Arc::clone(key))
+        (ends_ms <= time_ms).then(|| Arc::clone(key))
     }
 }

@@ -600,17 +600,20 @@ impl Waiter {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// How many waiters are granted the lock together: a barrier's whole group, or one in any other mode.
 fn group_size(share: Share) -> u64 {
-    if let Share::Together(count) = share { count - u64::from(mutant!(BarrierOneShort)) } else { 1 }
+    let Share::Together(count) = share else { return 1 };
+    mutant!(BarrierOneShort => return count - 1);
+    count
 }
 
 impl Locks {
     /// FIFO order: a new request is granted at once only if no client waits. A barrier's participants always queue first.
     fn may_grant_at_once(&self, name: &Arc<str>, share: Share) -> bool {
-        let is_first = self.waiters(name).next().is_none() || mutant!(QueueOvertaken);
+        let is_first = self.waiters(name).next().is_none();
+        mutant!(QueueOvertaken => let is_first = true);
         is_first && !matches!(share, Share::Together(_)) && self.has_capacity(name, share)
     }
 
@@ -618,21 +621,25 @@ impl Locks {
     fn has_capacity(&self, name: &Arc<str>, share: Share) -> bool {
         let mut holders = self.holders(name);
         let fits = holders.next().is_none_or(|first| {
-            let is_alike = first.terms.share == share || mutant!(ReadersBesideWriter);
-            is_alike
-                && match share {
-                    Share::Alone | Share::Together(_) => false,
-                    Share::Holders(most) => (holders.count() as u64) + 1 < most + u64::from(mutant!(OneHolderTooMany)),
-                    Share::Shared | Share::Items => true,
+            let is_alike = first.terms.share == share;
+            mutant!(ReadersBesideWriter => let is_alike = true);
+            match share {
+                Share::Alone | Share::Together(_) => false,
+                Share::Holders(most) => {
+                    mutant!(OneHolderTooMany => let most = most + 1);
+                    is_alike && (holders.count() as u64) + 1 < most
                 }
+                Share::Shared | Share::Items => is_alike,
+            }
         });
         fits && (share != Share::Items || self.shared.items.has_available(name))
     }
 
     /// Fencing: a token is valid only while its grant holds, and only for its own lock if the caller names one.
     pub(super) fn check(&self, fence: &Fence<'_>) -> Result<(), Refusal> {
+        mutant!(TokenUnchecked => return Ok(()));
         let holds = self.index.tokens.get(&fence.token);
-        if holds.is_some_and(|name| fence.lock.is_none_or(|lock| lock == &**name)) || mutant!(TokenUnchecked) {
+        if holds.is_some_and(|name| fence.lock.is_none_or(|lock| lock == &**name)) {
             return Ok(());
         }
         let lock: Option<Arc<str>> = fence.lock.map(Arc::from);
@@ -643,16 +650,13 @@ impl Locks {
     /// Stealing a lock invalidates the former holder's token.
     fn revoke(&mut self, name: &Arc<str>, token: u64) {
         self.remove_grant(name, token);
-        if mutant!(StolenTokenHolds) {
-            self.index.tokens.insert(token, Arc::clone(name));
-        }
+        mutant!(StolenTokenHolds => _ = self.index.tokens.insert(token, Arc::clone(name)));
     }
 
     /// Ends a grant, whose token is never reused, and grants the lock to the next waiters.
     fn end_grant(&mut self, now: Now, name: &Arc<str>, token: u64, ended: &mut Vec<EndedWait>) {
-        if self.remove_grant(name, token) && mutant!(TokenUsedAgain) {
-            self.last_token -= 1;
-        }
+        mutant!(TokenUsedAgain if self.remove_grant(name, token) => self.last_token -= 1);
+        self.remove_grant(name, token);
         self.grant_waiters(now, name, ended);
     }
 
@@ -662,17 +666,15 @@ impl Locks {
         for (ticket, name) in waits {
             ended.extend(self.remove_waiter(name, *ticket).map(|waiter| waiter.end_wait(name, LockStatus::Without)));
         }
-        if !mutant!(LeaverHoldsUp) {
-            waits.iter().for_each(|(_, name)| self.grant_waiters(now, name, ended));
-        }
+        mutant!(LeaverHoldsUp => return);
+        waits.iter().for_each(|(_, name)| self.grant_waiters(now, name, ended));
     }
 
     /// Ending a session ends its waits, and then its grants.
     pub(super) fn end_session(&mut self, now: Now, id: u64, ended: &mut Vec<EndedWait>) {
         let (waits, grants) = self.index.bound_to_session(id);
-        if !mutant!(SessionLeavesPlaces) {
-            self.cancel_waits(now, &waits, ended);
-        }
+        mutant!(SessionLeavesPlaces => let waits = Vec::new());
+        self.cancel_waits(now, &waits, ended);
         grants.iter().for_each(|(token, name)| self.end_grant(now, name, *token, ended));
     }
 
@@ -682,7 +684,8 @@ impl Locks {
         for (name, grant) in self.held.iter() {
             self.index.add_grant(name, grant);
         }
-        for ((name, _), grant) in self.shared.grants.iter().filter(|_| !mutant!(SnapshotForgetsShares)) {
+        for ((name, _), grant) in self.shared.grants.iter() {
+            mutant!(SnapshotForgetsShares => continue);
             self.index.add_grant(name, grant);
         }
         for ((name, ticket), waiter) in self.queue.iter() {

@@ -158,22 +158,20 @@ impl Items {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Items {
     /// An item has one lease at a time: leases the first available item to this token, which makes it unavailable.
     pub(super) fn take(&mut self, name: &Arc<str>, token: u64) {
         let Some(item_key) = self.first(name).cloned() else { return };
-        if mutant!(ItemTakenTwice) {
-            self.index.taken.insert(token, item_key);
-        } else {
-            self.change(item_key, |item| Item { deliveries: item.deliveries + 1, token: Some(token), ..item });
-        }
+        mutant!(ItemTakenTwice => return drop(self.index.taken.insert(token, item_key)));
+        self.change(item_key, |item| Item { deliveries: item.deliveries + 1, token: Some(token), ..item });
     }
 
     /// At-least-once delivery: when a lease ends without an acknowledgement, its item becomes available again.
     pub(super) fn end_lease(&mut self, token: u64) {
-        if let Some(item_key) = self.index.taken.get(&token).filter(|_| !mutant!(ItemStaysTaken)).cloned() {
+        mutant!(ItemStaysTaken => return);
+        if let Some(item_key) = self.index.taken.get(&token).cloned() {
             self.change(item_key, |item| Item { token: None, ..item });
         }
     }
@@ -181,6 +179,7 @@ impl Items {
     /// An acknowledged item is removed, and never redelivered. Returns whether the token leased an item of this queue.
     pub(super) fn acknowledge(&mut self, name: &Arc<str>, token: u64) -> bool {
         let item_key = self.index.taken.get(&token).filter(|(of, _)| of == name).cloned();
-        item_key.is_some_and(|item_key| mutant!(AcknowledgedItemStays) || self.remove(&item_key).is_some())
+        mutant!(AcknowledgedItemStays => return item_key.is_some());
+        item_key.is_some_and(|item_key| self.remove(&item_key).is_some())
     }
 }

@@ -80,16 +80,15 @@ impl Services {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Services {
     /// A restored cluster reuses no number that the old cluster may have issued: all sequences skip to `number`.
     fn advance_sequences_to(&mut self, number: u64) {
         let (after, before) = (self.state.applied.counter, number.max(self.highest_number() + 1));
-        if !mutant!(RestoreReusesNumbers) {
-            let state = &mut *self.state;
-            (state.applied.counter, state.locks.last_token, state.board.last_id) = (before, before, before);
-            state.kv.gaps.push(Gap { after, before });
-        }
+        mutant!(RestoreReusesNumbers => return);
+        let state = &mut *self.state;
+        (state.applied.counter, state.locks.last_token, state.board.last_id) = (before, before, before);
+        state.kv.gaps.push(Gap { after, before });
     }
 }

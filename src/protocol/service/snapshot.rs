@@ -456,20 +456,17 @@ impl Builder {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl State {
     /// A restored state behaves like the original: it keeps all cached replies, and rebuilds every index.
     fn rebuild(&mut self) {
-        if mutant!(SnapshotForgetsRequests) {
-            self.dedup = ClientTable::default();
-        }
+        mutant!(SnapshotForgetsRequests => self.dedup = ClientTable::default());
         self.locks.rebuild();
         self.dedup.rebuild();
-        if !mutant!(SnapshotForgetsLives) {
-            self.kv.lifetimes.rebuild();
-        }
         self.kv.history.rebuild(self.ext.version >= V6);
+        mutant!(SnapshotForgetsLives => return);
+        self.kv.lifetimes.rebuild();
     }
 }
 

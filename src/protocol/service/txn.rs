@@ -281,23 +281,26 @@ impl Services {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// A transaction runs `then` if it succeeded, and `otherwise` if not.
 fn branch<T>(succeeded: bool, then: T, otherwise: T) -> T {
-    if succeeded || mutant!(TxnNeverOtherwise) { then } else { otherwise }
+    mutant!(TxnNeverOtherwise => return then);
+    if succeeded { then } else { otherwise }
 }
 
 impl Services {
     /// A transaction succeeds if and only if all its comparisons hold.
     fn all_comparisons_hold(&self, comparisons: &[Comparison<'_>]) -> bool {
-        comparisons.iter().all(|comparison| self.evaluate(comparison)) || mutant!(TxnComparesNothing)
+        mutant!(TxnComparesNothing => return true);
+        comparisons.iter().all(|comparison| self.evaluate(comparison))
     }
 
     /// Atomicity: a refused transaction has no effect. `undo` holds the tables and the number of notices from before
     /// the transaction.
     fn roll_back(&mut self, undo: Option<(Kv, Board, Files, usize)>, notices: &mut Vec<Notice>) {
-        if let Some((kv, board, files, notice_count)) = undo.filter(|_| !mutant!(TxnHalfDone)) {
+        mutant!(TxnHalfDone => return);
+        if let Some((kv, board, files, notice_count)) = undo {
             (self.state.kv, self.state.board, self.state.files) = (kv, board, files);
             notices.truncate(notice_count);
         }

@@ -557,18 +557,20 @@ pub(super) fn with_log_time(mut command: Vec<u8>, time_ms: u64) -> Arc<[u8]> {
     command.into()
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Call {
     /// Records that the call was sent to the leader of `epoch`. It may still be in an earlier leader's log too.
     fn mark_sent(&mut self, epoch: Ballot) {
-        self.exposed_before |= self.exposed && !mutant!(ExposureForgotten);
+        mutant!(ExposureForgotten => self.exposed = false);
+        self.exposed_before |= self.exposed;
         (self.exposed, self.orphaned_ticks, self.stage) = (true, None, CallStage::SentTo(epoch));
     }
 
     /// Only a call with a request ID may go to a second leader, because the services apply it at most once.
     fn may_forward_again(&self) -> bool {
-        self.keyed || mutant!(ForwardsTwice)
+        mutant!(ForwardsTwice => return true);
+        self.keyed
     }
 }
 
@@ -576,7 +578,10 @@ impl Strong {
     /// Returns for resubmission the calls appended in `epoch` after the slot `after`, whose entries never left this
     /// node. Calls of earlier epochs stay pending, because another node may still commit their entries.
     pub(super) fn return_unsent_calls(&mut self, epoch: Ballot, after: u64, out: &mut Out) {
-        let is_gone = |_: &u64, (of, _): &mut (Ballot, Origin)| *of == epoch || mutant!(EarlierEntryTakenBack);
+        let is_gone = |_: &u64, (of, _): &mut (Ballot, Origin)| {
+            mutant!(EarlierEntryTakenBack => return true);
+            *of == epoch
+        };
         let gone: Vec<_> = self.slots.extract_if((Excluded(after), Unbounded), is_gone).collect();
         for (_, (epoch, origin)) in gone {
             self.return_call(origin, Some(epoch), out);
@@ -585,6 +590,7 @@ impl Strong {
 
     /// After a failed save, an entry may still be committed if it is on this disk (up to `kept`) or was sent to a peer.
     fn last_surviving_slot(&self, kept: u64) -> u64 {
-        if !mutant!(SentIsRefused) { kept.max(self.log.last_sent_slot()) } else { kept }
+        mutant!(SentIsRefused => return kept);
+        kept.max(self.log.last_sent_slot())
     }
 }

@@ -134,29 +134,27 @@ impl Clock {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Clock {
     /// Local time follows the monotonic clock, because ticks may come early.
     pub(super) fn set_local_time(&mut self, clock_ms: u64) {
-        if !mutant!(TimeByTicks) {
-            self.now_ms = clock_ms.saturating_sub(*self.origin_ms.get_or_insert(clock_ms));
-        }
+        mutant!(TimeByTicks => return);
+        self.now_ms = clock_ms.saturating_sub(*self.origin_ms.get_or_insert(clock_ms));
     }
 
     /// The log time at which a new leader starts. It uses its lower bound, so that time without a leader counts too.
     /// The result is never before `latest_ms`, the time of its latest entry.
     fn start_time_ms(&self, latest_ms: u64) -> u64 {
-        let known = self.known.filter(|_| !mutant!(LeaderlessTimeLost));
-        known.map_or(latest_ms, |known| known.bound_at(self.now_ms).max(latest_ms))
+        mutant!(LeaderlessTimeLost => return latest_ms);
+        self.known.map_or(latest_ms, |known| known.bound_at(self.now_ms).max(latest_ms))
     }
 
     /// Keeps the bound of the newer epoch even if its time is lower, because leases are measured by that epoch's time.
     fn merge(&mut self, new: Anchor) {
         let rank = |anchor: Anchor| (anchor.epoch, anchor.bound_at(self.now_ms + 1));
-        let is_kept =
-            |known: Anchor| rank(known) >= rank(new) || mutant!(OldEpochTimeKept) && rank(known).1 > rank(new).1;
-        if !self.known.is_some_and(is_kept) {
+        mutant!(OldEpochTimeKept if self.known.is_some_and(|known| rank(known).1 > rank(new).1) => return);
+        if self.known.is_none_or(|known| rank(known) < rank(new)) {
             self.known = Some(new);
         }
     }

@@ -169,11 +169,11 @@ impl Deadlines {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// A session lasts for its full TTL after a renewal.
 fn deadline_after(time_ms: u64, ttl_ms: u64) -> u64 {
-    let ttl_ms = if !mutant!(SessionTimeHalved) { ttl_ms } else { ttl_ms / 2 };
+    mutant!(SessionTimeHalved => let ttl_ms = ttl_ms / 2);
     // Adds a millisecond, because the clock is rounded down.
     time_ms.saturating_add(ttl_ms + 1)
 }
@@ -181,25 +181,29 @@ fn deadline_after(time_ms: u64, ttl_ms: u64) -> u64 {
 /// The time at which a session was marked as idle; a new leader counts the TTL from then. `None` if the session is not
 /// idle, or if an unapplied entry has renewed it.
 fn inherited_idle_time(sessions: &Sessions, id: u64, renewed: &BTreeSet<u64>) -> Option<u64> {
-    sessions.idle_since(id).filter(|_| !renewed.contains(&id) && !mutant!(IdleTimeLost))
+    mutant!(IdleTimeLost => return None);
+    sessions.idle_since(id).filter(|_| !renewed.contains(&id))
 }
 
 /// Whether a renewal needs a log entry. The renewal of an idle session does. Otherwise the next leader would count the
 /// TTL from the idle mark, and expire the session too early.
 fn must_log_renewal(sessions: &Sessions, id: u64) -> bool {
-    sessions.idle_since(id).is_some() && !mutant!(RenewalNotLogged)
+    mutant!(RenewalNotLogged => return false);
+    sessions.idle_since(id).is_some()
 }
 
 /// Every command that names a session renews it, including a transaction.
 fn renewed_session<'a>(action: &Action<'a>) -> Option<SessionKey<'a>> {
-    action.session().filter(|_| !(mutant!(TxnRenewsNothing) && matches!(action, Action::TxnFor { .. })))
+    mutant!(TxnRenewsNothing if matches!(action, Action::TxnFor { .. }) => return None);
+    action.session()
 }
 
 impl Deadlines {
     /// Extends a session's deadline, if the renewal comes from the session's owner. A session without a deadline is
     /// left alone, because the next tick gives it its full TTL.
     fn extend(&mut self, key: &SessionKey<'_>, sessions: &Sessions, now_ms: u64) -> Option<&mut Deadline> {
-        let ttl_ms = sessions.of(key).ok().filter(|_| !mutant!(SessionNotRenewed))?.ttl_ms;
+        mutant!(SessionNotRenewed => return None);
+        let ttl_ms = sessions.of(key).ok()?.ttl_ms;
         let end = self.ends.get_mut(&key.id)?;
         end.time_ms = end.time_ms.max(deadline_after(now_ms, ttl_ms));
         Some(end)

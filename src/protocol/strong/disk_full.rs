@@ -76,7 +76,7 @@ impl DiskState {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// The failure to return instead of a result that was held back because a save failed. It is definite only if the entry
 /// is beyond `reached`, the last slot that may be on some node's disk.
@@ -89,9 +89,10 @@ pub fn withheld(
     entry: Option<u64>,
     reached: u64,
 ) -> Result<Reply, Failure> {
+    mutant!(WithheldIsRefused if result.is_ok() && entry.is_some() => return Err(Failure::NoRoom { node }));
     match (result, entry) {
         (Err(failure), _) => Err(failure),
-        (Ok(_), Some(slot)) if slot > reached || mutant!(WithheldIsRefused) => Err(Failure::NoRoom { node }),
+        (Ok(_), Some(slot)) if slot > reached => Err(Failure::NoRoom { node }),
         (Ok(_), _) => Err(Failure::Unknown),
     }
 }

@@ -45,13 +45,14 @@ impl Forwarded {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Forwarded {
     /// Whether the leader should append a forwarded call. The call must not be a duplicate, and must name either the
     /// current epoch or no epoch.
     pub(super) fn is_new(&mut self, from: NodeId, id: u64, epoch: Option<Ballot>) -> bool {
-        ((epoch.is_none() || epoch == self.epoch) && self.insert((from, id))) || mutant!(ForwardsHeardTwice)
+        mutant!(ForwardsHeardTwice => return true);
+        (epoch.is_none() || epoch == self.epoch) && self.insert((from, id))
     }
 }
 

@@ -310,27 +310,27 @@ impl Strong {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Strong {
     /// Whether the acceptor set tracks the membership, which requires that all members support the handoff.
     pub(crate) fn acceptors_track_members(&self) -> bool {
-        (self.master.knows_initial || self.services.acceptors().number() > 0)
-            && self.versions().all_support(V7)
-            && !mutant!(AcceptorsStay)
+        mutant!(AcceptorsStay => return false);
+        (self.master.knows_initial || self.services.acceptors().number() > 0) && self.versions().all_support(V7)
     }
 
     /// Makes additions wait for [`Strong::on_newcomer_has_state`], unless that state is with former members, which an
     /// earlier release has removed.
     pub(crate) fn require_state_of_new_members(&mut self) {
         let is_available = self.acceptors_track_members() && (self.handoff_source().is_none() || self.awaits_handoff());
-        self.log.set_members_need_state(is_available && !mutant!(JoinsWithLogAlone));
+        mutant!(JoinsWithLogAlone => let is_available = false);
+        self.log.set_members_need_state(is_available);
     }
 
     /// The previous acceptors are retired only after a majority of the members has copied their state.
     fn may_retire_acceptors(&self) -> bool {
+        mutant!(RetiresWithoutCopy => return true);
         let (number, copied) = &self.master.copied;
-        let is_copied = *number == self.services.acceptors().number() && copied.is_majority(self.log.members());
-        is_copied || mutant!(RetiresWithoutCopy)
+        *number == self.services.acceptors().number() && copied.is_majority(self.log.members())
     }
 }

@@ -492,10 +492,10 @@ fn backup_chunk(host: &mut Host, from: Option<&[u8]>) -> Result<BackupChunk, Fau
     Ok(BackupChunk { generation, ..chunk })
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// A refusal that states who the members are must be confirmed, because the leader may have been replaced.
 fn needs_confirmation(why: ChangeRefusal) -> bool {
+    mutant!(RefusalUnconfirmed => return false);
     !matches!(why, ChangeRefusal::Busy | ChangeRefusal::Silent | ChangeRefusal::NoMajority)
-        && !mutant!(RefusalUnconfirmed)
 }

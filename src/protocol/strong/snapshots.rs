@@ -117,22 +117,20 @@ impl Compaction {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Due {
     /// Takes a snapshot at the applied index, so that it covers exactly the entries that its state reflects.
     fn capture(services: &Services, applied: u64, log: &Log) -> Option<Self> {
-        let slot = applied - u64::from(mutant!(SnapshotOfEarlierSlot));
-        Some(Self { slot, hash: log.durable().entries.hash_at(slot)?, services: services.clone() })
+        mutant!(SnapshotOfEarlierSlot => let applied = applied - 1);
+        Some(Self { slot: applied, hash: log.durable().entries.hash_at(applied)?, services: services.clone() })
     }
 
     /// The slot and chain hash at which the snapshot was taken. Entries that were applied while it was being written do
     /// not change them.
     fn position(&self, log: &Log, applied: u64) -> Option<(u64, u64)> {
-        if !mutant!(SnapshotOfLaterSlot) {
-            return Some((self.slot, self.hash));
-        }
-        Some((applied, log.durable().entries.hash_at(applied)?))
+        mutant!(SnapshotOfLaterSlot => return Some((applied, log.durable().entries.hash_at(applied)?)));
+        Some((self.slot, self.hash))
     }
 }
 

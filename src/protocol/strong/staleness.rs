@@ -30,12 +30,12 @@ impl Staleness {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Staleness {
     /// A confirmed read proves that the state was current when the read began, not when it was confirmed.
     pub(super) fn record_confirmed_read(&mut self, begun_ms: u64) {
-        let begun_ms = if !mutant!(AgeSinceTheAnswer) { begun_ms } else { self.now_ms };
+        mutant!(AgeSinceTheAnswer => let begun_ms = self.now_ms);
         self.known_ms = self.known_ms.max(Some(begun_ms));
     }
 }

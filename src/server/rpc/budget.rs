@@ -48,15 +48,13 @@ pub(super) fn not_started() -> Fault {
         .fault("the earlier calls of this multicall reached its limits; nothing was done; send fewer calls at once")
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Budget {
     /// Charges a result to the budget, or replaces it with a fault if it does not fit.
     pub(super) fn charge(&self, outcome: Outcome) -> Outcome {
-        let result = match outcome {
-            Ok(result) if !mutant!(MulticallUnbounded) => result,
-            uncharged => return uncharged,
-        };
+        mutant!(MulticallUnbounded => return outcome);
+        let result = outcome?;
         let size = result.size_within(self.left.load(Ordering::Relaxed).max(SMALL_BYTES));
         let rest = |left: usize| Some(size.map_or(0, |size| left.saturating_sub(size)));
         _ = self.left.try_update(Ordering::Relaxed, Ordering::Relaxed, rest);

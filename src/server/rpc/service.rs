@@ -427,12 +427,13 @@ fn catch_panic<T>(panics: &AtomicU64, run: impl FnOnce() -> Result<T, Fault>) ->
     })
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// The decoding limits for calls. The depth limit is high enough for any valid value, even inside a multicall or a peer
 /// message.
 fn call_limits() -> Limits {
-    if !synod_protocol::mutant!(NoDepthHeadroom) { Limits::CALL } else { Limits::default() }
+    synod_protocol::mutant!(NoDepthHeadroom => return Limits::default());
+    Limits::CALL
 }
 
 #[cfg(test)]

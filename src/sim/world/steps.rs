@@ -295,9 +295,10 @@ fn ask_board(host: &mut Host, call: BoardCall, out: &mut Out) {
     };
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// Only messages from the sender's current incarnation count. The checkers must ignore the same messages as the node.
 fn is_current(receiver: Option<&Host>, from: NodeId, identity: &Identity) -> bool {
-    receiver.is_none_or(|host| host.recovery().counts(from, identity)) || synod_protocol::mutant!(EarlierLifeHeard)
+    synod_protocol::mutant!(EarlierLifeHeard => return true);
+    receiver.is_none_or(|host| host.recovery().counts(from, identity))
 }

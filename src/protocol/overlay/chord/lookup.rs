@@ -410,45 +410,48 @@ impl Chord {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// The nodes that a lookup must avoid: those that its initiator suspects. If the initiator suspects all successors, it
 /// is probably cut off itself, so no node is avoided.
 fn nodes_to_avoid<'a>(table: &VirtualNode, silent: &'a [NodeId]) -> &'a [NodeId] {
+    mutant!(DhtRoutesToTheDead => return &[]);
     let is_cut_off = table.successors.iter().all(|point| silent.contains(&point.node));
-    if is_cut_off || mutant!(DhtRoutesToTheDead) { &[] } else { silent }
+    if is_cut_off { &[] } else { silent }
 }
 
 /// `closest_preceding_node` (§4.3): a lookup tries the fingers from the farthest, which halves the distance per hop.
 fn fingers_farthest_first(table: &VirtualNode) -> impl Iterator<Item = Point> {
-    table.fingers.iter().rev().map(|(_, point)| *point).filter(|_| !mutant!(DhtForgetsFingers))
+    let fingers = table.fingers.iter();
+    mutant!(DhtForgetsFingers => let fingers = Default::default());
+    fingers.rev().map(|(_, point)| *point)
 }
 
 impl Chord {
     /// `fix_fingers` (§4.4): every finger is refreshed periodically, starting with a query to its own node.
     fn confirm_finger(&mut self, finger: Point, target: Position, purpose: Purpose, out: &mut Out) {
-        if !mutant!(DhtFingersStay) {
-            self.begin_lookup(Lookup { candidates: vec![finger], ..self.new_lookup(target, purpose) }, out);
-        }
+        mutant!(DhtFingersStay => return);
+        self.begin_lookup(Lookup { candidates: vec![finger], ..self.new_lookup(target, purpose) }, out);
     }
 
     /// Whether this node knows that a ring exists. If so, a joining node must find the successors of all its positions
     /// before it enters the ring. Otherwise it would mistake arbitrary nodes for its neighbours, and claim all keys in
     /// between. A failed node on the route delays the join only until the failure is detected.
     fn knows_of_ring(&self, is_answered: bool) -> bool {
-        (is_answered || !self.known_nodes().is_empty()) && !mutant!(DhtEntersUnplaced)
+        mutant!(DhtEntersUnplaced => return false);
+        is_answered || !self.known_nodes().is_empty()
     }
 
     /// Whether this node acts on the result of a check for a split ring. Every node in a ring must do so, or separate
     /// rings would not merge.
     fn merges_rings(&self) -> bool {
-        self.phase == Phase::Joined && !mutant!(DhtRingsStayApart)
+        mutant!(DhtRingsStayApart => return false);
+        self.phase == Phase::Joined
     }
 
     /// Announces a virtual node to its successor in a ring that does not know it.
     fn announce_position(&mut self, own: Point, successor: Point, out: &mut Out) {
-        if !mutant!(DhtSaysNothingOutside) {
-            self.send_to(successor.node, Message::Stabilise { of: successor.at, by: own }, out);
-        }
+        mutant!(DhtSaysNothingOutside => return);
+        self.send_to(successor.node, Message::Stabilise { of: successor.at, by: own }, out);
     }
 }

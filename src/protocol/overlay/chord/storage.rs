@@ -530,21 +530,24 @@ impl Chord {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// A request reads every owner, because any one of them may have the newest version.
 fn all_have_responded(held: &BTreeMap<NodeId, Option<Version>>, owners: &[NodeId]) -> bool {
-    held.len() >= owners.len() || mutant!(DhtFirstAnswerCounts)
+    mutant!(DhtFirstAnswerCounts => return true);
+    held.len() >= owners.len()
 }
 
 /// A write completes only when every owner has acknowledged it.
 fn is_fully_replicated(pending: &BTreeSet<NodeId>) -> bool {
-    pending.is_empty() || mutant!(DhtOneCopyIsEnough)
+    mutant!(DhtOneCopyIsEnough => return true);
+    pending.is_empty()
 }
 
 /// A get sends the newest version to the stale owners.
 fn read_repair(key: &Key, newest: Option<&Version>, stale: &[NodeId], out: &mut Out) {
-    let Some(version) = newest.filter(|_| !mutant!(DhtRepairsNothing)) else { return };
+    mutant!(DhtRepairsNothing => return);
+    let Some(version) = newest else { return };
     let item = Item { key: key.clone(), version: version.clone() };
     stale.iter().for_each(|&node| out.send(node, Message::Copies { id: None, items: vec![item.clone()] }));
 }
@@ -552,12 +555,14 @@ fn read_repair(key: &Key, newest: Option<&Version>, stale: &[NodeId], out: &mut 
 impl Chord {
     /// A key's owners are the first `replicas` distinct nodes at or after its position.
     fn replica_set(&self, successors: Vec<Point>) -> Vec<NodeId> {
-        let count = self.options.replicas - usize::from(mutant!(DhtTwoCopies));
+        let count = self.options.replicas;
+        mutant!(DhtTwoCopies => let count = count - 1);
         successors.into_iter().take(count).map(|point| point.node).collect()
     }
 
     /// Every attempt has a new ID, so that late responses to the previous one do not count.
     fn retry_id(&mut self, previous: u64) -> u64 {
-        if !mutant!(DhtLateAnswersCount) { self.new_id() } else { previous }
+        mutant!(DhtLateAnswersCount => return previous);
+        self.new_id()
     }
 }

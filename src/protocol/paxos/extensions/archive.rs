@@ -492,21 +492,21 @@ impl Paxos {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// P2c: a Promise reports the learned value as accepted.
 fn reported_acceptance(ballot: Ballot, value: Value) -> Option<(Ballot, Value)> {
-    (!mutant!(ArchiveHidesValue)).then_some((ballot, value))
+    mutant!(ArchiveHidesValue => return None);
+    Some((ballot, value))
 }
 
 impl Paxos {
     /// A decision is durable before a client sees it.
     fn sync_decision(&mut self, instance: &Instance, ballot: Ballot, value: Value, out: &mut Out) {
-        if !mutant!(TellsWhatWasNoted) {
-            self.sync_archive(out);
-            if self.ext.unsynced.remove(instance) {
-                out.save(Record::Decide { instance: instance.clone(), ballot, value });
-            }
+        mutant!(TellsWhatWasNoted => return);
+        self.sync_archive(out);
+        if self.ext.unsynced.remove(instance) {
+            out.save(Record::Decide { instance: instance.clone(), ballot, value });
         }
     }
 }

@@ -276,24 +276,27 @@ fn random_incarnation(rng: &mut Pcg64Mcg) -> u64 {
     rng.random::<u64>() >> 1
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Paxos {
     /// A cursor from an earlier incarnation is valid only if its number still denotes the same values.
     fn is_cursor_intact(&self, number: u64, digest: u64) -> bool {
-        self.ext.sequence.digest_at(number) == Some(digest) || mutant!(CursorUnchecked)
+        mutant!(CursorUnchecked => return true);
+        self.ext.sequence.digest_at(number) == Some(digest)
     }
 
     /// Returns the value that this node has already learned in an instance, if any. A value on a page is compared with
     /// it first, so that no decision is learned twice.
     fn known_decision(&self, instance: &Instance) -> Option<(Ballot, Value)> {
-        self.learned(instance).filter(|_| !mutant!(DecidesAgain))
+        mutant!(DecidesAgain => return None);
+        self.learned(instance)
     }
 
     /// Whether a page responds to a request from an earlier incarnation of this node. Such a page may skip values that
     /// the node has lost since. A peer of an earlier release returns no nonce, so its pages cannot be checked. That is
     /// safe, because the cursor for such a peer is neither saved nor used for recovery.
     pub(crate) fn is_stale(&self, page: &Answer) -> bool {
-        page.upto_digest.is_some() && page.nonce != self.nonce() && !mutant!(LatePageCounts)
+        mutant!(LatePageCounts => return false);
+        page.upto_digest.is_some() && page.nonce != self.nonce()
     }
 }

@@ -139,41 +139,44 @@ impl Paxos {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Paxos {
     /// The fast ballot of the current view. `None` if the view is joint, or if the view's number does not fit into the
     /// ballot's node ID.
     fn fast_ballot(&self) -> Option<Ballot> {
-        let node = match self.ext.view {
-            view if view == 0 || mutant!(FastBallotIgnoresView) => NodeId::GUEST,
-            view => NodeId::new(u32::try_from(view).ok()?)?,
-        };
+        let view = self.ext.view;
+        mutant!(FastBallotIgnoresView => let view = 0);
+        let node = if view == 0 { NodeId::GUEST } else { NodeId::new(u32::try_from(view).ok()?)? };
         (self.options.fast && self.acceptors.previous.is_none()).then_some(Ballot { round: 0, node })
     }
 
     /// Whether this node has the values of earlier views. It must copy a majority's instances before it offers, or its
     /// Offer could override a value chosen in an earlier view.
     fn has_earlier_values(&self) -> bool {
-        !self.needs_copy() || mutant!(OffersBeforeCopy)
+        mutant!(OffersBeforeCopy => return true);
+        !self.needs_copy()
     }
 }
 
 /// An acceptor accepts an Offer only if it has no promise or acceptance in the instance, because either may belong to a
 /// chosen value.
 fn is_new(state: Option<&InstanceState>) -> bool {
-    state.is_none() || (mutant!(OfferOverridesPromise) && state.is_some_and(|state| state.accepted.is_none()))
+    mutant!(OfferOverridesPromise => return state.is_none_or(|state| state.accepted.is_none()));
+    state.is_none()
 }
 
 /// A vote counts only for its own Offer.
 fn vote_counts(tag: u64, running: u64) -> bool {
-    tag == running || mutant!(LateVoteCounts)
+    mutant!(LateVoteCounts => return true);
+    tag == running
 }
 
 /// The fast ballot needs the votes of all acceptors. Acceptors may accept different values in this ballot, so a
 /// majority is not enough.
 fn is_fast_quorum(accepted: &Tally, acceptors: &Members) -> bool {
-    acceptors.iter().all(|node| accepted.contains(node)) || (mutant!(FastMajority) && accepted.is_majority(acceptors))
+    mutant!(FastMajority => return accepted.is_majority(acceptors));
+    acceptors.iter().all(|node| accepted.contains(node))
 }
 
 /// Whether this is the fast ballot of some view.

@@ -169,13 +169,15 @@ impl Paxos {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// A value is chosen once a majority has accepted it in the same ballot. The acceptances need not exist at the same
 /// time.
 fn is_chosen(accepted_by: &BTreeMap<NodeId, Ballot>, ballot: Ballot, members: &Members) -> bool {
-    let votes = accepted_by.values().filter(|&&accepted| accepted == ballot || mutant!(LearnerAddsUpBallots)).count();
-    votes + usize::from(mutant!(LearnerMinusOne)) >= members.majority()
+    let votes = accepted_by.values().filter(|&&accepted| accepted == ballot).count();
+    mutant!(LearnerAddsUpBallots => let votes = accepted_by.len());
+    mutant!(LearnerMinusOne => let votes = votes + 1);
+    votes >= members.majority()
 }
 
 impl Paxos {
@@ -184,11 +186,13 @@ impl Paxos {
     /// may come from a production node.
     fn own_vote(&self, instance: &Instance) -> Option<&(Ballot, Value)> {
         let own = self.cached_state(instance).filter(|state| !state.is_inherited && !self.ext.recovering)?;
-        own.accepted.as_ref().filter(|(ballot, _)| !is_fast(*ballot) || mutant!(LearnerCountsOffers))
+        mutant!(LearnerCountsOffers => return own.accepted.as_ref());
+        own.accepted.as_ref().filter(|(ballot, _)| !is_fast(*ballot))
     }
 
     /// A node learns decisions only from members.
     fn may_learn_from(&self, node: NodeId) -> bool {
-        self.members.contains(node) || mutant!(LearnsFromStrangers)
+        mutant!(LearnsFromStrangers => return true);
+        self.members.contains(node)
     }
 }

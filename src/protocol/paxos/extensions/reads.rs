@@ -171,12 +171,13 @@ impl Paxos {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Paxos {
     /// The value for which a reader must run a ballot. A value that an acceptor reports may be chosen, so a reader that
     /// has not learned the decision must find out.
     fn value_to_resolve(&self, instance: &Instance, reported: Option<Value>) -> Option<Value> {
-        reported.filter(|_| !self.is_learned(instance) && !mutant!(ReadIgnoresAccepted))
+        mutant!(ReadIgnoresAccepted => return None);
+        reported.filter(|_| !self.is_learned(instance))
     }
 }

@@ -73,25 +73,26 @@ impl Paxos {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// Only an acceptor may copy a peer's acceptance of the fast ballot; [`super::fast_ballot`] explains why.
 fn may_inherit(ballot: Ballot, is_acceptor: bool) -> bool {
-    !is_fast(ballot) || is_acceptor || mutant!(NonMemberInheritsOffer)
+    mutant!(NonMemberInheritsOffer => return true);
+    !is_fast(ballot) || is_acceptor
 }
 
 impl Proposer {
     /// Discards the vote of a node that has lost its state. A running Offer is abandoned, because that node may now
     /// accept a second value in the same fast ballot.
     fn discard_vote(&mut self, node: NodeId) {
+        mutant!(OfferSurvivesWipe => if let Phase::Offering { accepted, .. } = &mut self.phase {
+            return accepted.remove(node);
+        });
         match &mut self.phase {
             Phase::Queued | Phase::BackingOff => {}
             Phase::Preparing { promised, .. } => promised.remove(node),
             Phase::Accepting { accepted, .. } => accepted.remove(node),
-            Phase::Offering { .. } if !mutant!(OfferSurvivesWipe) => {
-                (self.phase, self.timer.until_ticks) = (Phase::BackingOff, 0);
-            }
-            Phase::Offering { accepted, .. } => accepted.remove(node),
+            Phase::Offering { .. } => (self.phase, self.timer.until_ticks) = (Phase::BackingOff, 0),
         }
     }
 }
@@ -99,18 +100,21 @@ impl Proposer {
 impl InstanceState {
     /// Whether a peer's promise is higher than this one, so that recovery must copy it.
     fn lacks_promise(&self, ballot: Ballot) -> bool {
-        Some(ballot) > self.promised && !mutant!(PromiseUninherited)
+        mutant!(PromiseUninherited => return false);
+        Some(ballot) > self.promised
     }
 
     /// Whether the acceptor accepted an Offer itself. After a rollback, that Offer may have displaced a chosen value.
     fn holds_own_offer(&self) -> bool {
-        self.accepted_ballot().is_some_and(is_fast) && !self.is_inherited && !mutant!(OfferSurvivesRollback)
+        mutant!(OfferSurvivesRollback => return false);
+        self.accepted_ballot().is_some_and(is_fast) && !self.is_inherited
     }
 
     /// Copies a peer's acceptance. Promises report it, but it does not count as this acceptor's vote.
     fn inherit(&mut self, ballot: Ballot, value: Value) {
         self.promised = self.promised.max(Some(ballot));
         self.accepted = Some((ballot, value));
-        self.is_inherited = !mutant!(InheritedVotes);
+        self.is_inherited = true;
+        mutant!(InheritedVotes => self.is_inherited = false);
     }
 }

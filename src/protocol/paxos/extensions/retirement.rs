@@ -171,11 +171,12 @@ impl Paxos {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Paxos {
     /// A retired name stays closed permanently.
     pub(crate) fn is_retired(&self, instance: &Instance) -> bool {
-        self.retired().covering(instance.as_str()).is_some() && !mutant!(RetiredNameReused)
+        mutant!(RetiredNameReused => return false);
+        self.retired().covering(instance.as_str()).is_some()
     }
 }

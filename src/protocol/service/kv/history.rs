@@ -392,35 +392,41 @@ impl History {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// The oldest readable revision of a history that starts in the entry `at`. Earlier states can be reconstructed only if
 /// the journal has dropped no event.
 fn first_readable_revision(dropped: u64, at: Position) -> u64 {
-    if dropped == 0 || mutant!(PastBeginsTooEarly) { dropped } else { at.counter }
+    mutant!(PastBeginsTooEarly => return dropped);
+    if dropped == 0 { 0 } else { at.counter }
 }
 
 /// A new history starts with the journal's events, so that watchers miss none.
 fn initial_changes(journal: &Journal<KvEvent>) -> impl Iterator<Item = &(Position, KvEvent)> {
-    journal.all().filter(|_| !mutant!(HistoryBeginsEmpty))
+    let mut events = journal.all();
+    mutant!(HistoryBeginsEmpty => events.by_ref().for_each(drop));
+    events
 }
 
 /// Whether a read at `revision` must undo a change. A revision denotes the state after its log entry, so only later
 /// changes are undone.
 fn must_undo(changed: u64, revision: u64) -> bool {
-    (changed > revision || (changed == revision && mutant!(PastTooEarly))) && !mutant!(PastIsPresent)
+    mutant!(PastIsPresent => return false);
+    mutant!(PastTooEarly => return changed >= revision);
+    changed > revision
 }
 
 /// A watcher gets each change once: it has seen the revision `since`, and resumes with the next.
 fn first_unseen_revision(since: u64) -> u64 {
-    since.saturating_add(u64::from(!mutant!(ToldAgain)))
+    mutant!(ToldAgain => return since);
+    since.saturating_add(1)
 }
 
 impl Change {
     /// The size that counts towards the limit: the key, the replaced value and, from version 6 on, the new value.
     fn bytes(&self, with_new_value: bool) -> u64 {
+        mutant!(HistoryUndercounted => let with_new_value = false);
         let replaced = self.before.as_ref().map_or(0, |entry| entry.value.as_str().len());
-        let with_new_value = with_new_value && !mutant!(HistoryUndercounted);
         (if with_new_value { self.event.bytes() } else { self.event.key.len() } + replaced) as u64 + CHANGE_OVERHEAD
     }
 }
@@ -429,34 +435,35 @@ impl History {
     /// Removes a key from the index of deleted keys, and returns the revision of its deletion, or 0. A recreated key
     /// stores this revision, so that its earlier history stays reachable.
     fn take_deletion(&mut self, key: &str) -> u64 {
-        self.deleted.remove(key).filter(|_| !mutant!(DeletionUnlinked)).unwrap_or(0)
+        mutant!(DeletionUnlinked => _ = self.deleted.remove(key));
+        self.deleted.remove(key).unwrap_or(0)
     }
 
     /// Compaction records its revision, so that reads and watches before it fail instead of returning wrong results.
     fn mark_compacted(&mut self, revision: u64) {
-        if !mutant!(ForgetsUnsaid) {
-            (self.dropped, self.oldest) = (self.dropped.max(revision), self.oldest.max(revision));
-        }
+        mutant!(ForgetsUnsaid => return);
+        (self.dropped, self.oldest) = (self.dropped.max(revision), self.oldest.max(revision));
     }
 
     /// A key's state before an entry: the state that the entry's first change to the key replaced. States in the middle
     /// of a transaction are never visible.
     fn state_before<'a>(&'a self, revision: u64, first: &'a Change) -> Option<&'a KvEntry> {
-        let last = || self.changes_in_entry(revision, &first.event.key).next();
-        Some(first).filter(|_| !mutant!(PastWithinTxn)).or_else(last)?.before.as_ref()
+        mutant!(PastWithinTxn => return self.changes_in_entry(revision, &first.event.key).next()?.before.as_ref());
+        first.before.as_ref()
     }
 
     /// The deleted keys from a bound on, in order. A list at an earlier revision must consider them too.
     pub(super) fn deleted_keys_from<'a>(&'a self, from: Bound<&str>) -> impl Iterator<Item = &'a str> {
-        let deleted = self.deleted.range::<_, str>((from, Bound::Unbounded));
-        deleted.map(|(key, _)| &**key).filter(|_| !mutant!(PastWithoutDeleted))
+        mutant!(PastWithoutDeleted => let from = Bound::Excluded("\u{10ffff}"));
+        self.deleted.range::<_, str>((from, Bound::Unbounded)).map(|(key, _)| &**key)
     }
 
     /// The index of deleted keys is not part of a snapshot, so a restore rebuilds it.
     pub(in crate::service) fn rebuild(&mut self, counts_new_values: bool) {
         self.counts_new_values = counts_new_values;
         self.deleted = OrdMap::new();
-        for ((counter, _), Change { event, .. }) in self.changes.iter().filter(|_| !mutant!(DeletedNotRestored)) {
+        mutant!(DeletedNotRestored => return);
+        for ((counter, _), Change { event, .. }) in self.changes.iter() {
             match event.change {
                 KvChange::Deleted => _ = self.deleted.insert(Arc::clone(&event.key), *counter),
                 KvChange::Put(_) => _ = self.deleted.remove(&event.key),

@@ -300,19 +300,20 @@ impl Services {
     }
 }
 
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// Whether a cursor key may be looked up. The caller may have permission only for the range's prefix, so a key outside
 /// that prefix is treated as absent.
 fn is_visible(key: &str, range: &Range<'_>) -> bool {
-    key.starts_with(range.prefix) || mutant!(CursorOutsidePrefix)
+    mutant!(CursorOutsidePrefix => return true);
+    key.starts_with(range.prefix)
 }
 
 /// Returns a watch's prefixes sorted, without those that start with another of the prefixes. A key can then only match
 /// the last prefix that sorts at or before it.
 fn covering_prefixes(prefixes: &[String]) -> Vec<&str> {
     let mut covering: Vec<&str> = prefixes.iter().map(String::as_str).collect();
-    covering.truncate(if mutant!(FirstPrefixOnly) { 1 } else { prefixes.len() });
+    mutant!(FirstPrefixOnly => covering.truncate(1));
     covering.sort_unstable();
     covering.dedup_by(|longer, shorter| longer.starts_with(*shorter));
     covering
@@ -323,11 +324,12 @@ impl Services {
     fn check_revision(&self, revision: u64) -> Result<(), Refusal> {
         let (kv, newest) = (&self.state.kv, self.state.applied.counter);
         let oldest = self.revision_after_gap(revision).unwrap_or(0).max(kv.history.usage().oldest);
+        mutant!(CompactedIsRead => let oldest = 0);
         if revision > newest {
             Err(Refusal::NotYet { revision, newest })
         } else if !kv.history.is_kept() && revision < kv.journal.last() {
             Err(Refusal::NoHistory)
-        } else if revision < oldest && !mutant!(CompactedIsRead) {
+        } else if revision < oldest {
             Err(Refusal::Compacted { revision, oldest })
         } else {
             Ok(())
@@ -336,6 +338,7 @@ impl Services {
 
     /// A watcher that has caught up resumes after the last applied entry; resuming later would skip a change.
     fn resume_revision(&self) -> u64 {
-        self.state.applied.counter + u64::from(mutant!(ToldTooMuch))
+        mutant!(ToldTooMuch => return self.state.applied.counter + 1);
+        self.state.applied.counter
     }
 }
