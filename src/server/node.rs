@@ -30,6 +30,8 @@ pub mod driver;
 pub(crate) mod input;
 pub(crate) mod latency;
 pub mod measure;
+#[doc(hidden)]
+pub mod phases;
 pub mod rate_limiter;
 mod reports;
 pub(crate) mod snapshot_writer;

@@ -61,6 +61,7 @@ use super::batch_queue::{BatchQueues, Demand};
 use super::decided_files::{FileWriter, Job, Task};
 use super::input::{Action, Completion, Input, PeerResponse, Responder, Watch};
 use super::latency::LatencyEstimator;
+use super::phases::{Class, Phases, Write};
 use super::reports::{self, Reports};
 use super::snapshot_writer::SnapshotWriter;
 use super::status::{self, Counters, InstanceStatus, RecoveryStatus, STATUS_BYTES, StrongStatus};
@@ -657,7 +658,7 @@ impl Driver {
             }
             Event::Decided { instance, value, .. } => {
                 counters.decisions += 1;
-                // `perform` sets the decision's time later, when it writes the transaction.
+                // `write_records` sets the decision's time later, when it writes the transaction.
                 actions.push(Action::Write(Task::Write(Decision { instance, value, at: String::new() })));
             }
             Event::Restarted { generation } => {
@@ -674,139 +675,117 @@ impl Driver {
         }
     }
 
-    /// Carries out the actions of a batch. **A record is durable before any message that depends on it leaves.**
-    ///
-    /// The protocols emit a save before everything that depends on it. So the batch's first save divides the actions:
-    ///
-    /// 1. Messages that precede it leave at once, followed by the client results that precede it (`before_save`).
-    /// 2. All records are written in one transaction, which is synced if it contains a save.
-    /// 3. The other messages and responses leave (`after_save`).
-    /// 4. The file writer writes the decided files, and then sends the responses that wait for them (`after_files`).
-    ///
-    /// If step 2 fails, steps 3 and 4 do not happen. Notes (records that need no sync) and journal lines may stay
-    /// buffered until the next tick.
+    /// Carries out the actions of a batch in their [`Phases`]. **A record is durable before any message that depends on
+    /// it leaves.** Notes (records that need no sync) and journal lines may stay buffered until the next tick.
     fn perform(&mut self, ticked: bool) -> Result<(), StoreError> {
         let are_notes_due = ticked && !(self.records.is_empty() && self.tasks.is_empty());
         if self.actions.is_empty() && !are_notes_due {
             return Ok(());
         }
-        let (mut has_save, mut must_write_notes) = (false, ticked);
-        let (mut before_save, mut after_save, mut after_files) = (Vec::new(), Vec::new(), Vec::new());
-        let mut changes_file = self.tasks.iter().any(|task| self.file_writer.changes_file(task));
-        let mut actions = std::mem::take(&mut self.actions);
-        for action in actions.drain(..) {
-            must_write_notes |= matches!(action, Action::End(_, Done::Chosen(_)) | Action::Then(_));
-            match action {
-                Action::Save(record) => {
-                    has_save = true;
-                    self.records.push(record);
-                }
-                Action::Note(record) => self.records.push(record),
-                Action::Write(task) => {
-                    changes_file |= self.file_writer.changes_file(&task);
-                    self.tasks.push(task);
-                }
-                // These two results never wait for the decided files. An undecided read may turn into a watch, and the
-                // file writer's thread must not start a watch. A proposal that a restart has aborted ends before the
-                // restart is saved.
-                end @ Action::End(_, Done::Chosen(Outcome::Undecided | Outcome::Restarted)) => after_save.push(end),
-                end @ Action::End(_, Done::Chosen(_)) if changes_file => after_files.push(end),
-                action if responds_to_guest(&action) => {
-                    must_write_notes = true;
-                    after_files.push(action);
-                }
-                action @ Action::Then(_) => after_files.push(action),
-                // Step 1: no save precedes this message in the batch, so the message can be sent before the write.
-                Action::Send(outgoing) if !has_save => self.send(outgoing),
-                // A status must report only state that is on disk, including the records that need no sync. Otherwise a
-                // crash could undo something that the status has reported.
-                action @ Action::Status { .. } => {
-                    must_write_notes = true;
-                    after_save.push(action);
-                }
-                // A result may be sent before the write only if it precedes the batch's first save. A linearizable read
-                // therefore waits for the commands that were appended in its batch. A local read always waits for the
-                // write, because it would otherwise expose unsaved state.
-                end @ Action::End(..) if !has_save => before_save.push(end),
-                action => after_save.push(action),
+        let has_pending_file = self.has_pending_file();
+        let batch = self.actions.drain(..).map(|action| (class_of(&action, &self.file_writer), action));
+        let Phases { messages, results, writes, after_write, after_files, write } = Phases::of(batch, has_pending_file);
+
+        messages.into_iter().chain(writes).for_each(|action| self.execute(action));
+        let needs_progress = !results.is_empty() && self.has_unwritten_progress();
+        let write = if ticked || needs_progress { write.max(Write::Unsynced) } else { write };
+        let after_write = self.release_results(results, write)?.into_iter().chain(after_write);
+        let sync_time = match self.write_records(write) {
+            Ok(sync_time) => sync_time,
+            Err(error @ StoreError::NoRoom { .. }) if !self.store.is_missing() => {
+                return self.reload_after_failed_save(after_write.chain(after_files).collect(), &error);
             }
-        }
-        self.actions = actions;
-        // Step 1 for client results. The results depend on the peers' votes, so each voter's progress (its number of
-        // synced batches) must be on disk first. After a crash, this node needs that progress to detect a peer's
-        // rollback. The results wait for step 2 if the progress cannot be written ahead, or if they would expose
-        // unsaved entries.
-        let has_progress = !before_save.is_empty() && self.records.iter().any(is_peer_progress);
-        must_write_notes |= has_progress;
-        if self.has_applied_unsaved_entries() || has_progress && !(has_save && self.write_progress()?) {
-            after_save.splice(0..0, before_save);
-        } else {
-            before_save.into_iter().for_each(|action| self.execute(action));
-        }
-        // Step 2: write the records. If none of them needs a sync and no response depends on them, the write is
-        // postponed until the next save or tick.
-        let writes_now = has_save || must_write_notes;
-        let records = if writes_now { std::mem::take(&mut self.records) } else { Vec::new() };
-        let mut sync_time = Duration::ZERO;
-        if !records.is_empty() {
-            self.counters.batches += 1;
-            self.counters.records += records.len() as u64;
-            let (began, at) = (clock::now(), local_time());
-            for task in &mut self.tasks {
-                if let Task::Write(decision) = task
-                    && decision.at.is_empty()
-                {
-                    decision.at.clone_from(&at);
-                }
-            }
-            match self.store.write(&records, &at, has_save) {
-                Ok(()) => {}
-                Err(error @ StoreError::NoRoom { .. }) if !self.store.is_missing() => {
-                    after_save.extend(after_files);
-                    return self.reload_after_failed_save(after_save, &error);
-                }
-                // The waiting clients get an error, so no unwritten record is ever acknowledged.
-                Err(error) => return Err(error),
-            }
-            if has_save {
-                self.host.set_progress(self.store.progress());
-                sync_time = clock::since(began);
-                self.counters.syncs.observe(sync_time);
-                self.syncs.add(sync_time);
-            }
-        }
-        // Step 3: every save is durable now, so the messages and responses that depend on one may leave.
-        after_save.into_iter().for_each(|action| self.execute(action));
+            // The waiting clients get an error, so no unwritten record is ever acknowledged.
+            Err(error) => return Err(error),
+        };
+        after_write.for_each(|action| self.execute(action));
         // Report a slow sync only after the responses, because the diagnostic log may be slow.
         self.reports.log_slow_sync(sync_time);
-        // Step 4: the decided files, and then the responses that wait for them.
-        let submits_files = ticked || writes_now && changes_file || !after_files.is_empty();
-        let tasks = if submits_files { std::mem::take(&mut self.tasks) } else { Vec::new() };
-        // A guest may commit a value that the node has just learned, and whose file is still queued.
-        if tasks.is_empty() && !after_files.iter().any(responds_to_guest) {
-            after_files.into_iter().for_each(|action| self.execute(action));
-        } else {
-            let respond = move || after_files.into_iter().for_each(respond_without_host);
-            self.file_writer.submit(Job { tasks, then: Box::new(respond) });
+        if ticked || !after_files.is_empty() || (write > Write::Deferred && self.has_pending_file()) {
+            self.write_files(after_files);
         }
         Ok(())
     }
 
-    /// Writes the records of the peers' progress ahead of the rest of the batch, so that client results need not wait
-    /// for the batch's sync. Returns whether they were written.
-    fn write_progress(&mut self) -> Result<bool, StoreError> {
-        let leading = self.records.iter().take_while(|record| is_peer_progress(record)).count();
-        if leading == self.records.len() || self.records[leading..].iter().any(is_peer_progress) {
-            return Ok(false);
+    fn has_pending_file(&self) -> bool {
+        self.tasks.iter().any(|task| self.file_writer.changes_file(task))
+    }
+
+    fn has_unwritten_progress(&self) -> bool {
+        self.records.iter().any(is_peer_progress)
+    }
+
+    /// Sends the results that precede the batch's first save, or returns them if they must wait for its write after all.
+    ///
+    /// Results depend on the peers' votes, so each voter's progress (its number of synced batches) must be on disk
+    /// first. After a crash, this node needs that progress to detect a peer's rollback.
+    fn release_results(&mut self, results: Vec<Action>, write: Write) -> Result<Vec<Action>, StoreError> {
+        if results.is_empty() || self.has_applied_unsaved_entries() {
+            return Ok(results);
         }
-        match self.store.write(&self.records[..leading], "", false) {
-            Ok(()) => {
-                self.records.drain(..leading);
-                Ok(true)
-            }
+        if write == Write::Synced {
+            self.write_progress()?;
+        }
+        if self.has_unwritten_progress() {
+            return Ok(results);
+        }
+        results.into_iter().for_each(|action| self.execute(action));
+        Ok(Vec::new())
+    }
+
+    /// Writes the peers' progress ahead of the other records, if it precedes them all, so that results need not wait for
+    /// the batch's sync.
+    fn write_progress(&mut self) -> Result<(), StoreError> {
+        let leading = self.records.iter().take_while(|record| is_peer_progress(record)).count();
+        let (progress, rest) = self.records.split_at(leading);
+        if progress.is_empty() || rest.is_empty() || rest.iter().any(is_peer_progress) {
+            return Ok(());
+        }
+        match self.store.write(progress, "", false) {
+            Ok(()) => drop(self.records.drain(..leading)),
             // Ignore a full disk here. The write of the whole batch follows, and handles that error.
-            Err(StoreError::NoRoom { .. }) => Ok(false),
-            Err(error) => Err(error),
+            Err(StoreError::NoRoom { .. }) => {}
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Writes the buffered records in one transaction. Returns the duration of its sync, if any.
+    fn write_records(&mut self, write: Write) -> Result<Duration, StoreError> {
+        if write == Write::Deferred || self.records.is_empty() {
+            return Ok(Duration::ZERO);
+        }
+        let records = std::mem::take(&mut self.records);
+        self.counters.batches += 1;
+        self.counters.records += records.len() as u64;
+        let (began, at) = (clock::now(), local_time());
+        for task in &mut self.tasks {
+            if let Task::Write(decision) = task
+                && decision.at.is_empty()
+            {
+                decision.at.clone_from(&at);
+            }
+        }
+        self.store.write(&records, &at, write == Write::Synced)?;
+        if write == Write::Unsynced {
+            return Ok(Duration::ZERO);
+        }
+        self.host.set_progress(self.store.progress());
+        let sync_time = clock::since(began);
+        self.counters.syncs.observe(sync_time);
+        self.syncs.add(sync_time);
+        Ok(sync_time)
+    }
+
+    /// Has the file writer write the decided files, and then send these responses.
+    fn write_files(&mut self, responses: Vec<Action>) {
+        let tasks = std::mem::take(&mut self.tasks);
+        // A guest may commit a value that the node has just learned, and whose file is still queued.
+        if tasks.is_empty() && !responses.iter().any(responds_to_guest) {
+            responses.into_iter().for_each(|action| self.execute(action));
+        } else {
+            let respond = move || responses.into_iter().for_each(respond_without_host);
+            self.file_writer.submit(Job { tasks, then: Box::new(respond) });
         }
     }
 
@@ -832,7 +811,7 @@ impl Driver {
         self.records.iter().any(is_applied)
     }
 
-    /// Sends a message or a response, or runs a callback. [`Self::perform`] itself handles records and files.
+    /// Sends a message or a response, runs a callback, or buffers a record or a change to a file.
     fn execute(&mut self, action: Action) {
         match action {
             Action::Send(outgoing) => self.send(outgoing),
@@ -847,7 +826,8 @@ impl Driver {
             Action::Look(look) => look(&self.host),
             Action::Status { from, limit, reply } => self.send_status(from.as_ref(), limit, &reply),
             Action::Then(then) => then(true),
-            Action::Save(_) | Action::Note(_) | Action::Write(_) => {}
+            Action::Save(record) | Action::Note(record) => self.records.push(record),
+            Action::Write(task) => self.tasks.push(task),
         }
     }
 
@@ -1014,6 +994,24 @@ impl Driver {
             _ => {}
         }
         Ok(())
+    }
+}
+
+fn class_of(action: &Action, files: &FileWriter) -> Class {
+    match action {
+        Action::Save(_) => Class::Save,
+        Action::Write(task) if files.changes_file(task) => Class::File,
+        Action::Note(_) | Action::Write(_) => Class::Note,
+        Action::Send(_) => Class::Message,
+        // These two results never wait for the decided files. An undecided read may turn into a watch, and the file
+        // writer's thread must not start a watch. A proposal that a restart has aborted ends before the restart is saved.
+        Action::End(_, Done::Chosen(Outcome::Undecided | Outcome::Restarted)) => Class::Report,
+        Action::End(_, Done::Chosen(_)) => Class::Decision,
+        Action::End(..) => Class::Result,
+        Action::Respond(..) if responds_to_guest(action) => Class::Confirmation,
+        Action::Respond(..) | Action::Look(_) => Class::Response,
+        Action::Status { .. } => Class::Report,
+        Action::Then(_) => Class::Confirmation,
     }
 }
 

@@ -2,6 +2,7 @@
 
 use synod_protocol::host::Host;
 use synod_protocol::{Effect, Event as News, Out};
+use synod_server::node::phases::Phases;
 
 use super::{Event, Pending, SenderIdentity, World};
 use crate::check::Verdict;
@@ -20,21 +21,20 @@ impl World {
     pub(super) fn on_disk_full(
         &mut self,
         at: usize,
-        pending: Vec<(SenderIdentity, Pending)>,
+        phases: Phases<(u64, SenderIdentity, Pending)>,
         mut fault_rng: FaultRng,
     ) -> Verdict {
         let id = self.nodes[at].id;
-        let (mut ends, mut saves) = (Vec::new(), false);
-        for (origin, pending) in pending {
+        let (mut ends, released) = (Vec::new(), phases.messages.len());
+        for (index, (_, origin, pending)) in phases.messages.into_iter().chain(phases.after_write).enumerate() {
             let who = origin.who;
             match pending {
                 // The node's messages to itself are lost with its inbox, and no other node ever sees them.
-                Pending::Effect(Effect::Send { to, message }) if !saves && to != id => {
+                Pending::Effect(Effect::Send { to, message }) if index < released && to != id => {
                     self.send(at, origin, to, message)?
                 }
-                Pending::Effect(Effect::Save(_)) => saves = true,
                 Pending::Effect(Effect::Notify(News::Done { request, done })) => ends.push((who, request, done)),
-                Pending::Effect(Effect::Send { .. } | Effect::Note(_) | Effect::Notify(_)) => {}
+                Pending::Effect(_) => {}
                 // Skip checking this response: it reflects state that the node is about to discard by reloading from
                 // disk.
                 Pending::Answer(..) => {}

@@ -13,6 +13,7 @@ use synod_protocol::recovery::Identity;
 use synod_protocol::tpc::Tpc;
 use synod_protocol::types::{Instance, NodeId};
 use synod_protocol::{Effect, Event as Notice, Out};
+use synod_server::node::phases::{Class, Phases, Write};
 
 use super::{Event, Input, Pending, Replicated, TICK_MS, TRANSFER_TICKS, World};
 use crate::check::{BoardCall, BrokenInvariant, Call, NodeIdentity, Verdict};
@@ -218,49 +219,45 @@ impl World {
         NodeIdentity { node: node.id, starts: node.starts, generation, incarnation }
     }
 
-    /// Completes a batch like the driver: the effects before the first record that must be synced leave; then the disk
-    /// writes; then the other effects leave. A crash may happen at any point.
+    /// Completes a batch in the driver's [`Phases`]. A crash may happen at any of its effects.
     pub(super) fn flush(&mut self, at: usize) -> Verdict {
         let node = &mut self.nodes[at];
         node.flushing = false;
-        let pending = std::mem::take(&mut node.pending);
-        let (id, starts) = (node.id, node.starts);
-        let saves = pending.iter().any(|(_, pending)| matches!(pending, Pending::Effect(Effect::Save(_))));
-        if saves && let Some(mut fault_rng) = self.strikes(Fault::Full, Some(at)) {
+        let (id, starts, count) = (node.id, node.starts, node.pending.len() as u64);
+        let numbered = (0..).zip(node.pending.drain(..));
+        let phases = Phases::of(numbered.map(|(number, (origin, it))| (class_of(&it), (number, origin, it))), false);
+        if phases.write == Write::Synced
+            && let Some(mut fault_rng) = self.strikes(Fault::Full, Some(at))
+        {
             self.tally.count(Fault::Full);
             if fault_rng.is_one_of(2) {
-                return self.on_disk_full(at, pending, fault_rng);
+                return self.on_disk_full(at, phases, fault_rng);
             }
             self.set_disk_low(at, true);
             self.queue.push(self.now + fault_rng.within(1..=600), Event::DiskFreed { at, starts });
         }
-        let node = &mut self.nodes[at];
-        for (_, pending) in &pending {
+        for (.., pending) in &phases.writes {
             if let Pending::Effect(Effect::Save(record) | Effect::Note(record)) = pending {
-                node.disk.write(record);
+                self.nodes[at].disk.write(record);
             }
         }
         let mut crash = self.strikes(Fault::Crash, Some(at));
-        let crash_at = crash.as_mut().map(|fault_rng| fault_rng.within(0..=(pending.len() as u64).saturating_sub(1)));
-        let mut synced = false;
-        for (number, (origin, pending)) in (0_u64..).zip(pending) {
-            if let (Some(fault_rng), true) = (crash, crash_at == Some(number)) {
-                return self.crash(at, fault_rng);
-            }
+        let crash_at = crash.as_mut().map_or(count, |fault_rng| fault_rng.within(0..=count.saturating_sub(1)));
+        let sync = phases.writes.into_iter().find(|(.., pending)| class_of(pending) == Class::Save);
+        let in_order = phases.messages.into_iter().chain(sync).chain(phases.after_write);
+        for (_, origin, pending) in in_order.take_while(|(number, ..)| *number < crash_at) {
             let who = origin.who;
             match pending {
-                Pending::Effect(Effect::Save(_)) if self.manual.as_ref().is_some_and(|manual| manual.interrupts) => {
-                    return Ok(());
-                }
-                Pending::Effect(Effect::Save(_)) if !synced => {
+                Pending::Effect(Effect::Save(_) | Effect::Note(_)) => {
+                    if self.manual.as_ref().is_some_and(|manual| manual.interrupts) {
+                        return Ok(());
+                    }
                     let disk = &mut self.nodes[at].disk;
                     let (kept, progress) = (disk.sync(), disk.progress());
                     self.nodes[at].host.iter_mut().for_each(|host| host.set_progress(progress));
-                    synced = true;
                     self.note(Some(at), Kind::Sync, || About::text(format!("{} records", kept.len())));
                     self.subjects.check(|subject| subject.on_save(id, &kept))?;
                 }
-                Pending::Effect(Effect::Save(_) | Effect::Note(_)) => {}
                 Pending::Effect(Effect::Send { to, message }) => self.send(at, origin, to, message)?,
                 Pending::Effect(Effect::Notify(event)) => {
                     let disk = self.nodes[at].disk.durable();
@@ -272,7 +269,19 @@ impl World {
                 }
             }
         }
-        self.report_idle(at)
+        match crash.filter(|_| crash_at < count) {
+            Some(fault_rng) => self.crash(at, fault_rng),
+            None => self.report_idle(at),
+        }
+    }
+}
+
+/// Every output counts as a message, the class that leaves soonest. So no protocol can rely on a later phase.
+const fn class_of(pending: &Pending) -> Class {
+    match pending {
+        Pending::Effect(Effect::Save(_)) => Class::Save,
+        Pending::Effect(Effect::Note(_)) => Class::Note,
+        Pending::Effect(Effect::Send { .. } | Effect::Notify(_)) | Pending::Answer(..) => Class::Message,
     }
 }
 
