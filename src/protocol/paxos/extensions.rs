@@ -45,7 +45,7 @@ mod recovery;
 pub mod retirement;
 mod timing;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 
 use rand_pcg::Pcg64Mcg;
@@ -62,44 +62,17 @@ use crate::types::{Ballot, Instance, NodeId, RequestId, Value};
 pub(super) struct Extensions {
     /// The learned values in order. Outside this module only tests read it.
     pub(super) sequence: archive::Sequence,
-    /// Whether every record of the archive is durable.
-    is_archive_synced: bool,
-    /// The decided instances whose decision record may not be durable yet. The node syncs the record before it shows
-    /// the decision to a client.
-    unsynced: BTreeSet<Instance>,
-
-    /// The peers that support batches. The flag is whether the peer also supports the Chosen message.
-    batching: BTreeMap<NodeId, bool>,
-    /// The requests that wait for the next flush, by receiver.
-    outbox: BTreeMap<NodeId, Vec<Message>>,
-
+    unsynced: archive::Unsynced,
+    batches: batch::Batches,
     catch_up: catch_up::CatchUp,
-    /// The open instances, in which this node has accepted a value but learned none. Each maps to the tick of its last
-    /// Prepare or acceptance.
-    open: BTreeMap<Instance, u64>,
-    /// The accepted ballot that each node has reported in an open instance.
-    accepted_by: BTreeMap<Instance, BTreeMap<NodeId, Ballot>>,
-
-    /// The acceptors' view number; 0 while they are the initial members.
-    view: u64,
-    /// Whether this node has copied the instances from a majority of the acceptors since the current view began.
-    has_copied: bool,
-    is_bootstrapping: bool,
-    /// The members that did not vote in time in a fast ballot, and have sent no message since.
-    silent: BTreeSet<NodeId>,
+    open: polling::OpenInstances,
+    fast: fast_ballot::Readiness,
     /// Whether this node may have lost promises and acceptances; it then neither votes nor proposes.
     recovering: bool,
-
-    /// The limit that the cluster has set; it replaces [`Options::max_instances`].
-    instance_limit: Option<usize>,
-    byte_limit: u64,
-    /// Whether the disk is nearly full; the node then refuses clients' values.
-    disk_low: bool,
-
+    limits: limit::Limits,
     latency: timing::Latency,
     /// The proposers of large values that have not started yet, in arrival order.
     queued: VecDeque<Instance>,
-
     readers: BTreeMap<(Instance, RequestId), reads::Reader>,
     retirement: retirement::Retirement,
 }
@@ -110,14 +83,11 @@ impl Extensions {
         if !options.archive {
             durable.load_archive();
         }
-        let open = durable.instances.iter().filter(|(_, state)| state.accepted.is_some() && state.decided.is_none());
         Self {
-            open: open.map(|(instance, _)| (instance.clone(), 0)).collect(),
+            open: polling::OpenInstances::new(durable),
             catch_up: catch_up::CatchUp::new(durable, rng),
             sequence: archive::Sequence::new(mem::take(&mut durable.archive)),
             retirement: retirement::Retirement::new(mem::take(&mut durable.retired)),
-            is_archive_synced: true,
-            byte_limit: limit::DEFAULT_BYTES,
             ..Self::default()
         }
     }
@@ -130,17 +100,17 @@ impl Extensions {
     /// The state that the model checkers hash in addition to that of the basic protocol.
     #[cfg(feature = "testing")]
     pub(super) fn fingerprint(&self) -> impl std::hash::Hash {
-        (&self.unsynced, self.recovering, self.is_archive_synced)
+        (&self.unsynced, self.recovering)
     }
 }
 
 impl Paxos {
     /// Handles the extensions' messages, and requests in retired or archived instances. Returns any other message.
     pub(super) fn intercept(&mut self, from: NodeId, message: Message, out: &mut Out) -> Option<Message> {
-        self.ext.silent.remove(&from);
+        self.ext.fast.mark_responsive(from);
         match message {
             _ if self.refuse_if_retired(from, &message, out) || self.respond_from_archive(from, &message, out) => {}
-            Message::Prepare { ref instance, .. } if self.options.finish_ticks.is_some() => {
+            Message::Prepare { ref instance, .. } if self.options.resolves_instances() => {
                 self.postpone_resolution(instance);
                 return Some(message);
             }
@@ -200,12 +170,6 @@ impl Paxos {
         None
     }
 
-    /// Marks an undecided instance as open after this node has accepted a value. If no Commit follows, the node must
-    /// find out itself whether the value is chosen.
-    pub(super) fn mark_open(&mut self, instance: &Instance) {
-        self.ext.open.insert(instance.clone(), self.now_ticks);
-    }
-
     /// The outcome of a proposal that needs no ballot: the instance is decided or retired, or a limit is reached.
     pub(super) fn immediate_outcome(&mut self, instance: &Instance, value: &Value, out: &mut Out) -> Option<Outcome> {
         self.final_outcome(instance, Some(value), out).or_else(|| self.exceeded_limit(instance, value))
@@ -213,7 +177,7 @@ impl Paxos {
 
     /// Starts a new proposer with the fast or a classic ballot, or queues it if its value is large.
     pub(super) fn start_proposer(&mut self, instance: Instance, proposer: Proposer, out: &mut Out) {
-        let is_large = proposer.bytes() > timing::BYTES_PER_TICK && self.options.finish_ticks.is_some();
+        let is_large = proposer.bytes() > timing::BYTES_PER_TICK && self.options.resolves_instances();
         self.proposers.insert(instance.clone(), proposer);
         if is_large {
             self.ext.queued.push_back(instance);

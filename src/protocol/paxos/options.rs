@@ -42,6 +42,11 @@ impl Default for Options {
 }
 
 impl Options {
+    /// Whether the node completes open instances by itself, as in production. A lab node acts only on a client's call.
+    pub(super) const fn resolves_instances(&self) -> bool {
+        self.finish_ticks.is_some()
+    }
+
     /// Options for production nodes, with as few messages and syncs as possible.
     #[must_use]
     pub fn for_service(self) -> Self {

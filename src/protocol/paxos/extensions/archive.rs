@@ -17,7 +17,7 @@
 //! the sum of the hashes of their names, so it does not depend on that order. Catch-up compares digests: see
 //! [`super::catch_up`].
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::iter;
@@ -266,6 +266,25 @@ impl Sequence {
     }
 }
 
+/// The decisions whose records may not be durable yet. The node syncs a record before it shows the decision to a client.
+#[derive(Debug, Clone, Default, Hash)]
+pub(super) struct Unsynced {
+    /// Those that are stored beside the acceptor's state.
+    instances: BTreeSet<Instance>,
+    /// Whether the archive has any.
+    in_archive: bool,
+}
+
+impl Unsynced {
+    pub(super) const fn mark_archive_synced(&mut self) {
+        self.in_archive = false;
+    }
+
+    pub(super) fn remove(&mut self, instance: &Instance) -> bool {
+        self.instances.remove(instance)
+    }
+}
+
 impl Paxos {
     /// Appends the values of decided instances to the sequence.
     pub(in crate::paxos) fn extend_sequence(&mut self, decided: &[Instance]) {
@@ -425,12 +444,12 @@ impl Paxos {
         self.instances.entry(instance.clone()).or_default().decided = Some((ballot, value.clone()));
         let record = Record::Decide { instance: instance.clone(), ballot, value: value.clone() };
         // The decision record normally needs no sync: a majority has saved its acceptances, and a new ballot would find
-        // the value again. But without `finish_ticks` the node never starts such a ballot by itself, so it must sync
+        // the value again. But a lab node never starts such a ballot by itself, so it must sync
         // the decision before it responds to a client.
-        if self.proposers.contains_key(instance) && self.options.finish_ticks.is_none() {
+        if self.proposers.contains_key(instance) && !self.options.resolves_instances() {
             out.save(record);
         } else {
-            self.ext.unsynced.insert(instance.clone());
+            self.ext.unsynced.instances.insert(instance.clone());
             out.note(record);
         }
     }
@@ -438,17 +457,17 @@ impl Paxos {
     /// Replaces this node's state of an instance by its learned value.
     pub(super) fn archive(&mut self, instance: &Instance, ballot: Ballot, value: &Value, out: &mut Out) {
         self.instances.insert(instance.clone(), InstanceState::archived(ballot, value.clone()));
-        self.ext.is_archive_synced = false;
+        self.ext.unsynced.in_archive = true;
         out.note(Record::Archive { instance: instance.clone(), ballot, value: value.clone() });
     }
 
     /// Makes the whole archive durable before any later effect. To force the sync, the node saves one archive record a
     /// second time.
     pub(crate) fn sync_archive(&mut self, out: &mut Out) {
-        if self.ext.is_archive_synced {
+        if !self.ext.unsynced.in_archive {
             return;
         }
-        self.ext.is_archive_synced = true;
+        self.ext.unsynced.mark_archive_synced();
         let before_last = self.ext.sequence.summary().last.saturating_sub(1);
         if let Some((_, Known { instance, ballot, value })) = self.learned_after(before_last).next() {
             out.save(Record::Archive { instance, ballot, value });

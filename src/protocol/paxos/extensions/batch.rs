@@ -8,6 +8,7 @@
 //!
 //! A peer gets batches only after its Learn or Learned has shown that it understands them.
 
+use std::collections::BTreeMap;
 use std::mem;
 
 use serde::{Deserialize, Serialize};
@@ -26,6 +27,24 @@ use crate::{Effect, Message as HostMessage, Out};
 const MAX_MESSAGES: usize = 1024;
 const MAX_BYTES: usize = 512 << 10;
 
+#[derive(Debug, Clone, Default)]
+pub(super) struct Batches {
+    /// The peers that support batches. The flag is whether the peer also supports the Chosen message.
+    peers: BTreeMap<NodeId, bool>,
+    /// The requests that wait for the next flush, by receiver.
+    outbox: BTreeMap<NodeId, Vec<Message>>,
+}
+
+impl Batches {
+    pub(super) fn are_supported_by(&self, peer: NodeId) -> bool {
+        self.peers.contains_key(&peer)
+    }
+
+    pub(super) fn discard(&mut self) {
+        self.outbox.clear();
+    }
+}
+
 impl Paxos {
     /// Runs a step, and moves the requests that it sends to the outbox.
     pub(in crate::paxos) fn batched(&mut self, out: &mut Out, step: impl FnOnce(&mut Self, &mut Out)) {
@@ -35,9 +54,9 @@ impl Paxos {
             return;
         }
         let is_batched =
-            |to, message: &Message| message.is_request() && (to == self.id || self.ext.batching.contains_key(&to));
+            |to, message: &Message| message.is_request() && (to == self.id || self.ext.batches.are_supported_by(to));
         for (to, message) in take_sends(out, before, is_batched) {
-            self.ext.outbox.entry(to).or_default().push(message);
+            self.ext.batches.outbox.entry(to).or_default().push(message);
         }
     }
 
@@ -52,8 +71,8 @@ impl Paxos {
     }
 
     pub(in crate::paxos) fn send_outbox(&mut self, is_due: impl Fn(&[Message]) -> bool, out: &mut Out) {
-        let own = self.ext.outbox.remove(&self.id).map(|messages| (self.id, messages));
-        for (to, mut messages) in self.ext.outbox.extract_if(.., |_, messages| is_due(messages)).chain(own) {
+        let own = self.ext.batches.outbox.remove(&self.id).map(|messages| (self.id, messages));
+        for (to, mut messages) in self.ext.batches.outbox.extract_if(.., |_, messages| is_due(messages)).chain(own) {
             match messages[..] {
                 [Message::Prepare { .. } | Message::Accept { .. } | Message::Commit { .. }] => {
                     out.send(to, messages.remove(0));
@@ -88,7 +107,7 @@ impl Paxos {
         let (instance, bytes) = (instance.clone(), value.as_str().as_bytes());
         if self.options.fast
             && voters.contains(to)
-            && self.ext.batching.get(&to) == Some(&true)
+            && self.ext.batches.peers.get(&to) == Some(&true)
             && bytes.len() > size_of::<u128>()
         {
             Message::Chosen { instance, ballot, hash: xxh3_128(bytes) }
@@ -111,9 +130,9 @@ impl Paxos {
     /// Records whether a peer supports batches, and Chosen.
     pub(in crate::paxos) fn set_batching(&mut self, peer: NodeId, batches: bool, hashes: bool) {
         if batches && self.members.contains(peer) {
-            self.ext.batching.insert(peer, hashes);
+            self.ext.batches.peers.insert(peer, hashes);
         } else {
-            self.ext.batching.remove(&peer);
+            self.ext.batches.peers.remove(&peer);
         }
     }
 

@@ -23,6 +23,8 @@
 //! The fast ballot needs the slowest acceptor. While one is down, late, or more than twice as far away as a majority,
 //! proposers use classic ballots.
 
+use std::collections::BTreeSet;
+
 use rand::RngExt;
 
 use crate::paxos::proposer::Phase;
@@ -34,6 +36,40 @@ use crate::{Event, Out, Record};
 /// An Offer times out after twice the round trip to a majority, plus this many ticks. The margin is longer than a
 /// normal disk sync.
 const OFFER_TICKS: u64 = 5;
+
+/// What decides whether this node may use the fast ballot.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Readiness {
+    /// The acceptors' view number; 0 while they are the initial members.
+    view: u64,
+    /// Whether this node has copied the instances from a majority of the acceptors since the current view began.
+    has_copied: bool,
+    is_bootstrapping: bool,
+    /// The members that did not vote in time in a fast ballot, and have sent no message since.
+    silent: BTreeSet<NodeId>,
+}
+
+impl Readiness {
+    pub(super) const fn enter_view(&mut self, view: u64) {
+        (self.view, self.has_copied) = (view, false);
+    }
+
+    pub(super) const fn is_after_handoff(&self) -> bool {
+        self.view > 0
+    }
+
+    pub(super) fn mark_silent(&mut self, nodes: impl IntoIterator<Item = NodeId>) {
+        self.silent.extend(nodes);
+    }
+
+    pub(super) fn mark_responsive(&mut self, node: NodeId) {
+        self.silent.remove(&node);
+    }
+
+    pub(super) fn is_responsive(&self, node: NodeId) -> bool {
+        !self.silent.contains(&node)
+    }
+}
 
 impl Paxos {
     /// Starts a proposer's first ballot: the fast one if possible.
@@ -104,8 +140,8 @@ impl Paxos {
         if !self.options.fast || !self.members.contains(peer) {
             return;
         }
-        self.ext.batching.remove(&peer);
-        self.ext.silent.insert(peer);
+        self.set_batching(peer, false, false);
+        self.ext.fast.mark_silent([peer]);
         let offering = self.proposers.iter().filter(|(_, proposer)| matches!(proposer.phase, Phase::Offering { .. }));
         let offering: Vec<Instance> = offering.map(|(instance, _)| instance.clone()).collect();
         self.batched(out, |paxos, out| offering.iter().for_each(|instance| paxos.start_ballot(instance, out)));
@@ -113,26 +149,27 @@ impl Paxos {
 
     /// Whether this node must still copy the instances of a majority before it may offer in this view.
     pub(crate) fn needs_copy(&self) -> bool {
-        self.ext.view > 0 && !self.ext.has_copied && self.fast_ballot().is_some() && self.members.contains(self.id)
+        let lacks_copy = self.ext.fast.is_after_handoff() && !self.ext.fast.has_copied;
+        lacks_copy && self.fast_ballot().is_some() && self.members.contains(self.id)
     }
 
     /// Records that this node has copied the instances of a majority in this view.
     pub(crate) const fn mark_copied(&mut self) {
-        self.ext.has_copied = true;
+        self.ext.fast.has_copied = true;
     }
 
     /// Sets whether the cluster is still bootstrapping, so that a majority of the nodes may be empty. Offers are
     /// disabled meanwhile. An acceptor accepts an Offer without promises from a majority, and empty nodes that saw this
     /// acceptance would wait forever for a recovery.
     pub(crate) const fn set_bootstrapping(&mut self, is_bootstrapping: bool) {
-        self.ext.is_bootstrapping = is_bootstrapping;
+        self.ext.fast.is_bootstrapping = is_bootstrapping;
     }
 
     fn may_offer(&self, instance: &Instance) -> bool {
-        let is_responsive = |peer| self.ext.batching.contains_key(&peer) && !self.ext.silent.contains(&peer);
+        let is_responsive = |peer| self.ext.batches.are_supported_by(peer) && self.ext.fast.is_responsive(peer);
         self.is_voter()
             && self.has_earlier_values()
-            && !self.ext.is_bootstrapping
+            && !self.ext.fast.is_bootstrapping
             && self.ext.latency.favours_fast_ballot()
             && self.members.others(self.id).all(is_responsive)
             && !self.instances.contains_key(instance)
@@ -145,7 +182,7 @@ impl Paxos {
     /// The fast ballot of the current view. `None` if the view is joint, or if the view's number does not fit into the
     /// ballot's node ID.
     fn fast_ballot(&self) -> Option<Ballot> {
-        let view = self.ext.view;
+        let view = self.ext.fast.view;
         mutant!(FastBallotIgnoresView => let view = 0);
         let node = if view == 0 { NodeId::GUEST } else { NodeId::new(u32::try_from(view).ok()?)? };
         (self.options.fast && self.acceptors.previous.is_none()).then_some(Ballot { round: 0, node })

@@ -102,20 +102,35 @@ impl InstanceUsage {
     }
 }
 
+#[derive(Debug, Clone)]
+pub(super) struct Limits {
+    /// The limit that the cluster has set, if any.
+    instances: Option<usize>,
+    bytes: u64,
+    /// Whether the disk is nearly full; the node then refuses clients' values.
+    disk_low: bool,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self { instances: None, bytes: DEFAULT_BYTES, disk_low: false }
+    }
+}
+
 impl Paxos {
     /// Sets whether the disk is nearly full: see [`crate::strong::disk_full`].
     pub(crate) const fn set_disk_low(&mut self, disk_low: bool) {
-        self.ext.disk_low = disk_low;
+        self.ext.limits.disk_low = disk_low;
     }
 
     /// Sets the cluster's [limit](crate::paxos::limit) on instances; with `None`,
     /// [`Options::max_instances`](crate::paxos::Options::max_instances) applies.
     pub const fn set_instance_limit(&mut self, limit: Option<usize>) {
-        self.ext.instance_limit = limit;
+        self.ext.limits.instances = limit;
     }
 
     pub(crate) const fn set_byte_limit(&mut self, limit: u64) {
-        self.ext.byte_limit = limit;
+        self.ext.limits.bytes = limit;
     }
 
     /// The number of instances that count towards the [limit](crate::paxos::limit): those with an accepted or learned
@@ -128,20 +143,20 @@ impl Paxos {
     /// The size of the learned names and values, and the [limit](crate::paxos::limit) on it.
     #[must_use]
     pub const fn byte_usage(&self) -> ByteUsage {
-        ByteUsage { used: self.ext.sequence.bytes(), limit: self.ext.byte_limit }
+        ByteUsage { used: self.ext.sequence.bytes(), limit: self.ext.limits.bytes }
     }
 
     /// Returns the failure for a proposal that exceeds a limit. A proposal in an instance that is already in progress
     /// is exempt, unless the disk is nearly full.
     pub(super) fn exceeded_limit(&self, instance: &Instance, value: &Value) -> Option<Outcome> {
-        if self.ext.disk_low {
+        if self.ext.limits.disk_low {
             Some(Outcome::NoRoom)
-        } else if self.ext.open.contains_key(instance) || self.proposers.contains_key(instance) {
+        } else if self.ext.open.contains(instance) || self.proposers.contains_key(instance) {
             None
         } else if self.used_instances() >= self.instance_limit() || !self.has_capacity_for(instance) {
             Some(Outcome::Full)
         } else {
-            (self.ext.sequence.bytes() + archive::size_of(instance, value) > self.ext.byte_limit)
+            (self.ext.sequence.bytes() + archive::size_of(instance, value) > self.ext.limits.bytes)
                 .then_some(Outcome::OverByteLimit)
         }
     }
@@ -168,7 +183,7 @@ impl Paxos {
     }
 
     fn instance_limit(&self) -> usize {
-        self.ext.instance_limit.unwrap_or(self.options.max_instances)
+        self.ext.limits.instances.unwrap_or(self.options.max_instances)
     }
 
     /// Fails all waiting clients after a write has hit a full disk. The node is then rebuilt from its disk.

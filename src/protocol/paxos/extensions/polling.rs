@@ -6,6 +6,7 @@ use super::catch_up::PAGE_BYTES;
 use super::fast_ballot::is_fast;
 use super::timing::{BYTES_PER_TICK, extension_ticks};
 use crate::Out;
+use crate::durable::Durable;
 use crate::paxos::clients::Waiter;
 use crate::paxos::message::{Answer, Ask, Known};
 use crate::paxos::proposer::Proposer;
@@ -29,7 +30,41 @@ const MAX_POLLED_INSTANCES: usize = 256;
 /// sooner, and need no poll.
 const OPEN_TICKS: u64 = 20;
 
+/// The instances in which this node has accepted a value but learned none.
+#[derive(Debug, Clone, Default)]
+pub(super) struct OpenInstances {
+    /// The tick of each one's last Prepare or acceptance.
+    active_at: BTreeMap<Instance, u64>,
+    /// The accepted ballot that each node has reported.
+    accepted_by: BTreeMap<Instance, BTreeMap<NodeId, Ballot>>,
+}
+
+impl OpenInstances {
+    pub(super) fn new(durable: &Durable) -> Self {
+        let open = durable.instances.iter().filter(|(_, state)| state.accepted.is_some() && state.decided.is_none());
+        Self { active_at: open.map(|(instance, _)| (instance.clone(), 0)).collect(), accepted_by: BTreeMap::new() }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.active_at.len()
+    }
+
+    pub(super) fn contains(&self, instance: &Instance) -> bool {
+        self.active_at.contains_key(instance)
+    }
+
+    pub(super) fn discard_votes(&mut self, node: NodeId) {
+        self.accepted_by.values_mut().for_each(|by| _ = by.remove(&node));
+    }
+}
+
 impl Paxos {
+    /// Marks an undecided instance as open after this node has accepted a value. If no Commit follows, the node must
+    /// find out itself whether the value is chosen.
+    pub(in crate::paxos) fn mark_open(&mut self, instance: &Instance) {
+        self.ext.open.active_at.insert(instance.clone(), self.now_ticks);
+    }
+
     pub(super) fn tick_polling(&mut self, out: &mut Out) {
         if self.now_ticks.is_multiple_of(RESOLVE_CHECK_TICKS) {
             self.resolve_stalled(out);
@@ -54,7 +89,8 @@ impl Paxos {
     /// The open instances that a poll names.
     fn polled_instances(&self) -> Vec<Instance> {
         let is_due = |since: u64| self.now_ticks.saturating_sub(since) >= OPEN_TICKS || self.now_ticks == 1;
-        let due = self.ext.open.iter().filter(|(_, since)| is_due(**since)).map(|(instance, _)| instance.clone());
+        let due =
+            self.ext.open.active_at.iter().filter(|(_, since)| is_due(**since)).map(|(instance, _)| instance.clone());
         if self.options.archive { Vec::new() } else { due.take(MAX_POLLED_INSTANCES).collect() }
     }
 
@@ -106,11 +142,11 @@ impl Paxos {
     fn count_acceptance(&mut self, from: NodeId, instance: &Instance, ballot: Ballot, value: &Value, out: &mut Out) {
         // Acceptances from before and after a handoff must not be counted together. So after any handoff, the node
         // finds the value by running a ballot instead.
-        if !self.ext.open.contains_key(instance) || self.ext.view > 0 {
+        if !self.ext.open.contains(instance) || self.ext.fast.is_after_handoff() {
             return;
         }
         let mine = self.own_vote(instance).map(|(ballot, _)| *ballot);
-        let by = self.ext.accepted_by.entry(instance.clone()).or_default();
+        let by = self.ext.open.accepted_by.entry(instance.clone()).or_default();
         by.insert(from, ballot);
         if let Some(mine) = mine {
             by.insert(self.id, mine);
@@ -126,13 +162,15 @@ impl Paxos {
         let Some(rank) = self.members.iter().position(|member| member == self.id) else { return };
         let accepted = |instance| self.instances.get(instance).and_then(|state| state.accepted.as_ref());
         // Extends the timeout by the transfer time of large values, because a Commit may be queued behind them.
-        let sizes = self.ext.open.keys().filter_map(accepted).map(|(_, value)| value.as_str().len());
+        let sizes = self.ext.open.active_at.keys().filter_map(accepted).map(|(_, value)| value.as_str().len());
         let large_bytes = sizes.filter(|bytes| *bytes > BYTES_PER_TICK).sum();
         let delay = self.ext.latency.slowest + 2 * self.ext.latency.majority + extension_ticks(0, large_bytes, 1);
         let timeout = timeout + delay + rank as u64 * RESOLVE_STAGGER_TICKS;
         let own = || self.proposers.values().filter(|proposer| proposer.clients.requests().next().is_none());
         let (mut stalled, running, mut bytes) = (Vec::new(), own().count(), own().map(Proposer::bytes).sum::<usize>());
-        for (instance, since) in self.ext.open.iter().filter(|(instance, _)| !self.proposers.contains_key(*instance)) {
+        for (instance, since) in
+            self.ext.open.active_at.iter().filter(|(instance, _)| !self.proposers.contains_key(*instance))
+        {
             if running + stalled.len() >= MAX_RESOLVING || bytes >= MAX_RESOLVING_BYTES {
                 break;
             }
@@ -159,13 +197,13 @@ impl Paxos {
 
     /// Delays the resolution of an instance, because another proposer is active in it.
     pub(super) fn postpone_resolution(&mut self, instance: &Instance) {
-        self.ext.open.get_mut(instance).into_iter().for_each(|since| *since = self.now_ticks);
+        self.ext.open.active_at.get_mut(instance).into_iter().for_each(|since| *since = self.now_ticks);
     }
 
     /// Stops tracking an instance as open.
     pub(super) fn close(&mut self, instance: &Instance) {
-        self.ext.open.remove(instance);
-        self.ext.accepted_by.remove(instance);
+        self.ext.open.active_at.remove(instance);
+        self.ext.open.accepted_by.remove(instance);
     }
 }
 

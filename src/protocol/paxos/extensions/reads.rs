@@ -115,7 +115,7 @@ impl Paxos {
         }
         reader.settled.add(from);
         let awaits_more = reader.is_announcement
-            && reader.settled.missing(&self.members).iter().any(|node| !self.ext.silent.contains(node));
+            && reader.settled.missing(&self.members).iter().any(|node| self.ext.fast.is_responsive(*node));
         if reader.settled.is_quorum(&self.acceptors) && !awaits_more {
             let key = key.clone();
             self.end_read(&key, out);

@@ -12,8 +12,8 @@ impl Paxos {
     /// because a ballot must count its responses in the acceptor set with which it began.
     pub(crate) fn set_acceptors(&mut self, acceptors: Configuration, view: u64, out: &mut Out) {
         (self.members, self.acceptors) = (acceptors.nodes(), acceptors);
-        (self.ext.view, self.ext.has_copied) = (view, false);
-        self.ext.outbox.clear();
+        self.ext.fast.enter_view(view);
+        self.ext.batches.discard();
         self.restart_reads();
         let running = self.started_instances();
         self.batched(out, |paxos, out| running.iter().for_each(|instance| paxos.start_ballot(instance, out)));
@@ -30,7 +30,7 @@ impl Paxos {
             // Abandons the running ballots, because this node may have used the same ballots for other values before it
             // lost its state.
             self.started_instances().iter().for_each(|instance| self.back_off(instance));
-            self.ext.outbox.clear();
+            self.ext.batches.discard();
         }
         self.ext.recovering = recovering;
     }
@@ -38,7 +38,7 @@ impl Paxos {
     /// Discards a node's earlier votes, because it has lost its state.
     pub(crate) fn renewed(&mut self, node: NodeId) {
         self.proposers.values_mut().for_each(|proposer| proposer.discard_vote(node));
-        self.ext.accepted_by.values_mut().for_each(|by| _ = by.remove(&node));
+        self.ext.open.discard_votes(node);
     }
 
     /// Merges a peer's state of an instance into local state that may be incomplete.

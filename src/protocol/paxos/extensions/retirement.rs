@@ -110,7 +110,7 @@ impl Paxos {
         }
         out.save(Record::Retire { prefix: prefix.clone() });
         // Saving the retirement also syncs the archive, so `sync_archive` will not save a deleted record again.
-        self.ext.is_archive_synced = true;
+        self.ext.unsynced.mark_archive_synced();
         self.ext.retirement.undeleted.push(prefix.clone());
         self.abort_proposers(prefix.as_str(), &Outcome::Retired, out);
         self.end_retired_reads(prefix.as_str(), out);

@@ -81,11 +81,11 @@ impl Paxos {
                 match &proposer.phase {
                     Phase::Queued | Phase::BackingOff => self.start_ballot(&instance, out),
                     Phase::Offering { accepted, .. } => {
-                        self.ext.silent.extend(accepted.missing(&self.members));
+                        self.ext.fast.mark_silent(accepted.missing(&self.members));
                         self.start_ballot(&instance, out);
                     }
                     Phase::Preparing { .. } | Phase::Accepting { .. } => {
-                        proposer.timer.expiries += u64::from(self.options.finish_ticks.is_some());
+                        proposer.timer.expiries += u64::from(self.options.resolves_instances());
                         proposer.clients.silent = proposer.unresponsive(&self.members);
                         proposer.clients.rejected_by = None;
                         self.back_off(&instance);
@@ -136,7 +136,7 @@ impl Paxos {
     pub(crate) fn set_latencies(&mut self, of: impl Fn(NodeId) -> Option<u64>) {
         let Some(slowest) = self.members.others(self.id).filter_map(&of).max() else { return };
         let majorities = self.acceptors.sets().map(|members| {
-            let responsive = members.iter().filter(|node| !self.ext.silent.contains(node));
+            let responsive = members.iter().filter(|node| self.ext.fast.is_responsive(*node));
             let mut all: Vec<u64> =
                 responsive.filter_map(|node| if node == self.id { Some(0) } else { of(node) }).collect();
             all.sort_unstable();
