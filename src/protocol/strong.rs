@@ -54,7 +54,7 @@ use deadlines::Deadlines;
 use disk_full::DiskState;
 use forwarded::Forwarded;
 use leadership_transfer::PendingTransfer;
-use membership::ConfigMaster;
+use membership::{Addition, ConfigMaster};
 pub use message::{Failure, Message};
 use rand_pcg::Pcg64Mcg;
 pub use snapshots::Snapshots;
@@ -126,13 +126,7 @@ pub struct Strong {
     /// The caller waiting for each read, by the log's number for it.
     log_reads: BTreeMap<u64, Origin>,
     next_read: u64,
-    /// The caller waiting for a new node to receive the log and become a member.
-    joining: Option<Origin>,
-    /// The last node added, and the slot of its entry.
-    added: Option<(NodeId, Ballot, u64)>,
-    /// A caller that waits for a newly added node to confirm its membership. Also holds the position of the membership
-    /// entry, and the tick at which the wait began.
-    unconfirmed: Option<(Origin, Position, u64)>,
+    addition: Addition,
     /// The leadership transfer that a client has requested here.
     transfer: Option<PendingTransfer>,
     /// The slot of the leader's last `Expire` entry.
@@ -195,9 +189,7 @@ impl Strong {
             forwarded: Forwarded::default(),
             log_reads: BTreeMap::new(),
             next_read: 0,
-            joining: None,
-            added: None,
-            unconfirmed: None,
+            addition: Addition::default(),
             transfer: None,
             expiring: None,
             deadlines: Deadlines::default(),
@@ -486,9 +478,8 @@ impl Strong {
             }
             LogNotice::Joined { node, epoch, slot } => {
                 self.complete_addition(false, out);
-                self.added = Some((node, epoch, slot));
                 self.unlist_learner(node);
-                if let Some(origin) = self.joining.take() {
+                if let Some(origin) = self.addition.on_appended(node, epoch, slot) {
                     self.slots.insert(slot, (epoch, origin));
                 }
             }
@@ -502,7 +493,7 @@ impl Strong {
                 self.campaign(out);
             }
             LogNotice::NotJoined { why } => {
-                if let Some(origin) = self.joining.take() {
+                if let Some(origin) = self.addition.abort() {
                     self.refuse_change(origin, why, out);
                 }
             }
@@ -559,9 +550,8 @@ impl Strong {
                 self.hashes.push_front((slot, self.services.state_hash()));
             }
             if let Some((appended, origin)) = self.slots.remove(&slot) {
-                let added = self.added.filter(|(_, of, added)| (*of, *added) == (epoch, slot) && appended == epoch);
-                if let Some((node, ..)) = added {
-                    self.unconfirmed = Some((origin, at, self.now_ticks));
+                if let Some(node) = self.addition.node_added_by(epoch, slot).filter(|_| appended == epoch) {
+                    self.addition.await_confirmation(origin, at, self.now_ticks);
                     self.log.notify_committed(node);
                 } else if is_same_entry(appended, epoch) {
                     self.send_result(origin, reply, self.applied, out);

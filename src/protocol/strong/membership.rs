@@ -18,12 +18,12 @@
 //! value.
 
 use super::calls::Origin;
-use super::{Failure, Message, Strong, finish_call};
+use super::{Failure, Message, Position, Strong, finish_call};
 use crate::Out;
 use crate::cluster::ClusterId;
-use crate::log::Begun;
 use crate::log::entries::Command;
 use crate::log::members::{Change, ChangeRefusal, Membership};
+use crate::log::{Begun, Log};
 use crate::quorum::Tally;
 use crate::service::command::{Action, Command as ServiceCommand, V7, version};
 use crate::service::reply::Reply;
@@ -37,6 +37,55 @@ const CONFIRM_TICKS: u64 = 100;
 const DEFER_TICKS: u64 = 500;
 /// How long a membership change waits for unreachable members, in ticks.
 const MAJORITY_TICKS: u64 = 100;
+
+/// The addition of a member or learner at the leader. The node catches up, its entry is appended and applied, and the
+/// node confirms it. The next addition may begin before that confirmation.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Addition {
+    /// The caller that waits for a node to catch up.
+    catching_up: Option<Origin>,
+    /// The last node added, and the epoch and slot of its entry.
+    appended: Option<(NodeId, Ballot, u64)>,
+    /// The caller that waits for that node's confirmation, the entry's position, and the tick at which the wait began.
+    unconfirmed: Option<(Origin, Position, u64)>,
+}
+
+impl Addition {
+    const fn begin(&mut self, caller: Origin) {
+        self.catching_up = Some(caller);
+    }
+
+    /// Ends an addition that has no entry yet, and returns its caller.
+    pub(super) const fn abort(&mut self) -> Option<Origin> {
+        self.catching_up.take()
+    }
+
+    /// Returns the caller, who now waits for this entry.
+    pub(super) const fn on_appended(&mut self, node: NodeId, epoch: Ballot, slot: u64) -> Option<Origin> {
+        self.appended = Some((node, epoch, slot));
+        self.catching_up.take()
+    }
+
+    pub(super) fn node_added_by(&self, epoch: Ballot, slot: u64) -> Option<NodeId> {
+        self.appended.filter(|&(_, of, at)| (of, at) == (epoch, slot)).map(|(node, ..)| node)
+    }
+
+    pub(super) const fn await_confirmation(&mut self, caller: Origin, at: Position, now_ticks: u64) {
+        self.unconfirmed = Some((caller, at, now_ticks));
+    }
+
+    /// Ends the wait for the confirmation, if it is over. Returns the caller, its reply, and the entry's slot.
+    fn take_result(&mut self, log: &Log, waits: bool, now_ticks: u64) -> Option<(Origin, Reply, u64)> {
+        let ((caller, at, since), (node, ..)) = self.unconfirmed.zip(self.appended)?;
+        let reply = match log.is_aware(node, at.counter) {
+            Some(true) => Reply::Members { at },
+            Some(false) if waits && now_ticks < since + CONFIRM_TICKS + 3 * log.latency_ticks() => return None,
+            _ => Reply::MemberUnaware { at },
+        };
+        self.unconfirmed = None;
+        Some((caller, reply, at.counter))
+    }
+}
 
 /// A node's state as configuration master, which chooses the cluster ID and the acceptors.
 #[derive(Debug, Clone, Default)]
@@ -81,7 +130,7 @@ impl Strong {
         }
         match self.log.change(change, out) {
             Some(Ok(Begun::Entered { epoch, slot })) => _ = self.slots.insert(slot, (epoch, origin)),
-            Some(Ok(Begun::Preparing)) => self.joining = Some(origin),
+            Some(Ok(Begun::Preparing)) => self.addition.begin(origin),
             Some(Err(why)) => self.refuse_change(origin, Some(why), out),
             None => self.refuse_change(origin, None, out),
         }
@@ -135,9 +184,11 @@ impl Strong {
     /// Appends the entry that makes the joining node a learner, once it has caught up.
     pub(super) fn add_learner(&mut self) {
         let Some((node, address)) = self.log.newcomer() else { return };
-        let entered = self.propose(Action::Learner { node, address: Some(&address) });
-        if let (Some((epoch, slot)), Some(origin)) = (entered, self.joining.take()) {
-            self.added = Some((node, epoch, slot));
+        let Some((epoch, slot)) = self.propose(Action::Learner { node, address: Some(&address) }) else {
+            self.addition.abort();
+            return;
+        };
+        if let Some(origin) = self.addition.on_appended(node, epoch, slot) {
             self.slots.insert(slot, (epoch, origin));
         }
     }
@@ -162,14 +213,9 @@ impl Strong {
     /// Responds to the caller of an addition once the new node has confirmed its membership. After a timeout, or if
     /// this node no longer leads, the response reports the membership as unconfirmed.
     pub(super) fn complete_addition(&mut self, waits: bool, out: &mut Out) {
-        let (Some((origin, at, since)), Some((node, ..))) = (self.unconfirmed, self.added) else { return };
-        let knows = self.log.is_aware(node, at.counter);
-        if waits && knows == Some(false) && self.now_ticks < since + CONFIRM_TICKS + 3 * self.log.latency_ticks() {
-            return;
+        if let Some((origin, reply, slot)) = self.addition.take_result(&self.log, waits, self.now_ticks) {
+            self.send_result(origin, reply, slot, out);
         }
-        self.unconfirmed = None;
-        let reply = if knows == Some(true) { Reply::Members { at } } else { Reply::MemberUnaware { at } };
-        self.send_result(origin, reply, at.counter, out);
     }
 
     // The cluster ID, and the handoff of acceptors.
