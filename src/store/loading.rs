@@ -5,6 +5,7 @@
 //! lost. [`Inspection::repair`] then persists these findings, so that they survive a restart. Intact rows stay, and the
 //! caller quarantines the others (`store::quarantine`).
 
+use std::cmp::Ordering::{Equal, Greater, Less};
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
@@ -112,16 +113,9 @@ impl Expected {
             line.log >= log && line.single >= counts.single && noted >= counts.noted
         };
         let state = line.and_then(|line| line.state.filter(|state| newer(line, state.noted)));
-        // After an unsynced batch the seal's digest is out of date. Its end of the log is still valid, because only
-        // synced batches move that end. Such a batch also shows that the row's digests are newer than the seal, so they
-        // cover every promise that the seal counts, even if the last log rows and their batch numbers are lost.
-        let valid_end = |(line, row): (&SealRecord, Counts)| {
-            let state = line.state.filter(|_| line.single == row.single)?;
-            (line.log == log || line.log > log && row.noted > state.noted).then_some(state.end)
-        };
         let mut expected = Self {
             digests: row.map_or(*found, |row| row.digests),
-            log_end: line.zip(row).and_then(valid_end),
+            log_end: line.zip(row).and_then(|(line, row)| sealed_end(line, row, log)),
             all_lost_reason: None,
             missing_log_batches: 0,
             is_row_wrong: row.is_none_or(|row| row.digests != *found),
@@ -150,6 +144,19 @@ impl Expected {
             expected.missing_log_batches = line.log.saturating_sub(log);
         }
         expected
+    }
+}
+
+/// The seal's end of the log, if the batch counts alone show that it is valid. `log` is the database's count.
+fn sealed_end(seal: &SealRecord, row: Counts, log: u64) -> Option<(u64, u64)> {
+    let state = seal.state?;
+    match (seal.single.cmp(&row.single), seal.log.cmp(&log), state.noted.cmp(&row.noted)) {
+        // An unsynced batch outdates the seal's digest, but only synced batches move the end of the log.
+        (Equal, Equal, _) => Some(state.end),
+        // The last log rows and their batch numbers are lost. The database's digests are newer than the seal, so they
+        // cover every promise that the seal counts.
+        (Equal, Greater, Less) => Some(state.end),
+        _ => None,
     }
 }
 
@@ -340,7 +347,7 @@ impl Inspection {
         for what in &found.repaired {
             self.notes.push(Finding::repaired("log", what.clone()));
         }
-        if found.is_in_doubt {
+        if found.tail == log_scan::Tail::InDoubt {
             self.parts.insert(Part::Log);
             if found.notes.is_empty() {
                 self.notes.push(Finding::unrepaired("log", "the last entries may be missing".to_owned()));
@@ -368,7 +375,7 @@ impl Inspection {
         // committed. So discard the commit index if the hash chain is broken or `log_epoch` is corrupt. Only
         // `log_epoch` can expose stale entries that do continue the chain.
         let has_damage = |table| self.notes.iter().any(|note| note.table == table && note.needs_peer);
-        self.is_committed_bad |= found.is_unlinked && has_damage("log") || has_damage(Table::LogEpoch.name());
+        self.is_committed_bad |= found.is_unlinked() && has_damage("log") || has_damage(Table::LogEpoch.name());
         let committed = committed.filter(|_| !self.is_committed_bad);
         self.durable.log = Log {
             promised: self.epochs.promised,

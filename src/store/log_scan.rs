@@ -34,6 +34,28 @@ pub(super) struct Evidence<'a> {
     pub(super) sealed: Option<Link>,
 }
 
+/// What is known about the end of the log.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Tail {
+    /// The seal confirms it. Any missing entries are gaps between known hashes.
+    Sealed,
+    /// No seal confirms it, but nothing contradicts it.
+    Unsealed,
+    /// Accepted entries may be missing beyond it, so the node must recover from its peers before it votes.
+    #[default]
+    InDoubt,
+}
+
+impl Tail {
+    const fn judge(matches_snapshot: bool, matches_seal: bool, has_suspect_row: bool) -> Self {
+        match (matches_snapshot, matches_seal, has_suspect_row) {
+            (false, _, _) | (true, false, true) => Self::InDoubt,
+            (true, false, false) => Self::Unsealed,
+            (true, true, _) => Self::Sealed,
+        }
+    }
+}
+
 /// The result of reading the log.
 #[derive(Debug, Default)]
 pub(super) struct LogScan {
@@ -44,11 +66,11 @@ pub(super) struct LogScan {
     pub(super) notes: Vec<String>,
     /// The corruption that the store repairs from the remaining data.
     pub(super) repaired: Vec<String>,
-    /// Whether entries may be missing from the end of the log, beyond the end that the stored data records.
-    pub(super) is_in_doubt: bool,
-    /// Whether the hash chain is broken by a missing or mismatched row. The entries before the break then cannot be
-    /// verified against the later ones.
-    pub(super) is_unlinked: bool,
+    pub(super) tail: Tail,
+    /// Whether a row is stale, contradicts the evidence, or has an unknown end. It may hide newer rows.
+    has_suspect_row: bool,
+    /// Whether a row does not continue the previous one, or the last rows are missing.
+    has_missing_link: bool,
     /// The highest epoch of an entry.
     pub(super) newest: Option<Ballot>,
     /// The highest batch number of any row.
@@ -154,7 +176,7 @@ pub(super) fn read(connection: &Connection, evidence: &Evidence<'_>) -> rusqlite
             // newer rows.
             found.repaired.push(format!("the row of entry {} is stale", row.first()));
             found.bad.push(row.key);
-            found.is_in_doubt = true;
+            found.has_suspect_row = true;
             continue;
         }
         if !begun {
@@ -190,10 +212,10 @@ pub(super) fn read(connection: &Connection, evidence: &Evidence<'_>) -> rusqlite
                 // This row does not continue the previous row's hash, so one of the two is stale. Committed entries are
                 // the same in every version of the log, so drop only the uncommitted entries read so far.
                 found.truncate(evidence.committed.max(covered.0));
-                found.is_in_doubt = true;
+                found.has_suspect_row = true;
             }
             let start = row.first() - 1;
-            found.is_unlinked |= (start, row.before) != (end, hash);
+            found.has_missing_link |= (start, row.before) != (end, hash);
             match row.chained_entries(row.before) {
                 Some(entries) => found.add_gap(Gap { through: start, hash: row.before, rest: entries.to_vec() }, true),
                 None => {
@@ -209,7 +231,7 @@ pub(super) fn read(connection: &Connection, evidence: &Evidence<'_>) -> rusqlite
             is_end_unknown |= row.first() > end;
             // A row that overlaps the previous row comes from a stale page. That page may also have overwritten newer
             // rows.
-            found.is_in_doubt |= row.first() <= end;
+            found.has_suspect_row |= row.first() <= end;
             if row.first() <= end {
                 found.repaired.push(format!("the row of entry {}", row.first()));
             }
@@ -218,12 +240,13 @@ pub(super) fn read(connection: &Connection, evidence: &Evidence<'_>) -> rusqlite
     if !begun {
         found.entries = Entries::after(covered.0, covered.1);
     }
-    found.is_in_doubt |= is_end_unknown;
+    found.has_suspect_row |= is_end_unknown;
     if evidence.is_epoch_intact {
         found.drop_stale(&evidence.epochs);
     }
-    found.check_end(evidence);
-    found.skip_covered(covered);
+    let matches_seal = found.check_end(evidence);
+    let matches_snapshot = found.skip_covered(covered);
+    found.tail = Tail::judge(matches_snapshot, matches_seal, found.has_suspect_row);
     let is_covered = |note: &String| parse_gap_report(note).is_some_and(|(_, last)| last <= covered.0);
     let (repaired, notes) = std::mem::take(&mut found.notes).into_iter().partition(is_covered);
     found.notes = notes;
@@ -232,6 +255,11 @@ pub(super) fn read(connection: &Connection, evidence: &Evidence<'_>) -> rusqlite
 }
 
 impl LogScan {
+    /// Whether the hash chain is broken. The entries before the break then cannot be verified against the later ones.
+    pub(super) const fn is_unlinked(&self) -> bool {
+        self.has_missing_link || self.has_suspect_row
+    }
+
     /// The end of the rows read so far.
     fn end(&self) -> Link {
         let Some(gap) = self.gaps.back() else { return (self.entries.length(), self.entries.last_hash()) };
@@ -325,7 +353,7 @@ impl LogScan {
         };
         let Some(first) = in_entries.or_else(in_rest) else { return };
         self.notes.push(format!("stale entries from {first} on"));
-        self.is_in_doubt = true;
+        self.has_suspect_row = true;
         self.drop_after(first - 1);
     }
 
@@ -337,8 +365,9 @@ impl LogScan {
         self.truncate(slot);
     }
 
-    /// Compares the end of the rows with the ends that `log_epoch`, `log_lost` and the seal record.
-    fn check_end(&mut self, evidence: &Evidence<'_>) {
+    /// Compares the end of the rows with the ends that `log_epoch`, `log_lost` and the seal record. Returns whether the
+    /// seal confirms it.
+    fn check_end(&mut self, evidence: &Evidence<'_>) -> bool {
         let floor = Some(evidence.epochs.floor).filter(|floor| floor.0 > 0 && evidence.is_epoch_intact);
         if let Some((slot, hash)) = floor
             && self.hash_at(slot).is_some_and(|found| found != hash)
@@ -346,27 +375,23 @@ impl LogScan {
             // The entries up to `slot` are stale, or belong to another log.
             self.notes.push(format!("stale entries up to {slot}"));
             self.drop_after(evidence.committed.min(slot));
-            self.is_in_doubt = true;
+            self.has_suspect_row = true;
         }
         let sealed = evidence.sealed.filter(|(end, _)| !self.has_lost_entries_after(*end, evidence.committed));
-        self.is_in_doubt |= sealed != evidence.sealed;
+        self.has_suspect_row |= sealed != evidence.sealed;
         for (link, is_new_gap) in [(evidence.lost, false), (floor, true), (sealed, true)] {
             let Some((through, hash)) = link else { continue };
             let (end, _) = self.end();
             if through > end {
-                self.is_unlinked = true;
+                self.has_missing_link = true;
                 self.add_gap(Gap { through, hash, rest: Vec::new() }, is_new_gap && evidence.lost != link);
             } else if self.hash_at(through).is_some_and(|found| found != hash) {
-                self.is_in_doubt = true;
+                self.has_suspect_row = true;
                 self.notes.push(format!("entry {through} does not match its recorded hash"));
             }
         }
-        self.is_unlinked |= self.is_in_doubt;
-        if sealed == Some(self.end()) {
-            // The seal confirms that the log ends here.
-            self.is_in_doubt = false;
-        }
         self.lost = self.gaps.back().filter(|gap| gap.rest.is_empty()).map(|gap| (gap.through, gap.hash));
+        sealed == Some(self.end())
     }
 
     /// Whether the log was longer than the seal's `end`, as after a power failure. The evidence is a corrupt row right
@@ -375,8 +400,9 @@ impl LogScan {
         if self.end().0 < end { committed > end } else { self.bad.contains(&end.wrapping_add(1).cast_signed()) }
     }
 
-    /// Drops the gaps that the snapshot covers: their entries are no longer needed.
-    fn skip_covered(&mut self, (covered, hash): Link) {
+    /// Drops the gaps that the snapshot covers: their entries are no longer needed. Returns whether the log continues the
+    /// snapshot; if not, it is dropped.
+    fn skip_covered(&mut self, (covered, hash): Link) -> bool {
         while let Some(gap) = self.gaps.front()
             && gap.through <= covered
         {
@@ -390,14 +416,15 @@ impl LogScan {
         if self.entries.length() < covered {
             self.entries = Entries::after(covered, hash);
         }
-        if covered > 0 && self.entries.hash_at(covered) != Some(hash) {
+        let continues = covered == 0 || self.entries.hash_at(covered) == Some(hash);
+        if !continues {
             self.notes.push(format!("entry {covered} does not match the snapshot's hash chain"));
-            self.is_in_doubt = true;
             (self.entries, self.gaps) = (Entries::after(covered, hash), VecDeque::new());
         }
         if self.gaps.is_empty() {
             self.lost = None;
         }
+        continues
     }
 }
 
