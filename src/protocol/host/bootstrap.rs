@@ -20,24 +20,18 @@ pub(super) struct Bootstrap {
 }
 
 impl Bootstrap {
-    /// Records whether the sender has bootstrapped. Returns how many peers did so more than `BOOTSTRAP_TICKS` ago.
-    fn count_bootstrapped(&mut self, from: NodeId, theirs: &Cluster, now_ticks: u64) -> usize {
+    /// Records whether the sender has bootstrapped, and returns whether this empty node must recover instead. A bootstrap
+    /// needs all contacts, but a recovery needs only some. So the node switches once the `needed` peers bootstrapped more
+    /// than `BOOTSTRAP_TICKS` ago.
+    pub(super) fn gives_up(&mut self, from: NodeId, theirs: &Cluster, needed: usize, now_ticks: u64) -> bool {
         if theirs.initial.is_some() {
             self.peers_ahead.entry(from).or_insert(now_ticks);
         }
-        self.peers_ahead.values().filter(|since| **since + BOOTSTRAP_TICKS < now_ticks).count()
+        self.peers_ahead.values().filter(|since| **since + BOOTSTRAP_TICKS < now_ticks).count() >= needed
     }
 }
 
 impl Host {
-    /// Whether a message shows that this empty node has missed the bootstrap and must recover. A bootstrap needs all
-    /// contacts, but a recovery needs only some. So the node also switches to recovery once enough peers to readmit it
-    /// bootstrapped more than `BOOTSTRAP_TICKS` ago.
-    pub(super) fn has_missed_bootstrap(&mut self, from: NodeId, theirs: &Cluster, message: &Message) -> bool {
-        self.is_former_peer(from, theirs, message)
-            || self.bootstrap.count_bootstrapped(from, theirs, self.clock.now_ticks) >= self.members().blocking()
-    }
-
     /// Whether this empty node has received a message from an existing cluster whose members differ from the node's
     /// contacts. Earlier releases send no cluster identity. Their election and log messages count as evidence, because
     /// only members send those.

@@ -82,7 +82,8 @@ impl Host {
             self.check_unidentified(sender, message, out)?;
         }
         if self.state() == State::Empty {
-            if !self.has_missed_bootstrap(from, theirs, message) {
+            let (needed, now) = (self.members().blocking(), self.clock.now_ticks);
+            if !self.is_former_peer(from, theirs, message) && !self.bootstrap.gives_up(from, theirs, needed, now) {
                 return Ok(());
             }
             self.begin_recovery(from, out);

@@ -32,6 +32,21 @@ pub(super) struct Readmission {
 }
 
 impl Readmission {
+    const fn listen(&mut self) {
+        self.listening_ticks = LISTEN_TICKS;
+    }
+
+    /// Counts a tick of the listening period, and returns how many remain. `None` outside that period.
+    fn tick(&mut self) -> Option<u64> {
+        self.listening_ticks = self.listening_ticks.checked_sub(1)?;
+        Some(self.listening_ticks)
+    }
+
+    /// Records a forced recovery with these members. Returns whether it is the first of this process.
+    fn force(&mut self, members: Members) -> bool {
+        self.forced_members.replace(members).is_none()
+    }
+
     /// Whether this node is still waiting for former peers after its start, and so must not vote with this part of its
     /// state yet.
     pub(super) fn is_listening(&self, part: Part) -> bool {
@@ -116,8 +131,7 @@ impl Host {
     }
 
     fn tick_listening(&mut self, out: &mut Out) {
-        let Some(remaining) = self.readmission.listening_ticks.checked_sub(1) else { return };
-        self.readmission.listening_ticks = remaining;
+        let Some(remaining) = self.readmission.tick() else { return };
         self.update_recovering();
         // Resumes the calls that waited for the listening period to end.
         if remaining == 0 && !self.recovery.is_lost(Part::Register) {
@@ -395,7 +409,7 @@ impl Host {
         let has_run = self.identity().life.start > 1 || log.durable().length() > 0;
         let is_alone = [log.members(), acceptors].iter().any(|quorum| quorum.iter().eq([self.id]));
         if has_run && is_alone {
-            self.readmission.listening_ticks = LISTEN_TICKS;
+            self.readmission.listen();
         }
     }
 

@@ -72,7 +72,7 @@ impl Host {
         }
 
         if (part == Part::Log || part.is_founders())
-            && self.readmission.forced_members.replace(nodes.clone()).is_none()
+            && self.readmission.force(nodes.clone())
             && let Some(id) = self.cluster().id
         {
             warn!("forced recovery: continuing with what the members still have; cluster {id} gets a new ID");
