@@ -4,7 +4,7 @@
 //!
 //! Every public path of late 0.1.0, 0.2.0 and 0.3.0 still resolves. `guide::upgrading` defines the two builds of 0.1.0.
 //! All paths below are relative to `synod::`. Since 0.3.0, `protocol::paxos::Options::thrifty` has no effect.
-//! Some protocol methods have new names in 0.3.0, such as `durable` for `memory`; `src/protocol/compat.rs` lists them.
+//! Some protocol items have new names, such as `Replica` for `Strong`; `src/protocol/compat.rs` lists them.
 //!
 //! **0.2.0 added fields to public structs**, which breaks complete struct literals and patterns. That affects every
 //! program that embeds a node, because 0.1.0 had no constructor for `Settings`.
@@ -56,14 +56,14 @@
 //! | `rpc::client::Client::traffic` | pass your own `Traffic` to `Client::counting` |
 //! | `service::limits::Limits::{keys, kv_bytes, value_bytes}` | `api::KvLimits`, from `Services::kv_usage` |
 //! | `protocol::{Message, Record}::{Eventual, Register, Overlay}` | the variant `Registered`, with a `registry::Message` or `registry::Record` |
-//! | `protocol::Event::{Answered, Replied, Readable, Finished, Found}` | `Event::Done`, with an `ask::Done` |
+//! | `protocol::Event::{Answered, Replied, Readable, Finished, Found}` | `Event::Done`, with an `ask::ClientResult` |
 //! | `Durable::{eventual, register, overlay}`, the same fields of `host::Options` | the fields of `Durable::registered` and `Options::registry` |
 //! | `Durable::log_damaged`, `log::Message::{Blank, Known}` | `Durable::recovery`, `recovery::Message` |
-//! | `Host::propose`, `Proposal::{request, deadline_ticks}` | `Host::ask` with `Ask::Propose`; request and deadline are its arguments |
+//! | `Host::propose`, `Proposal::{request, deadline_ticks}` | `Host::ask` with `ClientRequest::Propose`; request and deadline are its arguments |
 //! | `Overlay::{call, chord_mut}` | `Protocol::ask` with `overlay::Ask::{Key, Ring}` |
 //! | `Eventual::joining` | `Protocol::new` with a `Start` whose `founders` exclude the node |
-//! | `snapshots::{Ready, Due::encode}`, `Strong::snapshot_ready` | store `Due::state`, then call `Strong::snapshot_written` |
-//! | `Strong::is_broken` | none: a snapshot is decoded before `Strong` receives it |
+//! | `snapshots::{Ready, Due::encode}`, `Strong::snapshot_ready` | store `Due::state`, then call `Replica::snapshot_written` |
+//! | `Strong::is_broken` | none: a snapshot is decoded before `Replica` receives it |
 //! | `lab::diagram::Row::us` | the time of the trace event with the index `Row::first` |
 //! | `story::Ballot::unpromised`, `story::Story::answers` | `Ballot::refused`; the events of the `Trace` |
 //! | `sim::disk::{Damaged, Recovered::distrusted}` | `Recovered::harmed` |

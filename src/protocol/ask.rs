@@ -1,8 +1,8 @@
 //! Client requests to a node's protocols, and their results.
 //!
-//! A call that involves other nodes is an [`Ask`]. [`Host::ask`](super::host::Host::ask) starts it under a request
+//! A call that involves other nodes is a [`ClientRequest`]. [`Host::ask`](super::host::Host::ask) starts it under a request
 //! number, and an [`Event::Done`](super::Event::Done) with that number completes it, immediately or by its deadline.
-//! The driver keeps one table of waiting clients for all protocols. A purely local operation is not an `Ask`, but a
+//! The driver keeps one table of waiting clients for all protocols. A purely local operation is not a `ClientRequest`, but a
 //! method of its [`Host`](super::host::Host).
 
 use super::log::members::Change;
@@ -11,15 +11,16 @@ use super::registry;
 use super::registry::Registered;
 use super::strong::message::Failure;
 use super::types::{Instance, NodeId};
+pub use crate::compat::in_ask::*;
 use crate::service::reply::Reply;
 use crate::service::sessions::SessionIds;
 
 /// A client request.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub enum Ask {
-    /// Proposes a value. Ends in [`Done::Chosen`].
+pub enum ClientRequest {
+    /// Proposes a value. Ends in [`ClientResult::Chosen`].
     Propose(Proposal),
-    /// Applies a command to the replicated state machine. Ends in [`Done::Applied`].
+    /// Applies a command to the replicated state machine. Ends in [`ClientResult::Applied`].
     Command {
         /// A [`Command`](crate::service::command::Command), encoded.
         command: Vec<u8>,
@@ -27,11 +28,11 @@ pub enum Ask {
         /// log several times.
         keyed: bool,
     },
-    /// Changes the membership. Ends in [`Done::Applied`].
+    /// Changes the membership. Ends in [`ClientResult::Applied`].
     Change(Change),
-    /// A linearizable read of the services. Ends in [`Done::Readable`], after which the local state is recent enough.
+    /// A linearizable read of the services. Ends in [`ClientResult::Readable`], after which the local state is recent enough.
     Read,
-    /// A read of the services that may be stale by at most this many milliseconds. Ends in [`Done::Readable`].
+    /// A read of the services that may be stale by at most this many milliseconds. Ends in [`ClientResult::Readable`].
     ReadWithin(u64),
     /// A linearizable read that also renews sessions. Afterwards the local state shows which of these sessions are
     /// still open.
@@ -41,20 +42,20 @@ pub enum Ask {
         /// The client's user name.
         caller: Option<String>,
     },
-    /// A request to a protocol of the [`registry`]. Ends in [`Done::Registered`].
+    /// A request to a protocol of the [`registry`]. Ends in [`ClientResult::Registered`].
     Registered(registry::Ask),
-    /// Reads a Paxos instance linearizably. Ends in [`Done::Chosen`].
+    /// Reads a Paxos instance linearizably. Ends in [`ClientResult::Chosen`].
     #[doc(hidden)]
     ReadInstance(Instance),
     /// Notifies the acceptors that the log has committed the retirement of the instances with this prefix. Ends in
-    /// [`Done::Chosen`].
+    /// [`ClientResult::Chosen`].
     #[doc(hidden)]
     AnnounceRetirement(Instance),
 }
 
-/// The result of an [`Ask`].
+/// The result of a [`ClientRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub enum Done {
+pub enum ClientResult {
     /// The outcome of a request about a Paxos instance.
     Chosen(Outcome),
     /// The outcome of a command or a membership change.
@@ -71,40 +72,44 @@ pub enum Done {
     Registered(registry::Done),
 }
 
-impl Ask {
+impl ClientRequest {
     /// The result of this request if it arrives while the node's disk is full: nothing was done.
     #[must_use]
-    pub fn disk_full_result(&self, node: NodeId) -> Done {
+    pub fn disk_full_result(&self, node: NodeId) -> ClientResult {
         match self {
-            Self::Propose(_) | Self::ReadInstance(_) | Self::AnnounceRetirement(_) => Done::Chosen(Outcome::NoRoom),
-            Self::Command { .. } | Self::Change(_) => {
-                Done::Applied { result: Err(Failure::NoRoom { node }), entry: None }
+            Self::Propose(_) | Self::ReadInstance(_) | Self::AnnounceRetirement(_) => {
+                ClientResult::Chosen(Outcome::NoRoom)
             }
-            Self::Read | Self::ReadWithin(_) | Self::Renew { .. } => Done::Readable(Err(Failure::NoRoom { node })),
-            Self::Registered(ask) => Done::Registered(ask.disk_full_result()),
+            Self::Command { .. } | Self::Change(_) => {
+                ClientResult::Applied { result: Err(Failure::NoRoom { node }), entry: None }
+            }
+            Self::Read | Self::ReadWithin(_) | Self::Renew { .. } => {
+                ClientResult::Readable(Err(Failure::NoRoom { node }))
+            }
+            Self::Registered(ask) => ClientResult::Registered(ask.disk_full_result()),
         }
     }
 }
 
-impl Done {
+impl ClientResult {
     /// The result of a request to the registered protocol `P`; `None` for any other request.
     #[doc(hidden)]
     pub fn of<P: Registered>(self) -> Option<P::Done> {
         if let Self::Registered(done) = self { P::done(done) } else { None }
     }
 
-    /// The result of an [`Ask::Propose`]. Any other variant cannot occur, and is treated as an unknown outcome.
+    /// The result of a [`ClientRequest::Propose`]. Any other variant cannot occur, and is treated as an unknown outcome.
     pub(crate) fn chosen(self) -> Outcome {
         if let Self::Chosen(outcome) = self { outcome } else { Outcome::Restarted }
     }
 
-    /// The result of an [`Ask::Command`] or an [`Ask::Change`].
+    /// The result of a [`ClientRequest::Command`] or a [`ClientRequest::Change`].
     #[doc(hidden)]
     pub fn applied(self) -> Result<Reply, Failure> {
         if let Self::Applied { result, .. } = self { result } else { Err(Failure::Restarted) }
     }
 
-    /// The result of an [`Ask::Read`] or an [`Ask::ReadWithin`].
+    /// The result of a [`ClientRequest::Read`] or a [`ClientRequest::ReadWithin`].
     #[doc(hidden)]
     pub fn readable(self) -> Result<(), Failure> {
         if let Self::Readable(result) = self { result } else { Err(Failure::Restarted) }

@@ -1,6 +1,6 @@
 //! Deprecated paths of earlier releases. The facade's `src/compat.rs` explains the technique.
 
-use crate::ask::{Ask, Done};
+use crate::ask::{ClientRequest, ClientResult};
 use crate::description::{Description, Facts};
 use crate::durable::{Durable, InstanceState};
 use crate::eventual::Eventual;
@@ -31,6 +31,11 @@ pub(crate) mod in_root {
     }
 }
 
+pub(crate) mod in_ask {
+    /// Deprecated since 0.4.0. A type alias would break imports of the variants.
+    pub use crate::ask::{ClientRequest as Ask, ClientResult as Done};
+}
+
 pub(crate) mod in_durable {
     #[doc(hidden)]
     #[deprecated(since = "0.2.0", note = "use `synod::protocol::durable::InstanceState`")]
@@ -57,6 +62,14 @@ pub(crate) mod in_eventual_board {
 }
 
 pub(crate) mod in_log {
+    #[doc(hidden)]
+    #[deprecated(since = "0.4.0", note = "use `synod::protocol::log::EpochStart`")]
+    pub type Beginning = crate::log::EpochStart;
+
+    #[doc(hidden)]
+    #[deprecated(since = "0.4.0", note = "use `synod::protocol::log::LogSummary`")]
+    pub type Holding = crate::log::LogSummary;
+
     #[doc(hidden)]
     #[deprecated(since = "0.2.0", note = "use `synod::protocol::log::state`")]
     pub mod memory {
@@ -203,6 +216,10 @@ pub(crate) mod in_service_reply {
 
 pub(crate) mod in_strong {
     #[doc(hidden)]
+    #[deprecated(since = "0.4.0", note = "use `synod::protocol::strong::Replica`")]
+    pub type Strong = crate::strong::Replica;
+
+    #[doc(hidden)]
     #[deprecated(since = "0.2.0", note = "use `synod::protocol::strong::disk_full`")]
     pub mod room {
         pub use crate::strong::disk_full::*;
@@ -292,19 +309,19 @@ impl Host {
 }
 
 #[doc(hidden)]
-impl Ask {
+impl ClientRequest {
     #[deprecated(since = "0.2.0", note = "use `disk_full_result`")]
-    pub fn without_room(&self, node: NodeId) -> Done {
+    pub fn without_room(&self, node: NodeId) -> ClientResult {
         self.disk_full_result(node)
     }
 }
 
 /// Defines a deprecated alias with the former name for each of these renamed methods.
 macro_rules! renamed {
-    ($($owner:ty: $([$const:tt])? $old:ident => $new:ident($this:ident: $receiver:ty $(, $name:ident: $type:ty)*) $(-> $result:ty)?;)*) => {$(
+    ($since:literal; $($owner:ty: $([$const:tt])? $old:ident => $new:ident($this:ident: $receiver:ty $(, $name:ident: $type:ty)*) $(-> $result:ty)?;)*) => {$(
         impl $owner {
             #[doc(hidden)]
-            #[deprecated(since = "0.3.0", note = "renamed: see `renamed!` in synod-protocol's `compat.rs`")]
+            #[deprecated(since = $since, note = "renamed: see `renamed!` in synod-protocol's `compat.rs`")]
             pub $($const)? fn $old($this: $receiver $(, $name: $type)*) $(-> $result)? {
                 $this.$new($($name),*)
             }
@@ -313,6 +330,13 @@ macro_rules! renamed {
 }
 
 renamed! {
+    "0.4.0";
+    Host: tell => report_instance(self: &mut Self, instance: &Instance, out: &mut Out) -> Option<InstanceState>;
+    crate::paxos::Paxos: tell => report_instance(self: &mut Self, instance: &Instance, out: &mut Out) -> Option<InstanceState>;
+}
+
+renamed! {
+    "0.3.0";
     crate::bully::Bully: heard => mark_alive(self: &mut Self, from: NodeId);
     crate::eventual::board::Board: [const] memory => durable(self: &Self) -> &crate::eventual::state::DurableState;
     Host: memory_status => recovery_status(self: &Self) -> crate::recovery::Status;

@@ -74,14 +74,14 @@ use rand_pcg::Pcg64Mcg;
 
 pub use self::problems::Problem;
 use self::state::State;
-use super::ask::{Ask, Done};
+use super::ask::{ClientRequest, ClientResult};
 use super::durable::{Durable, InstanceState};
 use super::log::{Log, members::Membership};
 use super::paxos::{self, Outcome, Paxos};
 use super::quorum::Members;
 use super::recovery::{Identity, Recovery};
 use super::registry::{self, Protocols, Registered, Start, Steps};
-use super::strong::{self, Strong};
+use super::strong::{self, Replica};
 use super::types::{Instance, NodeId, RequestId};
 use super::{Message, Out, register};
 
@@ -130,7 +130,7 @@ pub struct Host {
 
     // The protocols.
     paxos: Paxos,
-    strong: Option<Strong>,
+    strong: Option<Replica>,
     registered: Protocols,
     recovery: Recovery,
 
@@ -187,7 +187,7 @@ impl Host {
         let saved = std::mem::take(&mut durable.registered);
         let recovery = std::mem::take(&mut durable.recovery);
         let paxos = Paxos::new(id, initial.members().clone(), options.paxos, durable, fork_rng(&mut rng));
-        let strong = options.strong.map(|options| Strong::new(id, initial.clone(), options, log, fork_rng(&mut rng)));
+        let strong = options.strong.map(|options| Replica::new(id, initial.clone(), options, log, fork_rng(&mut rng)));
         let members = strong.as_ref().map_or_else(|| initial.members(), |strong| strong.log().members());
         let start = Start { id, founders: initial.members(), members, recovery: &recovery };
         // The order of the seeds is fixed: see `Protocol::IS_SEEDED_FIRST`.
@@ -300,39 +300,41 @@ impl Host {
     #[must_use]
     pub fn idle_ticks(&self) -> u64 {
         let is_idle = self.state() == State::Voting && self.paxos.running() == 0;
-        self.strong.as_ref().filter(|_| is_idle).map_or(1, Strong::idle_ticks)
+        self.strong.as_ref().filter(|_| is_idle).map_or(1, Replica::idle_ticks)
     }
 
     /// Starts a client's call under a unique request ID. An [`Event::Done`](super::Event::Done) with that ID reports
     /// the result, by the deadline or slightly later. Returns `false`, and reports no result, if this node does not run
     /// the protocol.
-    pub fn ask(&mut self, request: RequestId, ask: Ask, deadline_ticks: u64, out: &mut Out) -> bool {
+    pub fn ask(&mut self, request: RequestId, ask: ClientRequest, deadline_ticks: u64, out: &mut Out) -> bool {
         let started = self.start(request, ask, deadline_ticks, out);
         self.check_invariants();
         started.is_some()
     }
 
-    fn start(&mut self, request: RequestId, ask: Ask, deadline_ticks: u64, out: &mut Out) -> Option<()> {
+    fn start(&mut self, request: RequestId, ask: ClientRequest, deadline_ticks: u64, out: &mut Out) -> Option<()> {
         match ask {
-            Ask::Propose(_) | Ask::ReadInstance(_) | Ask::AnnounceRetirement(_) if !self.may_decide() => {
-                out.done(request, Done::Chosen(Outcome::NoMember))
+            ClientRequest::Propose(_) | ClientRequest::ReadInstance(_) | ClientRequest::AnnounceRetirement(_)
+                if !self.may_decide() =>
+            {
+                out.done(request, ClientResult::Chosen(Outcome::NoMember))
             }
-            Ask::Registered(registry::Ask::Register(_)) if !self.may_decide() => {
+            ClientRequest::Registered(registry::Ask::Register(_)) if !self.may_decide() => {
                 out.done(request, Err::<register::Done, _>(register::Failure::NoMember).into());
             }
-            Ask::Propose(proposal) => self.paxos.propose(request, proposal, deadline_ticks, out),
-            Ask::ReadInstance(instance) => self.paxos.read(request, instance, deadline_ticks, out),
-            Ask::AnnounceRetirement(prefix) => self.paxos.send_retired(request, prefix, deadline_ticks, out),
-            Ask::Command { command, keyed } => {
+            ClientRequest::Propose(proposal) => self.paxos.propose(request, proposal, deadline_ticks, out),
+            ClientRequest::ReadInstance(instance) => self.paxos.read(request, instance, deadline_ticks, out),
+            ClientRequest::AnnounceRetirement(prefix) => self.paxos.send_retired(request, prefix, deadline_ticks, out),
+            ClientRequest::Command { command, keyed } => {
                 self.strong.as_mut()?.command(request, command, keyed, deadline_ticks, out)
             }
-            Ask::Change(change) => self.strong.as_mut()?.change(request, change, deadline_ticks, out),
-            Ask::Read => self.strong.as_mut()?.read(request, None, deadline_ticks, out),
-            Ask::ReadWithin(ms) => self.strong.as_mut()?.read_within(request, ms, deadline_ticks, out),
-            Ask::Renew { sessions, caller } => {
+            ClientRequest::Change(change) => self.strong.as_mut()?.change(request, change, deadline_ticks, out),
+            ClientRequest::Read => self.strong.as_mut()?.read(request, None, deadline_ticks, out),
+            ClientRequest::ReadWithin(ms) => self.strong.as_mut()?.read_within(request, ms, deadline_ticks, out),
+            ClientRequest::Renew { sessions, caller } => {
                 self.strong.as_mut()?.read(request, Some((sessions, caller)), deadline_ticks, out)
             }
-            Ask::Registered(ask) => self.registered.ask(request, ask, deadline_ticks, out)?,
+            ClientRequest::Registered(ask) => self.registered.ask(request, ask, deadline_ticks, out)?,
         }
         Some(())
     }
@@ -360,8 +362,8 @@ impl Host {
     }
 
     /// Returns this node's state of an instance for a client. A decision that is not durable yet is saved first.
-    pub fn tell(&mut self, instance: &Instance, out: &mut Out) -> Option<InstanceState> {
-        self.paxos.tell(instance, out)
+    pub fn report_instance(&mut self, instance: &Instance, out: &mut Out) -> Option<InstanceState> {
+        self.paxos.report_instance(instance, out)
     }
 
     /// Sets the measured latency: the slowest peer's round trip plus this node's sync, in ticks. Timeouts grow with it.
@@ -408,7 +410,7 @@ impl Host {
         if self.paxos.instances().len() < 64 {
             self.paxos.check_invariants();
         }
-        self.strong.iter().for_each(Strong::check_invariants);
+        self.strong.iter().for_each(Replica::check_invariants);
         self.registered.each().for_each(Steps::check_invariants);
     }
 
@@ -444,7 +446,7 @@ impl Host {
 
     /// Whether this node is an acceptor, or may soon become one. If so, a client's call should wait instead of failing.
     pub(crate) fn may_decide(&self) -> bool {
-        let is_designated = |strong: &Strong| strong.is_member() && strong.acceptors_track_members();
+        let is_designated = |strong: &Replica| strong.is_member() && strong.acceptors_track_members();
         self.decides()
             || self.strong.as_ref().is_some_and(|strong| self.state() != State::Voting || is_designated(strong))
     }
@@ -469,17 +471,17 @@ impl Host {
 
     /// The election, the log and the services; absent in a node without a replicated log.
     #[must_use]
-    pub const fn strong(&self) -> Option<&Strong> {
+    pub const fn strong(&self) -> Option<&Replica> {
         self.strong.as_ref()
     }
 
     /// As [`Host::strong`], for clients' calls. Each step must eventually be followed by [`Host::flush`].
-    pub const fn strong_mut(&mut self) -> Option<&mut Strong> {
+    pub const fn strong_mut(&mut self) -> Option<&mut Replica> {
         self.strong.as_mut()
     }
 
     fn log(&self) -> Option<&Log> {
-        self.strong.as_ref().map(Strong::log)
+        self.strong.as_ref().map(Replica::log)
     }
 
     /// A protocol of the registry; absent if the node does not run it.

@@ -75,7 +75,7 @@ pub(crate) mod wire;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ask::Done;
+use ask::ClientResult;
 use serde::de::Deserializer;
 use serde::ser::{Error as _, Serialize, Serializer};
 use synod_base::debug;
@@ -232,7 +232,7 @@ pub enum Event {
         /// The request's number.
         request: RequestId,
         /// The request's result.
-        done: Done,
+        done: ClientResult,
     },
     /// The peer set changed: the members, and the nodes that are joining or leaving.
     Correspondents {
@@ -394,7 +394,7 @@ impl Out {
     }
 
     /// Completes a client request.
-    pub fn done(&mut self, request: RequestId, done: Done) {
+    pub fn done(&mut self, request: RequestId, done: ClientResult) {
         self.notify(Event::Done { request, done });
     }
 

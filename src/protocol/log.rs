@@ -80,7 +80,7 @@ use fetch::{Fetching, SnapshotSender};
 pub use leader::Begun;
 use leader::Leading;
 use members::{ChangeRefusal, Membership};
-pub use message::{Beginning, Holding, Message, Piece};
+pub use message::{EpochStart, LogSummary, Message, Piece};
 use repair::Repair;
 use state::{DurableState, Record, Snapshot};
 
@@ -408,7 +408,7 @@ impl Log {
     /// promises, each with its log.
     #[doc(hidden)]
     #[must_use]
-    pub fn promises(&self) -> Vec<(NodeId, Option<Holding>)> {
+    pub fn promises(&self) -> Vec<(NodeId, Option<LogSummary>)> {
         match &self.role {
             Role::Follower => Vec::new(),
             Role::Candidate(campaign) => {
@@ -477,9 +477,9 @@ impl Log {
         self.durable.promised.map_or(0, |epoch| epoch.round).max(self.highest_round)
     }
 
-    fn holding(&self) -> Holding {
+    fn holding(&self) -> LogSummary {
         let DurableState { accepted, committed, .. } = self.durable;
-        Holding { accepted, length: self.durable.length(), committed }
+        LogSummary { accepted, length: self.durable.length(), committed }
     }
 
     /// Applies a record to the in-memory state and emits it for the disk, so that both are always equal.

@@ -54,7 +54,7 @@ use self::limits::{Checker, Unit};
 use self::slots::Slot;
 use super::Out;
 use super::acl::{Object, Rule};
-use super::ask::{Ask, Done};
+use super::ask::{ClientRequest, ClientResult};
 use super::faults::{BAD_OPTION, DISK_FULL};
 use super::host::Host;
 use super::types::{Ballot, Instance, NodeId, Value};
@@ -169,8 +169,8 @@ pub struct Caller<'a> {
     pub rules: Option<&'a Arc<[Rule]>>,
 }
 
-/// The continuation of a plan after an [`Ask`]. It gets the host's current state, except after [`Ask::Propose`].
-pub(crate) type Then<A> = Box<dyn FnOnce(Option<&Host>, Done) -> Plan<A> + Send>;
+/// The continuation of a plan after a [`ClientRequest`]. It gets the host's current state, except after [`ClientRequest::Propose`].
+pub(crate) type Then<A> = Box<dyn FnOnce(Option<&Host>, ClientResult) -> Plan<A> + Send>;
 
 /// The remaining steps of a call.
 #[doc(hidden)]
@@ -178,7 +178,7 @@ pub enum Plan<A> {
     /// Completes the call with this result.
     Answer(Result<A, Fault>),
     /// Makes a request that involves other nodes, with a deadline in ticks, and continues with its result.
-    Ask { ask: Ask, deadline_ticks: u64, then: Then<A> },
+    Ask { ask: ClientRequest, deadline_ticks: u64, then: Then<A> },
     /// Changes this node's state without involving other nodes. The response is sent once all records are saved. If the
     /// disk is full, the change has no effect, and `disk_full_result` provides the result instead.
     Act { act: MutateFn<A>, disk_full_result: Box<Self> },
@@ -258,7 +258,11 @@ impl<A, F: FnMut(&Host, bool) -> Option<Plan<A>> + Send> Watcher<A> for F {
 impl<A> Plan<A> {
     /// Makes a request to the protocols, and passes its result to `then`. Unlike in `Plan::Ask`, `then` does not get
     /// the host.
-    pub(crate) fn ask(ask: Ask, deadline_ticks: u64, then: impl FnOnce(Done) -> Self + Send + 'static) -> Self {
+    pub(crate) fn ask(
+        ask: ClientRequest,
+        deadline_ticks: u64,
+        then: impl FnOnce(ClientResult) -> Self + Send + 'static,
+    ) -> Self {
         Self::Ask { ask, deadline_ticks, then: Box::new(|_, done| then(done)) }
     }
 

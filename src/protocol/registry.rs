@@ -117,13 +117,13 @@ macro_rules! registry {
                 }
             }
 
-            impl From<<$Name as Protocol>::Ask> for super::ask::Ask {
+            impl From<<$Name as Protocol>::Ask> for super::ask::ClientRequest {
                 fn from(ask: <$Name as Protocol>::Ask) -> Self {
                     Self::Registered(Ask::$Name(ask))
                 }
             }
 
-            impl From<<$Name as Protocol>::Done> for super::ask::Done {
+            impl From<<$Name as Protocol>::Done> for super::ask::ClientResult {
                 fn from(done: <$Name as Protocol>::Done) -> Self {
                     Self::Registered(Done::$Name(done))
                 }

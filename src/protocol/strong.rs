@@ -26,7 +26,7 @@
 //! # Files
 //!
 //! This file has the main path. `calls` handles client calls, and `membership` membership changes. Each other module
-//! defines a type that [`Strong`] owns or builds.
+//! defines a type that [`Replica`] owns or builds.
 
 pub mod backup;
 pub(crate) mod calls;
@@ -63,7 +63,7 @@ use staleness::Staleness;
 use synod_base::{debug, error};
 use versions::Versions;
 
-use super::ask::Done;
+use super::ask::ClientResult;
 use super::bully::{self, Bully};
 use super::log::entries::{Command, Compacted};
 use super::log::members::Membership;
@@ -107,7 +107,7 @@ impl Options {
 
 /// The election, log and services of one node, and its waiting calls.
 #[derive(Debug, Clone)]
-pub struct Strong {
+pub struct Replica {
     id: NodeId,
     options: Options,
     bully: Bully,
@@ -137,7 +137,7 @@ pub struct Strong {
     changes: Vec<Notice>,
     /// How many of the [`BULK_CHANGES`] are still allowed in this tick.
     bulk_left: usize,
-    /// Which entries [`Strong::take_changes`] has reported.
+    /// Which entries [`Replica::take_changes`] has reported.
     reported: Reported,
     compaction: Compaction,
     backup: BackupSource,
@@ -161,7 +161,7 @@ struct Reported {
     quiet: u64,
 }
 
-impl Strong {
+impl Replica {
     /// Creates the state machine from the durable state; see [`Log::new`] for the initial members.
     #[must_use]
     pub fn new(
@@ -726,7 +726,7 @@ impl Strong {
         self.changes.drain(..)
     }
 
-    /// The last slot whose changes [`Strong::take_changes`] has reported.
+    /// The last slot whose changes [`Replica::take_changes`] has reported.
     #[doc(hidden)]
     pub const fn reported_through(&self) -> u64 {
         self.reported.through
@@ -757,7 +757,7 @@ impl Strong {
         &self.log
     }
 
-    /// The services' state on this node, after the slot [`Strong::applied`].
+    /// The services' state on this node, after the slot [`Replica::applied`].
     #[must_use]
     pub const fn services(&self) -> &Services {
         &self.services
@@ -798,7 +798,7 @@ impl Strong {
 
 /// Ends a call with its result.
 fn finish_call(request: RequestId, result: Result<Reply, Failure>, out: &mut Out) {
-    out.done(request, Done::Applied { result, entry: None });
+    out.done(request, ClientResult::Applied { result, entry: None });
 }
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
@@ -809,7 +809,7 @@ fn is_same_entry(appended: Ballot, committed: Ballot) -> bool {
     appended == committed
 }
 
-impl Strong {
+impl Replica {
     /// Only committed entries are applied.
     fn last_applicable_slot(&self) -> u64 {
         mutant!(AppliesUncommitted => return self.log.durable().length());

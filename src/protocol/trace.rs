@@ -1,6 +1,6 @@
 //! Describes messages, records and events for traces. Each protocol's own `trace` describes its part.
 
-use super::ask::Done;
+use super::ask::ClientResult;
 use super::description::notes::{CLIENT, OVERRULED};
 use super::description::{Description, shortened};
 use super::paxos::proposal::Outcome;
@@ -115,14 +115,16 @@ impl Event {
 }
 
 /// Describes the result of a client request.
-fn about_done(request: u64, done: &Done) -> Description {
+fn about_done(request: u64, done: &ClientResult) -> Description {
     let (name, what) = match done {
-        Done::Chosen(outcome) => return about_outcome(request, outcome),
-        Done::Applied { result, .. } => {
+        ClientResult::Chosen(outcome) => return about_outcome(request, outcome),
+        ClientResult::Applied { result, .. } => {
             ("Replied", if result.is_ok() { "applied" } else { "not known to be applied" }.to_owned())
         }
-        Done::Readable(result) => ("Readable", if result.is_ok() { "may read" } else { "may not read" }.to_owned()),
-        Done::Registered(done) => done.about(),
+        ClientResult::Readable(result) => {
+            ("Readable", if result.is_ok() { "may read" } else { "may not read" }.to_owned())
+        }
+        ClientResult::Registered(done) => done.about(),
     };
     Description::named(name, format!("{CLIENT}{request}: {what}"))
 }

@@ -29,7 +29,7 @@ use std::sync::Arc;
 
 use rand_pcg::Pcg64Mcg;
 use synod_history::{self as history, History, check_alone};
-use synod_protocol::ask::Ask;
+use synod_protocol::ask::ClientRequest;
 use synod_protocol::durable::Durable;
 use synod_protocol::host::{Host, Sender};
 use synod_protocol::recovery::state::Part;
@@ -94,7 +94,7 @@ fn is_linearizable(seen: Vec<history::Event>, rule: &str, tally: &mut Tally) -> 
 #[derive(Debug, Clone)]
 pub(super) enum Call {
     /// A call that involves other nodes, with a deadline in ticks.
-    Ask { request: RequestId, ask: Ask, deadline_ticks: u64 },
+    Ask { request: RequestId, ask: ClientRequest, deadline_ticks: u64 },
     /// Reads the node's state of an instance.
     Tell(Instance),
     /// Starts an election, even if there is a coordinator.
@@ -125,7 +125,7 @@ impl fmt::Display for Call {
         match self {
             Self::Ask { request, ask, deadline_ticks } => {
                 write!(f, "call {}, within {deadline_ticks} ticks: ", request.0)?;
-                let Ask::Command { command, .. } = ask else { return write!(f, "{ask:?}") };
+                let ClientRequest::Command { command, .. } = ask else { return write!(f, "{ask:?}") };
                 match Command::decode(command) {
                     Ok(Command { request: Some(key), action, .. }) => {
                         write!(f, "{action:?} as {}/{}", key.client, key.sequence)

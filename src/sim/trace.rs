@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use synod_lab::trace::Facts;
 pub use synod_lab::trace::{Event, Header, Kind, Trace, VERSION};
-use synod_protocol::ask::{Ask, Done};
+use synod_protocol::ask::{ClientRequest, ClientResult};
 use synod_protocol::description::Description as Subject;
 use synod_protocol::overlay::Overlay;
 use synod_protocol::{Effect, Event as Notice, Message, Record};
@@ -92,7 +92,9 @@ impl About {
     /// A client's call; pictures and explanations need the instance and the value of a proposal.
     pub(super) fn call(call: &Call) -> Self {
         let subject = match call {
-            Call::Ask { ask: Ask::Propose(proposal), .. } => Subject::wish(&proposal.instance, &proposal.value),
+            Call::Ask { ask: ClientRequest::Propose(proposal), .. } => {
+                Subject::wish(&proposal.instance, &proposal.value)
+            }
             _ => Subject::default(),
         };
         Self { subject, ..Self::text(call.to_string()) }
@@ -120,9 +122,9 @@ impl About {
         let text = match notice {
             Notice::Done { request, done } => {
                 let summary = match done {
-                    Done::Applied { result, .. } => Some(format!("{result:?}")),
-                    Done::Registered(done) => Some(done.about().1),
-                    Done::Chosen(_) | Done::Readable(_) => None,
+                    ClientResult::Applied { result, .. } => Some(format!("{result:?}")),
+                    ClientResult::Registered(done) => Some(done.about().1),
+                    ClientResult::Chosen(_) | ClientResult::Readable(_) => None,
                 };
                 summary.map(|summary| format!("response to client {}: {summary}", request.0))
             }

@@ -7,7 +7,7 @@ use synod_protocol::host::Host;
 use synod_protocol::log::entries::Command;
 use synod_protocol::register::Register;
 use synod_protocol::service::command::{Action, Command as ServiceCommand};
-use synod_protocol::strong::Strong;
+use synod_protocol::strong::Replica;
 use synod_protocol::types::NodeId;
 use synod_protocol::values::unambiguous;
 
@@ -122,7 +122,7 @@ impl NodeState {
         state
     }
 
-    fn from_log_state(strong: &Strong) -> Self {
+    fn from_log_state(strong: &Replica) -> Self {
         let (bully, services) = (strong.bully(), strong.services());
         let status = bully.status();
         let posts = services.board_newest(MAX_ITEMS).into_iter();
@@ -226,7 +226,7 @@ impl NodeState {
 }
 
 impl Entry {
-    fn of(strong: &Strong, index: u64) -> Option<Self> {
+    fn of(strong: &Replica, index: u64) -> Option<Self> {
         let log = strong.log().durable();
         let entry = log.entries.get(index)?;
         let command = match &entry.command {

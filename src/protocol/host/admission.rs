@@ -15,7 +15,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Clock, Host, Message, Out, Sender, State, Strong};
+use super::{Clock, Host, Message, Out, Replica, Sender, State};
 use crate::recovery::state::BootId;
 use crate::recovery::{Identity, Message as Recovery};
 use crate::types::NodeId;
@@ -174,7 +174,7 @@ impl Host {
             out.send(node, Recovery::Probe { life, is_listed: self.contacts.uses_listed(node) });
         }
         // Quiet followers rarely call each other, but the leader reports that they are running.
-        if let Some(bully) = self.strong.as_ref().map(Strong::bully).filter(|bully| bully.is_quiet()) {
+        if let Some(bully) = self.strong.as_ref().map(Replica::bully).filter(|bully| bully.is_quiet()) {
             let running = self.admission.last_message_ticks.iter_mut().filter(|(peer, _)| bully.is_responsive(**peer));
             running.for_each(|(_, last)| *last = self.clock.now_ticks);
         }

@@ -11,7 +11,7 @@ use super::{Host, Out, State};
 use crate::recovery::message::{Digests, Verdict};
 use crate::recovery::{Message as Recovery, set_contains};
 use crate::service::command::VERSION;
-use crate::strong::Strong;
+use crate::strong::Replica;
 use crate::types::NodeId;
 
 /// How often a node sends its digests, in ticks.
@@ -26,7 +26,7 @@ pub(super) struct Disagreements {
 
 impl Host {
     /// The log, unless it is being recovered or repaired.
-    fn comparable_log(&self) -> Option<&Strong> {
+    fn comparable_log(&self) -> Option<&Replica> {
         self.strong.as_ref().filter(|_| self.state() == State::Voting)
     }
 

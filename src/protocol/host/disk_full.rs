@@ -3,7 +3,7 @@
 use rand::RngExt;
 
 use super::Host;
-use crate::ask::Done;
+use crate::ask::ClientResult;
 use crate::durable::Durable;
 use crate::paxos::Outcome;
 use crate::recovery::state::{Part, Record as RecoveryRecord};
@@ -52,7 +52,7 @@ impl Host {
     }
 }
 
-impl Done {
+impl ClientResult {
     /// Returns the result to report instead of `self`, after the save that `self` depends on has failed on a full disk.
     /// Log entries up to the slot `reached` may be on some node's disk. `host` is the node after
     /// [`Host::on_disk_full`].

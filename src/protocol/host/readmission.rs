@@ -241,7 +241,7 @@ impl Host {
     fn page(&self, part: Part, after: Option<&str>, omits_learned: bool) -> Option<Page> {
         match part {
             Part::Single => Some(self.instance_page(after, omits_learned)),
-            Part::Log => self.log().map_or(Some(Page::Nothing), |log| log.tell().map(|log| Page::Log(Box::new(log)))),
+            Part::Log => self.log().map_or(Some(Page::Nothing), |log| log.report().map(|log| Page::Log(Box::new(log)))),
             part => {
                 let owner = self.registered.each().find(|protocol| protocol.part() == Some(part));
                 Some(owner.map_or(Page::Nothing, |protocol| protocol.page(after)))

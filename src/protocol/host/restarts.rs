@@ -1,14 +1,14 @@
 //! Generations, restarts and resets: the three ways in which a lab discards state. [`super`] has the rules.
 
 use super::{Host, MAX_GENERATION_LEAP, Screening, Sender, fork_rng};
-use crate::ask::Done;
+use crate::ask::ClientResult;
 use crate::durable::Durable;
 use crate::log::state::DurableState;
 use crate::paxos::{Outcome, Paxos, retirement::Prefixes};
 use crate::recovery::{Identity, message::Verdict, state::Part};
 use crate::registry::{Protocols, Start};
 use crate::restart_count::RestartCount;
-use crate::strong::Strong;
+use crate::strong::Replica;
 use crate::types::Instance;
 use crate::{Event, Message, Out, Record};
 
@@ -122,7 +122,7 @@ impl Host {
             let log = DurableState { proven: strong.log().durable().proven, ..DurableState::default() };
             let initial = self.cluster_identity.initial_members().clone();
             let zero = strong.bully().zero();
-            *strong = Strong::new(self.id, initial, options, log, fork_rng(&mut self.rng));
+            *strong = Replica::new(self.id, initial, options, log, fork_rng(&mut self.rng));
             strong.set_zero(zero);
         }
         self.update_disk();
@@ -223,7 +223,7 @@ impl Host {
         // The save comes first, so that the responses to the waiting clients are sent only after it.
         out.save(Record::Restart { restarts: count.into() });
         for request in self.paxos.delete(&instance) {
-            out.done(request, Done::Chosen(Outcome::Restarted));
+            out.done(request, ClientResult::Chosen(Outcome::Restarted));
         }
         self.set_restart_count(count.into(), false);
         out.notify(Event::Reset { instance });
@@ -232,7 +232,7 @@ impl Host {
     /// Empties single-decree Paxos in memory, and fails the waiting calls.
     fn clear_instances(&mut self, restarts: u64, followed: bool, retired: Prefixes, out: &mut Out) {
         for request in self.paxos.waiting() {
-            out.done(request, Done::Chosen(Outcome::Restarted));
+            out.done(request, ClientResult::Chosen(Outcome::Restarted));
         }
         self.discard_paxos_state(retired, out);
         self.set_restart_count(restarts, followed);

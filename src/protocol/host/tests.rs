@@ -11,7 +11,7 @@ mod states;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::*;
-use crate::ask::Done;
+use crate::ask::ClientResult;
 use crate::eventual::{self, Eventual};
 use crate::paxos::{self, Outcome, Proposal};
 use crate::testing::cluster::node;
@@ -28,8 +28,8 @@ fn host_with_log(id: u32, count: u32, durable: Durable) -> Host {
     Host::new(node(id), first_nodes(count), options, durable, 7)
 }
 
-fn proposal(instance: Instance, value: &str) -> Ask {
-    Ask::Propose(Proposal { instance, value: Value::new(value), impatient: 0, ballot_ticks: None })
+fn proposal(instance: Instance, value: &str) -> ClientRequest {
+    ClientRequest::Propose(Proposal { instance, value: Value::new(value), impatient: 0, ballot_ticks: None })
 }
 
 fn receive(host: &mut Host, sender: Sender, message: impl Into<Message>) -> Vec<Effect> {
@@ -251,7 +251,7 @@ fn restart_fails_each_waiting_call_once() {
     let request = RequestId(5);
     let ask = proposal(Instance::default(), "A");
     effects(&mut host, |host, out| _ = host.ask(request, ask, 5, out));
-    let response = Effect::Notify(Event::Done { request, done: Done::Chosen(Outcome::Restarted) });
+    let response = Effect::Notify(Event::Done { request, done: ClientResult::Chosen(Outcome::Restarted) });
     let mut done = effects(&mut host, Host::restart);
     done.extend((0..20).flat_map(|_| effects(&mut host, Host::on_tick)));
     done.extend(effects(&mut host, Host::restart));

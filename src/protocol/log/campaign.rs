@@ -8,7 +8,7 @@ use super::fetch::{Fetching, Purpose};
 use super::leader::{Follower, Leading};
 use super::members::Membership;
 use super::state::Record;
-use super::{Beginning, Command, Holding, Log, Message, Notice, Role};
+use super::{Command, EpochStart, Log, LogSummary, Message, Notice, Role};
 use crate::Out;
 use crate::quorum::{Configuration, Tally};
 use crate::types::{Ballot, NodeId};
@@ -16,7 +16,7 @@ use crate::types::{Ballot, NodeId};
 /// The log that a promise describes.
 #[derive(Debug, Clone, Hash)]
 pub(super) struct PromisedLog {
-    pub(super) holds: Holding,
+    pub(super) holds: LogSummary,
     /// The last membership in the promised log; `None` for the initial members.
     pub(super) members: Option<Arc<Membership>>,
     /// The previous membership, if the configuration is joint.
@@ -32,7 +32,7 @@ pub(super) struct Campaign {
     /// The recipients of Prepare: the known members, and the members in logs that may be adopted.
     contacted: BTreeSet<NodeId>,
     /// The log to adopt, once a majority has promised.
-    adopted: Option<Holding>,
+    adopted: Option<LogSummary>,
     until_ticks: u64,
 }
 
@@ -159,7 +159,7 @@ impl Log {
         };
         self.save(record, out);
         let start = self.durable.length();
-        let began = Beginning { accepted: adopted.accepted, length: adopted.length, start };
+        let began = EpochStart { accepted: adopted.accepted, length: adopted.length, start };
         self.mark_peers_changed();
         self.learn_committed(self.initial_commit_index(&logs, adopted.length));
         let votes = |node| self.members().contains(node) || self.leaving() == Some(node);
@@ -211,7 +211,7 @@ impl Log {
 
 /// P2c for all log indexes at once: among the logs of a quorum, the longest one of the highest epoch contains every
 /// entry that may have been chosen.
-fn rank(log: Holding) -> (Option<Ballot>, u64) {
+fn rank(log: LogSummary) -> (Option<Ballot>, u64) {
     mutant!(AdoptsShortestLog => return (log.accepted, u64::MAX - log.length));
     mutant!(AdoptsLongestLog => return (None, log.length));
     mutant!(AdoptsOwnLog => return (None, 0));

@@ -4,7 +4,7 @@ use super::campaign::PromisedLog;
 use super::entries::{Entry, continues_chain};
 use super::fetch::{Fetching, Purpose};
 use super::state::Record;
-use super::{Beginning, Log, MAX_ROUND_LEAP, Message, Notice, Role};
+use super::{EpochStart, Log, MAX_ROUND_LEAP, Message, Notice, Role};
 use crate::Out;
 use crate::types::{Ballot, NodeId};
 
@@ -73,7 +73,7 @@ impl Log {
         &mut self,
         from: NodeId,
         epoch: Ballot,
-        began: Option<Beginning>,
+        began: Option<EpochStart>,
         (after, hash): (u64, u64),
         entries: Vec<Entry>,
         committed: u64,
@@ -115,7 +115,7 @@ impl Log {
         &mut self,
         from: NodeId,
         epoch: Ballot,
-        began: Option<Beginning>,
+        began: Option<EpochStart>,
         (after, hash): (u64, u64),
         entries: Vec<Entry>,
         out: &mut Out,
@@ -155,7 +155,7 @@ impl Log {
         &mut self,
         from: NodeId,
         epoch: Ballot,
-        began: Option<Beginning>,
+        began: Option<EpochStart>,
         (after, hash): (u64, u64),
         entries: Vec<Entry>,
         committed: u64,

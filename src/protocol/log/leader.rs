@@ -21,7 +21,7 @@ use std::sync::Arc;
 use super::follower::covers_initial_log;
 use super::members::{Change, ChangeRefusal, Membership};
 use super::state::Record;
-use super::{Beginning, Command, Holding, Log, Message, Notice, Role};
+use super::{Command, EpochStart, Log, LogSummary, Message, Notice, Role};
 use crate::Out;
 use crate::quorum::{Members, Tally};
 use crate::types::{Ballot, NodeId};
@@ -100,7 +100,7 @@ pub(super) struct Successor {
 #[derive(Debug, Clone, Hash)]
 pub(super) struct Leading {
     pub(super) epoch: Ballot,
-    began: Beginning,
+    began: EpochStart,
     /// The nodes that have promised: members, learners, a new node, and removed ones that do not know of their removal
     /// yet.
     pub(super) followers: BTreeMap<NodeId, Follower>,
@@ -122,7 +122,7 @@ pub(super) struct Leading {
 #[derive(Debug, Clone, Hash)]
 pub(super) struct Follower {
     /// The follower's log as reported in its promise, which may be non-voting. It never counts towards a commit.
-    holding: Holding,
+    holding: LogSummary,
     /// The last slot up to which its log equals the leader's; `None` until it is synchronised.
     matched: Option<u64>,
     /// The last slot sent.
@@ -156,7 +156,7 @@ struct ReadRound {
 impl Leading {
     /// Creates the state of a new leader, which has flushed its log up to the epoch's first entry and sent nothing
     /// later.
-    pub(super) fn new(epoch: Ballot, began: Beginning, followers: BTreeMap<NodeId, Follower>, now_ticks: u64) -> Self {
+    pub(super) fn new(epoch: Ballot, began: EpochStart, followers: BTreeMap<NodeId, Follower>, now_ticks: u64) -> Self {
         Self {
             epoch,
             began,
@@ -298,7 +298,7 @@ impl Log {
         let (now, window, committed) = (self.now_ticks, self.options.window, self.durable.committed);
         let stays = |node| self.membership.members().contains(node) || self.learners.contains_key(&node);
         for (&to, follower) in followers {
-            let mut accept = |after: u64, limit: usize, began: Option<Beginning>| -> u64 {
+            let mut accept = |after: u64, limit: usize, began: Option<EpochStart>| -> u64 {
                 let limit = limit.min(usize::try_from(length.saturating_sub(after)).unwrap_or(usize::MAX));
                 let entries = self.durable.entries.page(after, limit, self.options.batch_bytes);
                 let hash = self.durable.entries.hash_at(after).unwrap_or(0);
@@ -780,7 +780,7 @@ impl Log {
 }
 
 impl Follower {
-    pub(super) const fn new(holding: Holding) -> Self {
+    pub(super) const fn new(holding: LogSummary) -> Self {
         Self {
             holding,
             matched: None,

@@ -21,7 +21,7 @@ pub enum Message {
     Promise {
         epoch: Ballot,
         #[serde(flatten)]
-        holds: Holding,
+        holds: LogSummary,
         /// Whether the promise counts; see "State loss" in [`super`].
         #[serde(rename = "flag")]
         votes: bool,
@@ -38,7 +38,7 @@ pub enum Message {
     Accept {
         epoch: Ballot,
         /// The initial log of the epoch; only for a follower that is not synchronised yet.
-        began: Option<Beginning>,
+        began: Option<EpochStart>,
         /// The slot before the first entry, and the hash of the chain up to it.
         after: u64,
         hash: u64,
@@ -80,7 +80,7 @@ pub enum Message {
 
 /// A summary of a node's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Holding {
+pub struct LogSummary {
     /// The last accepted epoch: the log is a prefix of that leader's log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted: Option<Ballot>,
@@ -90,7 +90,7 @@ pub struct Holding {
     pub committed: u64,
 }
 
-impl Holding {
+impl LogSummary {
     /// The last slot up to which this log certainly matches another log. The other log has the given `accepted` epoch
     /// and `length`, and contains all chosen entries. If both logs have the same epoch, the shorter is a prefix of the
     /// longer. Otherwise only the committed entries are sure to match.
@@ -108,7 +108,7 @@ impl Holding {
 
 /// The initial log of an epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Beginning {
+pub struct EpochStart {
     /// The last accepted epoch of the log that the leader adopted.
     pub accepted: Option<Ballot>,
     /// The length of that log.
@@ -198,7 +198,7 @@ impl Message {
     }
 }
 
-/// The wire format of `log.accept`. `accepted`, `length` and `start` encode the optional [`Beginning`].
+/// The wire format of `log.accept`. `accepted`, `length` and `start` encode the optional [`EpochStart`].
 mod accept {
     use super::*;
 
@@ -222,7 +222,7 @@ mod accept {
     #[allow(clippy::trivially_copy_pass_by_ref, clippy::ref_option, reason = "serde dictates the signature")]
     pub(super) fn serialize<S: Serializer>(
         epoch: &Ballot,
-        began: &Option<Beginning>,
+        began: &Option<EpochStart>,
         after: &u64,
         hash: &u64,
         entries: &[Entry],
@@ -242,12 +242,12 @@ mod accept {
         members.serialize(serializer)
     }
 
-    type Fields = (Ballot, Option<Beginning>, u64, u64, Vec<Entry>, u64);
+    type Fields = (Ballot, Option<EpochStart>, u64, u64, Vec<Entry>, u64);
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(members: D) -> Result<Fields, D::Error> {
         let Members { epoch, accepted, length, committed, start, after, hash, entries } =
             Members::deserialize(members)?;
-        let began = length.zip(start).map(|(length, start)| Beginning { accepted, length, start });
+        let began = length.zip(start).map(|(length, start)| EpochStart { accepted, length, start });
         Ok((epoch, began, after, hash, decode(&entries)?, committed))
     }
 }

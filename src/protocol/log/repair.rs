@@ -22,7 +22,7 @@ use synod_base::{error, info, warn};
 use super::entries::{Command, Entry, first_page};
 use super::fetch::{Fetching, Purpose};
 use super::state::{DurableState, Record};
-use super::{Holding, Log, Role};
+use super::{Log, LogSummary, Role};
 use crate::Out;
 use crate::recovery::message;
 use crate::types::{Ballot, NodeId};
@@ -115,13 +115,13 @@ impl Log {
     }
 
     /// Describes this log to a recovering peer; `None` if this log is incomplete itself.
-    pub(crate) fn tell(&self) -> Option<message::Log> {
+    pub(crate) fn report(&self) -> Option<message::Log> {
         let DurableState { promised, accepted, committed, .. } = self.durable;
         // Reports only flushed entries. A leader may still discard the others, and the recovering node would then wait
         // for them forever.
         let length = self.handed_out();
         let (hash, (members, previous)) = (self.durable.entries.hash_at(length)?, self.memberships_at(length));
-        let holds = Holding { accepted, length, committed };
+        let holds = LogSummary { accepted, length, committed };
         self.may_report().then_some(message::Log { promised, holds, hash, members, previous })
     }
 
@@ -135,7 +135,7 @@ impl Log {
             Some(accepted.filter(|epoch| epoch.round == round).unwrap_or(Ballot { round, node: self.id }))
         };
         let accepted = entries.get(length).map(|last| last.epoch).or_else(of_snapshot);
-        let holds = Holding { accepted, length, committed: *committed };
+        let holds = LogSummary { accepted, length, committed: *committed };
         let (members, previous) = self.memberships_at(length);
         message::Log { promised: accepted.max(*promised), holds, hash: entries.last_hash(), members, previous }
     }
@@ -156,7 +156,8 @@ impl Log {
         self.repair = Repair::default();
         self.inherit_promise(reports.iter().filter_map(|(_, log)| log.promised).max(), out);
         let best = most_up_to_date(&reports);
-        let Some((best, Holding { accepted: Some(accepted), length, .. })) = best.map(|best| (best, best.holds)) else {
+        let Some((best, LogSummary { accepted: Some(accepted), length, .. })) = best.map(|best| (best, best.holds))
+        else {
             self.accept_own_epoch(out);
             return self.mark_complete(out);
         };

@@ -41,7 +41,7 @@ fn deliver(log: &mut Log, from: u32, message: Message) -> Vec<Message> {
 }
 
 /// A promise whose log has the initial members.
-const fn promise_message(epoch: Ballot, holds: Holding, votes: bool) -> Message {
+const fn promise_message(epoch: Ballot, holds: LogSummary, votes: bool) -> Message {
     Message::Promise { epoch, holds, votes, members: None, previous: None }
 }
 
@@ -51,7 +51,7 @@ pub(crate) fn accept_with_mismatched_hash_is_not_acknowledged() {
     let mut log = new_log(2, 3, initial_state());
     let epoch = Ballot { round: 1, node: node(1) };
     let first = Entry::after(0, epoch, Command::Noop);
-    let began = Some(Beginning { accepted: None, length: 0, start: 1 });
+    let began = Some(EpochStart { accepted: None, length: 0, start: 1 });
     let mut check = |began, after, hash, entries, length| {
         let sent = deliver(&mut log, 1, Message::Accept { epoch, began, after, hash, entries, committed: 0 });
         assert_eq!(sent, [Message::Accepted { epoch, length }]);
@@ -65,12 +65,12 @@ pub(crate) fn accept_with_mismatched_hash_is_not_acknowledged() {
 /// A follower in epoch 1 that has accepted only the first of `entries`.
 fn follower(entries: &[Entry]) -> Log {
     let mut log = new_log(2, 3, initial_state());
-    let began = Some(Beginning { accepted: None, length: 0, start: 1 });
+    let began = Some(EpochStart { accepted: None, length: 0, start: 1 });
     deliver_accept(&mut log, began, 0, 0, &entries[..1]);
     log
 }
 
-fn deliver_accept(log: &mut Log, began: Option<Beginning>, after: u64, hash: u64, entries: &[Entry]) {
+fn deliver_accept(log: &mut Log, began: Option<EpochStart>, after: u64, hash: u64, entries: &[Entry]) {
     let (epoch, entries) = (Ballot { round: 1, node: node(1) }, entries.to_vec());
     log.on_message(node(1), Message::Accept { epoch, began, after, hash, entries, committed: 0 }, &mut Out::default());
 }
@@ -82,7 +82,7 @@ fn late_fetch_keeps_acknowledged_entries() {
     let mut log = follower(&all);
     // The leader has compacted the entries after slot 1, so the follower starts to fetch them. Before the fetch
     // completes, the same entries arrive in an Accept.
-    deliver_accept(&mut log, Some(Beginning { accepted: None, length: 0, start: 1 }), 3, all[2].hash, &[]);
+    deliver_accept(&mut log, Some(EpochStart { accepted: None, length: 0, start: 1 }), 3, all[2].hash, &[]);
     assert!(log.is_fetching());
     deliver_accept(&mut log, None, 1, all[0].hash, &all[1..]);
     assert_eq!(log.durable().length(), 4);
@@ -123,7 +123,7 @@ fn candidate(durable: DurableState) -> (Log, Ballot) {
 }
 
 fn deliver_promise(log: &mut Log, epoch: Ballot, accepted: Option<Ballot>, length: u64) {
-    deliver(log, 2, promise_message(epoch, Holding { accepted, length, committed: 0 }, true));
+    deliver(log, 2, promise_message(epoch, LogSummary { accepted, length, committed: 0 }, true));
 }
 
 fn deliver_accepted(log: &mut Log, from: u32, epoch: Ballot, length: u64) {

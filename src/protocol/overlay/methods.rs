@@ -6,7 +6,7 @@ use synod_xmlrpc::Fault;
 use super::chord::{Chord, Phase};
 use super::ring::Position;
 use super::{Answer, Ask, Call, Failure, Key, Overlay, OverlayKind};
-use crate::ask::Done;
+use crate::ask::ClientResult;
 use crate::faults::{KEY_TOO_LONG, NO_KEY, NOT_CONFIRMED, NOT_FOUND, NOT_NOW, NOT_REACHED, OVERLAY_FULL, RESTARTED};
 use crate::method::{Caller, Method, NodeInfo, Options, Plan, deadline, method, methods};
 use crate::registry::methods::Callable;
@@ -89,7 +89,7 @@ fn ask(
     answer: impl FnOnce(Answer) -> KeyAnswer + Send + 'static,
 ) -> Started {
     let (me, deadline_ticks) = (node_info.id, deadline(options.deadline_ms)?);
-    let then = move |done: Done| {
+    let then = move |done: ClientResult| {
         let done = done.of::<Overlay>().unwrap_or(Err(Failure::Restarted));
         Plan::Answer(done.map(answer).map_err(|failure| to_fault(me, &failure, &about)))
     };

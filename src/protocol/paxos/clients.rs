@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use super::proposer::{Phase, Proposer};
 use super::{Outcome, Paxos};
 use crate::Out;
-use crate::ask::Done;
+use crate::ask::ClientResult;
 use crate::quorum::Members;
 use crate::types::{Ballot, Instance, NodeId, RequestId, Value};
 
@@ -38,7 +38,7 @@ impl Paxos {
         let Some(proposer) = self.proposers.remove(instance) else { return };
         for Waiter { request, value: proposed, .. } in proposer.clients.waiters {
             let (Some(request), yours, attempts) = (request, proposed == *value, proposer.attempts) else { continue };
-            out.done(request, Done::Chosen(Outcome::Chosen { ballot, value: value.clone(), yours, attempts }));
+            out.done(request, ClientResult::Chosen(Outcome::Chosen { ballot, value: value.clone(), yours, attempts }));
         }
     }
 
@@ -53,7 +53,7 @@ impl Paxos {
                     Some(&ballot) => Outcome::Unknown { ballot, silent: Vec::new(), attempts },
                     None => definite.clone(),
                 };
-                out.done(request, Done::Chosen(outcome));
+                out.done(request, ClientResult::Chosen(outcome));
             }
         }
     }
@@ -71,7 +71,7 @@ impl Proposer {
                 (None, Some(ballot)) => Outcome::Preempted { ballot, attempts },
                 (None, None) => Outcome::Unavailable { silent: silent.clone(), attempts },
             };
-            out.done(request, Done::Chosen(outcome));
+            out.done(request, ClientResult::Chosen(outcome));
         }
         waiters.retain(|waiter| waiter.deadline_ticks > now);
     }

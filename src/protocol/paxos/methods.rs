@@ -8,7 +8,7 @@ use synod_xmlrpc::Fault;
 
 use super::message::Known;
 use super::{Outcome, Paxos, Proposal};
-use crate::ask::{Ask, Done};
+use crate::ask::{ClientRequest, ClientResult};
 use crate::durable::InstanceState;
 use crate::faults::{
     BAD_OPTION, FULL, NO_MEMBER, NOT_A_LAB, PREEMPTED, RESTARTED, RETIRED, START_NODES, UNAVAILABLE, UNKNOWN,
@@ -109,8 +109,13 @@ impl Method for Propose {
             return Err(NOT_A_LAB.fault("impatient and ballot_ms are for lab nodes; the value was not written"));
         }
         let ballot_ticks = ballot_ms.map(|ms| ticks(Duration::from_millis(ms.into())));
-        let ask = Ask::Propose(Proposal { instance: instance.clone(), value: value.clone(), impatient, ballot_ticks });
-        let then = move |done: Done| Plan::Answer(propose_result(me, instance, &value, done.chosen()));
+        let ask = ClientRequest::Propose(Proposal {
+            instance: instance.clone(),
+            value: value.clone(),
+            impatient,
+            ballot_ticks,
+        });
+        let then = move |done: ClientResult| Plan::Answer(propose_result(me, instance, &value, done.chosen()));
         Ok(Plan::ask(ask, deadline_ticks, then))
     }
 }
@@ -275,7 +280,7 @@ fn check_learns(host: &Host) -> Result<(), Fault> {
 
 /// Reads from a majority. If no value is chosen, it waits until this node learns one, and reads again.
 fn read_linearizably(me: NodeId, instance: Instance, wait_ticks: u64, deadline_ticks: u64) -> Plan<Decided> {
-    Plan::ask(Ask::ReadInstance(instance.clone()), deadline_ticks, move |done| {
+    Plan::ask(ClientRequest::ReadInstance(instance.clone()), deadline_ticks, move |done| {
         Plan::Answer(match done.chosen() {
             Outcome::Undecided if wait_ticks > 0 => {
                 return Plan::watch(Topic::Instance(instance.clone()), wait_ticks, move |host, is_last| {
@@ -317,7 +322,7 @@ impl Method for AskDecided {
         }
         let asked = instance.clone();
         Ok(Plan::Act {
-            act: Box::new(move |host, out| Decided::local(host.tell(&instance, out), &instance, host)),
+            act: Box::new(move |host, out| Decided::local(host.report_instance(&instance, out), &instance, host)),
             // Decisions that are already on disk can still be returned.
             disk_full_result: Box::new(Plan::Look(Box::new(move |host| {
                 check_read(Decided::local(host.paxos().state(&asked), &asked, host)?, host.paxos())
@@ -403,7 +408,7 @@ impl Method for ListDecisions {
             act: Box::new(move |host, out| {
                 let listed = list(host)?;
                 for row in &listed.entries {
-                    host.tell(&row.instance, out);
+                    host.report_instance(&row.instance, out);
                 }
                 Ok(listed)
             }),
@@ -438,7 +443,7 @@ impl Method for Retire {
         // Announces the retirement to the acceptors before responding. Followers apply the log entry a little later,
         // and could otherwise still choose a value under the prefix.
         let announce = move |wrote| {
-            Plan::ask(Ask::AnnounceRetirement(prefix), deadline_ticks, move |done| {
+            Plan::ask(ClientRequest::AnnounceRetirement(prefix), deadline_ticks, move |done| {
                 Plan::Answer((done.chosen() == Outcome::Retired).then_some(wrote).ok_or_else(|| unconfirmed_fault(me)))
             })
         };

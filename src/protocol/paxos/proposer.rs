@@ -7,7 +7,7 @@ use super::clients::{Clients, Waiter};
 use super::extensions::Timer;
 use super::state::InstanceState;
 use super::{Message, Paxos, Proposal};
-use crate::ask::Done;
+use crate::ask::ClientResult;
 use crate::quorum::{Configuration, Members, Tally};
 use crate::types::{Ballot, Instance, NodeId, RequestId, Value};
 use crate::{Event, Out, Record};
@@ -43,12 +43,12 @@ pub(super) enum Phase {
 }
 
 impl Paxos {
-    /// Proposes a client's value. The client gets [`Done::Chosen`] before the deadline; at once if this node has
+    /// Proposes a client's value. The client gets [`ClientResult::Chosen`] before the deadline; at once if this node has
     /// learned the instance's value.
     pub fn propose(&mut self, request: RequestId, proposal: Proposal, deadline_ticks: u64, out: &mut Out) {
         let Proposal { instance, value, impatient, ballot_ticks } = proposal;
         if let Some(outcome) = self.immediate_outcome(&instance, &value, out) {
-            return out.done(request, Done::Chosen(outcome));
+            return out.done(request, ClientResult::Chosen(outcome));
         }
         let deadline_ticks = self.now_ticks.saturating_add(deadline_ticks);
         let waiter = Waiter { request: Some(request), value, deadline_ticks, impatient };

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::state::{BootId, Part};
 pub use crate::compat::in_recovery_message::*;
 use crate::log::members::Membership;
-use crate::log::message::Holding;
+use crate::log::message::LogSummary;
 use crate::paxos::learner;
 use crate::paxos::state::InstanceState;
 use crate::register::state::Timestamped;
@@ -306,7 +306,7 @@ pub struct Log {
     /// The highest epoch promised.
     pub promised: Option<Ballot>,
     /// The last accepted epoch, and the length of the log.
-    pub holds: Holding,
+    pub holds: LogSummary,
     /// The chained hash of the log's last entry.
     pub hash: u64,
     /// The last membership in the log; `None` for the initial members.
@@ -413,7 +413,7 @@ impl From<InquiryResponse> for Members {
                 Self { registers: Some(rows.collect()), flag: Some(more), ..fields }
             }
             Some(Page::Log(log)) => {
-                let Log { promised, holds: Holding { accepted, length, committed }, hash, members, previous } = *log;
+                let Log { promised, holds: LogSummary { accepted, length, committed }, hash, members, previous } = *log;
                 let (length, committed, hash) = (Some(length), Some(committed), Some(hash.cast_signed()));
                 Self { promised, accepted, length, committed, hash, members, previous, flag: Some(false), ..fields }
             }
@@ -449,7 +449,7 @@ fn page(members: Members, more: bool) -> Option<Page> {
         return Some(Page::Held { rows: rows.into_iter().map(|row| (row.name, row.held)).collect(), more });
     }
     let (Some(length), Some(hash)) = (members.length, members.hash) else { return Some(Page::Nothing) };
-    let holds = Holding { accepted: members.accepted, length, committed: members.committed? };
+    let holds = LogSummary { accepted: members.accepted, length, committed: members.committed? };
     let Members { promised, members, previous, .. } = members;
     Some(Page::Log(Box::new(Log { promised, holds, hash: hash.cast_unsigned(), members, previous })))
 }

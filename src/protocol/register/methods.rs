@@ -113,7 +113,7 @@ fn ask<A: 'static>(
         return Err(TOO_LARGE.fault(text));
     }
     let ask = Ask { name: name.clone(), value }.into();
-    let then = move |done: ask::Done| {
+    let then = move |done: ask::ClientResult| {
         let done = done.of::<Register>().unwrap_or(Err(Failure::Restarted));
         let answered = done.and_then(|done| answer(done).ok_or(Failure::Restarted));
         Plan::Answer(answered.map_err(|failure| to_fault(me, &name, &failure)))

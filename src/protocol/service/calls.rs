@@ -15,14 +15,14 @@ use super::request::{caller_key, request_key};
 use super::txn;
 use super::txn::methods::TxnAnswer;
 use crate::acl::{self, Concerns as _, Object, Space, Use};
-use crate::ask::{Ask, Done};
+use crate::ask::{ClientRequest, ClientResult};
 use crate::faults::{
     BAD_OPTION, CHANGING, FENCED, NO_MEMBER, NOT_FOUND, RESTARTED, START_NODES, TOO_LARGE, UNAVAILABLE, UNKNOWN,
 };
 use crate::host::Host;
 use crate::method::limits::Checker;
 use crate::method::{Caller, DEFAULT_DEADLINE, NodeInfo, Options, Plan, Topic, deadline, disk_full, ticks, timeout};
-use crate::strong::{Failure, Strong};
+use crate::strong::{Failure, Replica};
 
 /// The maximum size of the log entry for one call. An entry of this size still fits into a message between nodes after
 /// base64 encoding.
@@ -246,7 +246,7 @@ fn authorize_token<A: Send + 'static>(
     if acl::allows(&rules, &Object { space: Space::Lock, name: "".into(), usage: Use::List }) {
         return write;
     }
-    after_read(node_info, Ask::Read, deadline_ticks, "nothing was written", move |strong| {
+    after_read(node_info, ClientRequest::Read, deadline_ticks, "nothing was written", move |strong| {
         let services = strong.services();
         // A retry gets the recorded outcome, and its token is not checked again.
         let request = request.as_deref().map(request_key).transpose()?;
@@ -275,13 +275,13 @@ pub(super) fn lease<'a>(
 }
 
 /// Encodes a command for the log, with an optional request ID. The leader fills in the log time.
-pub(super) fn command(node_info: &NodeInfo, request: Option<&str>, action: Action<'_>) -> Result<Ask, Fault> {
+pub(super) fn command(node_info: &NodeInfo, request: Option<&str>, action: Action<'_>) -> Result<ClientRequest, Fault> {
     let request = request.map(request_key).transpose()?;
     let command = Command { request, time_ms: 0, author: node_info.id.number(), action };
     command.check(&Limits::default()).map_err(|refusal| refusal.fault())?;
     let command = command.encode();
     check_entry_size(command.len())?;
-    Ok(Ask::Command { command, keyed: request.is_some() })
+    Ok(ClientRequest::Command { command, keyed: request.is_some() })
 }
 
 impl ReadOptions {
@@ -295,7 +295,7 @@ impl ReadOptions {
     pub(crate) fn read<A: 'static>(
         self,
         node_info: &NodeInfo,
-        look: impl FnOnce(&Strong, &Self) -> Result<A, Fault> + Send + 'static,
+        look: impl FnOnce(&Replica, &Self) -> Result<A, Fault> + Send + 'static,
     ) -> Result<Plan<A>, Fault> {
         let (deadline_ticks, node_info) = (deadline(self.deadline_ms)?, *node_info);
         let Some(ask) = self.ask()? else {
@@ -320,11 +320,11 @@ impl ReadOptions {
 
     /// The request that must complete before the read, so that this node's state is recent enough; `None` if any state
     /// will do.
-    pub(super) fn ask(&self) -> Result<Option<Ask>, Fault> {
+    pub(super) fn ask(&self) -> Result<Option<ClientRequest>, Fault> {
         match self.max_behind_ms {
             None if self.is_local() => Ok(None),
-            None => Ok(Some(Ask::Read)),
-            Some(most_ms) if self.is_local() => Ok(Some(Ask::ReadWithin(most_ms.into()))),
+            None => Ok(Some(ClientRequest::Read)),
+            Some(most_ms) if self.is_local() => Ok(Some(ClientRequest::ReadWithin(most_ms.into()))),
             Some(_) => Err(BAD_OPTION.fault("max_behind_ms requires the option read = 'local'")),
         }
     }
@@ -334,7 +334,7 @@ impl ReadOptions {
     }
 
     /// The staleness of the result, for a local read.
-    pub(crate) fn freshness(&self, strong: &Strong) -> Freshness {
+    pub(crate) fn freshness(&self, strong: &Replica) -> Freshness {
         if !self.is_local() {
             return Freshness::default();
         }
@@ -348,12 +348,12 @@ impl ReadOptions {
 /// fault's message includes the text `nothing`, such as "nothing was read".
 pub(crate) fn after_read<A>(
     node_info: NodeInfo,
-    ask: Ask,
+    ask: ClientRequest,
     deadline_ticks: u64,
     nothing: &'static str,
-    then: impl FnOnce(&Strong) -> Result<Plan<A>, Fault> + Send + 'static,
+    then: impl FnOnce(&Replica) -> Result<Plan<A>, Fault> + Send + 'static,
 ) -> Plan<A> {
-    let then = move |host: Option<&Host>, done: Done| {
+    let then = move |host: Option<&Host>, done: ClientResult| {
         let readable = done.readable().map_err(|failure| failed(&node_info, &failure, nothing));
         Plan::or_fault(readable.and_then(|()| log_of(host)).and_then(then))
     };
@@ -364,12 +364,12 @@ pub(crate) fn after_read<A>(
 pub(super) fn watch_log<A>(
     topic: Topic,
     ticks: u64,
-    mut check: impl FnMut(&Strong, bool) -> Option<Plan<A>> + Send + 'static,
+    mut check: impl FnMut(&Replica, bool) -> Option<Plan<A>> + Send + 'static,
 ) -> Plan<A> {
     Plan::watch(topic, ticks, move |host, is_last| check(host.strong()?, is_last))
 }
 
-pub(crate) fn log_of(host: Option<&Host>) -> Result<&Strong, Fault> {
+pub(crate) fn log_of(host: Option<&Host>) -> Result<&Replica, Fault> {
     host.and_then(Host::strong).ok_or_else(|| NOT_FOUND.fault("this node has no replicated log"))
 }
 
@@ -380,7 +380,7 @@ pub(super) fn watch<A: 'static>(
     topic: Topic,
     since: WatchCursor,
     timeout_ms: u32,
-    look: impl FnMut(&Strong, HistoryId, bool) -> Option<Result<A, Fault>> + Clone + Send + 'static,
+    look: impl FnMut(&Replica, HistoryId, bool) -> Option<Result<A, Fault>> + Clone + Send + 'static,
 ) -> Result<Plan<A>, Fault> {
     Ok(watch_from(*node_info, topic, since, timeout(timeout_ms)?, look, false))
 }
@@ -391,7 +391,7 @@ fn watch_from<A: 'static>(
     topic: Topic,
     since: WatchCursor,
     for_ticks: u64,
-    mut look: impl FnMut(&Strong, HistoryId, bool) -> Option<Result<A, Fault>> + Clone + Send + 'static,
+    mut look: impl FnMut(&Replica, HistoryId, bool) -> Option<Result<A, Fault>> + Clone + Send + 'static,
     is_current: bool,
 ) -> Plan<A> {
     let same = topic.clone();
@@ -404,8 +404,8 @@ fn watch_from<A: 'static>(
             Relation::Ahead if !is_current => {
                 let (topic, look) = (same.clone(), look.clone());
                 let deadline_ticks = for_ticks.max(ticks(DEFAULT_DEADLINE));
-                let then = move |_: &Strong| Ok(watch_from(node_info, topic, since, for_ticks, look, true));
-                Some(after_read(node_info, Ask::Read, deadline_ticks, "nothing was read", then))
+                let then = move |_: &Replica| Ok(watch_from(node_info, topic, since, for_ticks, look, true));
+                Some(after_read(node_info, ClientRequest::Read, deadline_ticks, "nothing was read", then))
             }
             Relation::Ahead | Relation::Foreign => Some(Plan::Answer(Err(since.fault(strong)))),
         }

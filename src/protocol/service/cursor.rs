@@ -26,7 +26,7 @@ use synod_xmlrpc::{Fault, any_u64, without_point};
 use crate::faults::OTHER_HISTORY;
 use crate::host::Host;
 use crate::method::typed;
-use crate::strong::Strong;
+use crate::strong::Replica;
 use crate::types::digits;
 
 /// The position after which a client wants events.
@@ -79,7 +79,7 @@ pub(super) enum Relation {
 
 impl WatchCursor {
     /// Compares the position with this node's history.
-    pub(super) fn relation(self, strong: &Strong, HistoryId { generation, cluster, .. }: HistoryId) -> Relation {
+    pub(super) fn relation(self, strong: &Replica, HistoryId { generation, cluster, .. }: HistoryId) -> Relation {
         if self.generation != 0 && self.generation != generation {
             return if self.generation > generation { Relation::Ahead } else { Relation::Foreign };
         }
@@ -100,7 +100,7 @@ impl WatchCursor {
     }
 
     /// The fault for a position of another history.
-    pub(crate) fn fault(self, strong: &Strong) -> Fault {
+    pub(crate) fn fault(self, strong: &Replica) -> Fault {
         OTHER_HISTORY.fault(format!(
             "position {self} does not belong to this history, which is at revision {}: it predates a restart or comes \
              from another cluster; the changes since then are unknown; list again, and continue from there",
@@ -120,7 +120,7 @@ impl WatchCursor {
     }
 
     /// The position string from which the watch resumes; `None` if the client uses plain revisions.
-    pub(crate) fn next(self, strong: &Strong, history: HistoryId, counter: u64) -> Option<String> {
+    pub(crate) fn next(self, strong: &Replica, history: HistoryId, counter: u64) -> Option<String> {
         let hash = strong.log().durable().entries.hash_at(counter);
 
         let (generation, cluster) = (history.generation, history.cluster.filter(|_| !history.has_legacy_member));

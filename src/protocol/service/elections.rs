@@ -11,9 +11,9 @@ use super::locks::Share;
 use super::locks::methods::{LockAnswer, LockOptions, Release, held_for_ms};
 use super::locks::waiting::LockRequest;
 use super::reply::Wrote;
-use crate::ask::Ask;
+use crate::ask::ClientRequest;
 use crate::method::{Caller, Method, NodeInfo, Plan, Topic, deadline, method, methods, timeout};
-use crate::strong::Strong;
+use crate::strong::Replica;
 
 methods! {
     /// The methods of elections among clients.
@@ -79,7 +79,7 @@ pub struct LeaderAnswer {
 }
 
 impl LeaderAnswer {
-    fn new(strong: &Strong, name: &str) -> Self {
+    fn new(strong: &Replica, name: &str) -> Self {
         let lock = strong.services().lock_holder(name);
         lock.map_or_else(Self::default, |lock| Self {
             leader: Some(lock.owner.to_string()),
@@ -110,13 +110,13 @@ impl Method for Observe {
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<LeaderAnswer>, Fault> {
         let Self { name, token, timeout_ms } = self;
         let (node_info, for_ticks, topic) = (*node_info, timeout(timeout_ms)?, Topic::Lock(name.clone()));
-        let check = move |strong: &Strong, last: bool| {
+        let check = move |strong: &Replica, last: bool| {
             let answer = LeaderAnswer::new(strong, &name);
             (last || answer.token.unwrap_or(0) != token).then(|| Plan::Answer(Ok(answer)))
         };
         // Starts with a linearizable read, so that this node's state is at least as recent as any leader that the
         // caller has seen.
-        Ok(after_read(node_info, Ask::Read, deadline(None)?, "nothing was read", move |_| {
+        Ok(after_read(node_info, ClientRequest::Read, deadline(None)?, "nothing was read", move |_| {
             Ok(watch_log(topic, for_ticks, check))
         }))
     }

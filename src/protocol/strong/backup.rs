@@ -10,7 +10,7 @@
 use serde::{Deserialize, Serialize};
 use synod_xmlrpc::{Bytes, any_u64};
 
-use super::Strong;
+use super::Replica;
 pub use crate::compat::in_strong_backup::*;
 use crate::log::entries::Command;
 use crate::log::state::DurableState;
@@ -84,7 +84,7 @@ impl BackupSource {
 /// The chunk of a stale backup at the cursor `from`; without a cursor, the first one.
 #[doc(hidden)]
 #[must_use]
-pub fn stale_chunk(strong: &Strong, from: Option<&[u8]>) -> Option<BackupChunk> {
+pub fn stale_chunk(strong: &Replica, from: Option<&[u8]>) -> Option<BackupChunk> {
     let state = replay(strong.services().clone(), strong.log().durable())?;
     let Position { epoch, counter } = state.applied();
     let begin = [epoch.to_le_bytes(), counter.to_le_bytes()].concat();
@@ -155,7 +155,7 @@ mod tests {
         assert!(alone.strong.chunk(Some(&[])).is_none() && alone.strong.chunk(Some(&[255; 20])).is_none());
         assert!(alone.strong.chunk(Some(&new.0)).is_some());
         let again = first_chunk(&mut alone).next.unwrap();
-        (0..=IDLE_TIMEOUT_TICKS).for_each(|_| alone.step(Strong::on_tick));
+        (0..=IDLE_TIMEOUT_TICKS).for_each(|_| alone.step(Replica::on_tick));
         assert!(alone.strong.chunk(Some(&again.0)).is_none(), "no call came for a minute");
     }
 
@@ -175,7 +175,7 @@ mod tests {
         let mut ticks = 0;
         // Requests the same chunk repeatedly.
         while alone.strong.chunk(Some(&next.0)).is_some() {
-            (0..IDLE_TIMEOUT_TICKS).for_each(|_| alone.step(Strong::on_tick));
+            (0..IDLE_TIMEOUT_TICKS).for_each(|_| alone.step(Replica::on_tick));
             ticks += IDLE_TIMEOUT_TICKS;
             assert!(ticks <= 2 * MAX_AGE_TICKS);
         }

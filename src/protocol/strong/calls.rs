@@ -3,9 +3,9 @@
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
-use super::{Failure, Message, Strong, finish_call};
+use super::{Failure, Message, Replica, finish_call};
 use crate::Out;
-use crate::ask::Done;
+use crate::ask::ClientResult;
 use crate::log::members::Change;
 use crate::service::command::{SessionKey, stamp};
 use crate::service::legacy::required_version;
@@ -111,13 +111,13 @@ const READ_RETRY_TICKS: u64 = 40;
 /// either respond or hand the call back, but its message may arrive after the new leader is known.
 const FORMER_LEADER_TICKS: u64 = 200;
 
-impl Strong {
-    /// Handles a client's command; `keyed` if it has a request id. The answer is [`Done::Applied`].
+impl Replica {
+    /// Handles a client's command; `keyed` if it has a request id. The answer is [`ClientResult::Applied`].
     pub fn command(&mut self, request: RequestId, command: Vec<u8>, keyed: bool, deadline_ticks: u64, out: &mut Out) {
         self.enqueue(request, Submission::Command(command.into()), keyed, deadline_ticks, out);
     }
 
-    /// Handles an administrator's membership change. The answer is [`Done::Applied`].
+    /// Handles an administrator's membership change. The answer is [`ClientResult::Applied`].
     pub fn change(&mut self, request: RequestId, change: Change, deadline_ticks: u64, out: &mut Out) {
         self.enqueue(request, Submission::Change(change), false, deadline_ticks, out);
         // Processes the log's events now. A change may complete or fail on this node alone, and then no later message
@@ -130,7 +130,7 @@ impl Strong {
         self.submit(request, out);
     }
 
-    /// Handles a client's linearizable read, which completes with [`Done::Readable`] once the local state is recent
+    /// Handles a client's linearizable read, which completes with [`ClientResult::Readable`] once the local state is recent
     /// enough. `renews` holds sessions to renew, and the name of the client's credentials.
     pub fn read(
         &mut self,
@@ -145,10 +145,10 @@ impl Strong {
         self.request_read_index(request, out);
     }
 
-    /// Handles a client's read that tolerates a staleness of `most_ms`. It completes with [`Done::Readable`].
+    /// Handles a client's read that tolerates a staleness of `most_ms`. It completes with [`ClientResult::Readable`].
     pub fn read_within(&mut self, request: RequestId, most_ms: u64, deadline_ticks: u64, out: &mut Out) {
         if self.behind_ms().is_some_and(|behind| behind <= most_ms) {
-            return out.done(request, Done::Readable(Ok(())));
+            return out.done(request, ClientResult::Readable(Ok(())));
         }
         self.read(request, None, deadline_ticks, out);
     }
@@ -182,7 +182,7 @@ impl Strong {
             finish_call(request, Err(Failure::Restarted), out);
         }
         for (request, _) in std::mem::take(&mut self.reads) {
-            out.done(request, Done::Readable(Err(Failure::Restarted)));
+            out.done(request, ClientResult::Readable(Err(Failure::Restarted)));
         }
     }
 
@@ -392,7 +392,7 @@ impl Strong {
             let waits = read.slot.is_none_or(|slot| slot > applied);
             if !waits {
                 newest = newest.max(Some(read.begun_ms));
-                out.done(request, Done::Readable(Ok(())));
+                out.done(request, ClientResult::Readable(Ok(())));
             }
             waits
         });
@@ -405,7 +405,7 @@ impl Strong {
             Origin::Local(request) => {
                 if let Some(call) = self.calls.remove(&request) {
                     let entry = (!call.exposed_before).then_some(slot);
-                    out.done(request, Done::Applied { result: Ok(reply), entry });
+                    out.done(request, ClientResult::Applied { result: Ok(reply), entry });
                 }
             }
             Origin::Peer(node, id) => out.send(node, Message::Answer { id, epoch: None, reply: Some(reply.encode()) }),
@@ -491,7 +491,7 @@ impl Strong {
         self.reads.retain(|&request, read| {
             let waits = read.deadline_ticks > now;
             if !waits {
-                out.done(request, Done::Readable(Err(refusal.clone())));
+                out.done(request, ClientResult::Readable(Err(refusal.clone())));
             }
             waits
         });
@@ -545,7 +545,7 @@ impl Strong {
             finish_call(request, Err(call.failure(Failure::NoRoom { node })), out);
         }
         for (request, _) in std::mem::take(&mut self.reads) {
-            out.done(request, Done::Readable(Err(Failure::NoRoom { node })));
+            out.done(request, ClientResult::Readable(Err(Failure::NoRoom { node })));
         }
         reached
     }
@@ -574,7 +574,7 @@ impl Call {
     }
 }
 
-impl Strong {
+impl Replica {
     /// Returns for resubmission the calls appended in `epoch` after the slot `after`, whose entries never left this
     /// node. Calls of earlier epochs stay pending, because another node may still commit their entries.
     pub(super) fn return_unsent_calls(&mut self, epoch: Ballot, after: u64, out: &mut Out) {

@@ -171,7 +171,7 @@ mod tests {
     use crate::log::state::{DurableState, Snapshot};
     use crate::quorum::Members;
     use crate::service::command::{Action, Command as ServiceCommand, VERSION};
-    use crate::strong::{Options, Position, Strong};
+    use crate::strong::{Options, Position, Replica};
     use crate::testing::cluster::node;
     use crate::{Effect, Message, Out};
 
@@ -188,7 +188,7 @@ mod tests {
         let mut nodes = [(1, behind), (2, ahead)].map(|(id, durable)| {
             let rng = Pcg64Mcg::seed_from_u64(1);
             let members = Members::new([1, 2].map(node)).unwrap();
-            (Strong::new(node(id), members, Options::default(), durable, rng), Out::default())
+            (Replica::new(node(id), members, Options::default(), durable, rng), Out::default())
         });
 
         let (candidate, out) = &mut nodes[0];

@@ -213,12 +213,12 @@ impl Deadlines {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::ask::Done;
+    use crate::ask::ClientResult;
     use crate::service::command::Lease;
     use crate::service::reply::Reply;
     use crate::service::sessions::SessionIds;
     use crate::strong::snapshots::tests::SingleNode;
-    use crate::strong::{Strong, TICK_MS};
+    use crate::strong::{Replica, TICK_MS};
     use crate::types::RequestId;
 
     const TTL_TICKS: u64 = 30;
@@ -227,7 +227,7 @@ pub(crate) mod tests {
         let command = ServiceCommand { request: None, time_ms: 0, author: 1, action }.encode();
         alone.step(|strong, out| strong.command(RequestId(1), command, false, 100, out));
         match alone.results.pop() {
-            Some(Done::Applied { result: Ok(reply), .. }) => reply,
+            Some(ClientResult::Applied { result: Ok(reply), .. }) => reply,
             other => panic!("no answer: {other:?}"),
         }
     }
@@ -242,7 +242,7 @@ pub(crate) mod tests {
         let last = 5 * TTL_TICKS;
         let is_over = |tick: &u64| {
             call(alone, *tick);
-            alone.step(Strong::on_tick);
+            alone.step(Replica::on_tick);
             alone.strong.services().sessions_list(0, 1).entries.is_empty()
         };
         (1..=last).find(is_over).unwrap_or(last)
@@ -251,7 +251,7 @@ pub(crate) mod tests {
     fn renew(alone: &mut SingleNode, id: u64, caller: Option<&str>) {
         let renews = Some((SessionIds::One(id), caller.map(str::to_owned)));
         alone.step(|strong, out| strong.read(RequestId(2), renews, 100, out));
-        assert_eq!(alone.results.pop(), Some(Done::Readable(Ok(()))));
+        assert_eq!(alone.results.pop(), Some(ClientResult::Readable(Ok(()))));
     }
 
     #[test]
@@ -294,7 +294,7 @@ pub(crate) mod tests {
         });
         for keys in [2000, 1000, 0] {
             assert_eq!(alone.strong.services().keys(), keys);
-            alone.step(Strong::on_tick);
+            alone.step(Replica::on_tick);
         }
     }
 
@@ -312,7 +312,7 @@ pub(crate) mod tests {
     fn expiring_session_does_not_block_other_renewals() {
         let mut alone = SingleNode::new();
         let ids = [open(&mut alone), open(&mut alone), open(&mut alone)];
-        (0..10).for_each(|_| alone.step(Strong::on_tick));
+        (0..10).for_each(|_| alone.step(Replica::on_tick));
         let before = alone.strong.deadlines.ends.clone();
         alone.strong.deadlines.ending.insert(ids[0]);
         assert!(!alone.strong.renew_all(&SessionIds::Many(ids.into()), None));
@@ -323,13 +323,13 @@ pub(crate) mod tests {
     pub(crate) fn new_leader_gives_every_session_its_full_ttl() {
         let mut alone = SingleNode::new();
         open(&mut alone);
-        (0..TTL_TICKS - 1).for_each(|_| alone.step(Strong::on_tick));
+        (0..TTL_TICKS - 1).for_each(|_| alone.step(Replica::on_tick));
         alone.step(|strong, out| {
             strong.log.resign();
             strong.elect(out);
         });
         while alone.strong.log().leads().is_none() {
-            alone.step(Strong::on_tick);
+            alone.step(Replica::on_tick);
         }
         assert!(ticks_to_expiry(&mut alone, |_, _| ()) >= TTL_TICKS);
     }

@@ -2,12 +2,12 @@
 //!
 //! The driver distinguishes two cases:
 //!
-//! - *Disk low* (`Strong::set_disk_low`): protocol records can still be saved, using reserved space. The node promises,
+//! - *Disk low* (`Replica::set_disk_low`): protocol records can still be saved, using reserved space. The node promises,
 //!   accepts and confirms as usual, and a leader still serves reads. Client commands would exhaust the reserve, so the
 //!   node refuses them before they become entries, with a definite fault. Such a leader periodically steps down for a
 //!   moment: if another member has free disk space, it takes over and writes resume. If none has (the nodes may share a
 //!   disk), one of them becomes leader again to serve reads.
-//! - *A save has failed* (`Strong::on_disk_full`): the in-memory state is ahead of the disk, and must have no further
+//! - *A save has failed* (`Replica::on_disk_full`): the in-memory state is ahead of the disk, and must have no further
 //!   effect. The driver rebuilds the node from its disk, as if it had crashed during the batch. Effects before the save
 //!   have been carried out, and those after it never will be. First, each pending call gets a definite or an indefinite
 //!   fault.
@@ -100,17 +100,17 @@ pub fn withheld(
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::ask::Done;
+    use crate::ask::ClientResult;
     use crate::service::reply::Refusal;
     use crate::strong::snapshots::tests::SingleNode;
-    use crate::strong::{Message, Strong};
+    use crate::strong::{Message, Replica};
     use crate::types::RequestId;
     use crate::{Event, Out};
 
     /// The result of the last command, and its slot.
     fn last_result(alone: &mut SingleNode) -> (Result<Reply, Failure>, Option<u64>) {
         match alone.results.pop() {
-            Some(Done::Applied { result, entry }) => (result, entry),
+            Some(ClientResult::Applied { result, entry }) => (result, entry),
             other => panic!("no answer: {other:?}"),
         }
     }
@@ -127,8 +127,8 @@ pub(crate) mod tests {
             alone.put(1);
             assert_eq!(last_result(&mut alone), (refused.clone(), None));
             alone.step(|strong, out| strong.read(RequestId(99), None, 100, out));
-            assert_eq!(alone.results.pop(), Some(Done::Readable(Ok(()))));
-            (0..2 * YIELD_TICKS).for_each(|_| alone.step(Strong::on_tick));
+            assert_eq!(alone.results.pop(), Some(ClientResult::Readable(Ok(()))));
+            (0..2 * YIELD_TICKS).for_each(|_| alone.step(Replica::on_tick));
         }
         assert_eq!(alone.strong.log().durable().length(), length, "nothing became an entry");
         assert!(alone.strong.log().leads().is_some());
@@ -166,7 +166,7 @@ pub(crate) mod tests {
             let reply = Some(Reply::Refused(Refusal::NoRoom).encode());
             alone.strong.on_call(leader, Message::Answer { id: 7, epoch: None, reply }, &mut out);
             let effects: Vec<_> = out.drain().collect();
-            let done = Done::Applied { result: Err(failure), entry: None };
+            let done = ClientResult::Applied { result: Err(failure), entry: None };
             let event = Event::Done { request: RequestId(7), done };
             assert_eq!(effects, [crate::Effect::Notify(event)]);
         }

@@ -40,17 +40,17 @@ pub(crate) mod tests {
 
     use super::*;
     use crate::Effect;
-    use crate::ask::Done;
+    use crate::ask::ClientResult;
     use crate::log::state::DurableState;
     use crate::quorum::Members;
     use crate::service::command::{Action, Command};
-    use crate::strong::{Options, Strong};
+    use crate::strong::{Options, Replica};
     use crate::types::{Ballot, RequestId};
 
     /// Three nodes on a network without loss or delay.
     #[derive(Clone)]
     struct ThreeNodes {
-        nodes: Vec<Strong>,
+        nodes: Vec<Replica>,
         /// The last leader epoch that each node has reported.
         reported: [Option<Ballot>; 3],
         /// The node that stalls when it begins to lead, as on a slow disk: it gets no ticks, and its messages are held
@@ -59,7 +59,7 @@ pub(crate) mod tests {
         waiting: Sent,
         /// Whether forwarded calls are held too.
         delays_calls: bool,
-        results: Vec<Done>,
+        results: Vec<ClientResult>,
     }
 
     /// Messages, each with its sender and its receiver.
@@ -74,7 +74,7 @@ pub(crate) mod tests {
             let members = Members::new((0..3).map(id)).unwrap();
             let start = |at| {
                 let durable = DurableState { proven: true, ..DurableState::default() };
-                Strong::new(id(at), members.clone(), Options::default(), durable, Pcg64Mcg::seed_from_u64(seed))
+                Replica::new(id(at), members.clone(), Options::default(), durable, Pcg64Mcg::seed_from_u64(seed))
             };
             let mut three = Self {
                 nodes: (0..3).map(start).collect(),
@@ -89,7 +89,7 @@ pub(crate) mod tests {
         }
 
         /// Runs a step at one node, and delivers all resulting messages.
-        fn step(&mut self, at: usize, step: impl FnOnce(&mut Strong, &mut Out)) {
+        fn step(&mut self, at: usize, step: impl FnOnce(&mut Replica, &mut Out)) {
             let mut sent = Sent::new();
             self.run_batch(at, step, &mut sent);
             self.deliver(sent);
@@ -106,7 +106,7 @@ pub(crate) mod tests {
             }
         }
 
-        fn run_batch(&mut self, at: usize, step: impl FnOnce(&mut Strong, &mut Out), sent: &mut Sent) {
+        fn run_batch(&mut self, at: usize, step: impl FnOnce(&mut Replica, &mut Out), sent: &mut Sent) {
             let (strong, mut out) = (&mut self.nodes[at], Out::default());
             step(strong, &mut out);
             strong.flush(&mut out);
@@ -125,7 +125,7 @@ pub(crate) mod tests {
 
         fn run_ticks(&mut self, ticks: u64) {
             let slow = self.slow;
-            (0..ticks).flat_map(|_| 0..3).filter(|at| Some(*at) != slow).for_each(|at| self.step(at, Strong::on_tick));
+            (0..ticks).flat_map(|_| 0..3).filter(|at| Some(*at) != slow).for_each(|at| self.step(at, Replica::on_tick));
         }
 
         /// Resumes the slow node, and delivers the held messages.
@@ -192,7 +192,7 @@ pub(crate) mod tests {
         assert_eq!((three.epoch().node, three.waiting.len()), (id(0), 1));
         three.release();
         three.run_ticks(5);
-        assert!(matches!(three.results[..], [Done::Applied { result: Ok(_), .. }]), "{:?}", three.results);
+        assert!(matches!(three.results[..], [ClientResult::Applied { result: Ok(_), .. }]), "{:?}", three.results);
         assert_eq!(three.nodes[0].services.kv_get("k").unwrap().version, 1);
     }
 

@@ -18,7 +18,7 @@
 //! value.
 
 use super::calls::Origin;
-use super::{Failure, Message, Position, Strong, finish_call};
+use super::{Failure, Message, Position, Replica, finish_call};
 use crate::Out;
 use crate::cluster::ClusterId;
 use crate::log::entries::Command;
@@ -104,7 +104,7 @@ pub(super) struct ConfigMaster {
     deferred: Option<(Origin, Change, u64)>,
 }
 
-impl Strong {
+impl Replica {
     /// Whether this node is a learner, according to its applied state.
     #[must_use]
     pub fn is_learner(&self) -> bool {
@@ -358,14 +358,14 @@ impl Strong {
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
-impl Strong {
+impl Replica {
     /// Whether the acceptor set tracks the membership, which requires that all members support the handoff.
     pub(crate) fn acceptors_track_members(&self) -> bool {
         mutant!(AcceptorsStay => return false);
         (self.master.knows_initial || self.services.acceptors().number() > 0) && self.versions().all_support(V7)
     }
 
-    /// Makes additions wait for [`Strong::on_newcomer_has_state`], unless that state is with former members, which an
+    /// Makes additions wait for [`Replica::on_newcomer_has_state`], unless that state is with former members, which an
     /// earlier release has removed.
     pub(crate) fn require_state_of_new_members(&mut self) {
         let is_available = self.acceptors_track_members() && (self.handoff_source().is_none() || self.awaits_handoff());

@@ -9,8 +9,8 @@ use synod_xmlrpc::{Bytes, Fault};
 use super::backup::BackupChunk;
 use super::clock::TICK_MS;
 use super::status::StrongStatus;
-use super::{Failure, Strong};
-use crate::ask::{Ask, Done};
+use super::{Failure, Replica};
+use crate::ask::{ClientRequest, ClientResult};
 use crate::faults::{
     BAD_OPTION, CHANGING, MEMBER, MEMBER_COUNT, NEWCOMER_SILENT, NO_MEMBER, NOT_FOUND, UNAVAILABLE, UNKNOWN,
 };
@@ -89,7 +89,7 @@ impl Method for Promote {
         let (node_info, node, deadline_ms) = (*node_info, self.node, self.options.deadline_ms);
         Ok(after_read(
             node_info,
-            Ask::Read,
+            ClientRequest::Read,
             change_deadline(deadline_ms)?,
             "the membership was not changed",
             move |strong| {
@@ -158,7 +158,7 @@ fn transfer(node_info: NodeInfo, node: NodeId, ticks: u64) -> Plan<StrongStatus>
         host.strong_mut().into_iter().for_each(|strong| strong.transfer(node, ticks, out));
         Ok(())
     });
-    let with_current_members = move |strong: &Strong| {
+    let with_current_members = move |strong: &Replica| {
         if strong.log().members().contains(node) {
             Ok(transfer(node_info, node, ticks))
         } else if strong.log().membership_at(strong.applied()).members().contains(node) {
@@ -175,7 +175,7 @@ fn transfer(node_info: NodeInfo, node: NodeId, ticks: u64) -> Plan<StrongStatus>
             Ok(strong) if !strong.log().members().contains(node) => {
                 return Some(after_read(
                     node_info,
-                    Ask::Read,
+                    ClientRequest::Read,
                     ticks,
                     "the leader was not changed",
                     with_current_members,
@@ -214,8 +214,8 @@ fn change_deadline(deadline_ms: Option<u32>) -> Result<u64, Fault> {
 
 fn submit(node_info: &NodeInfo, change: Change, deadline_ms: Option<u32>) -> Result<Plan<Wrote>, Fault> {
     let deadline_ticks = change_deadline(deadline_ms)?;
-    let (node_info, ask) = (*node_info, Ask::Change(change.clone()));
-    let then = move |host: Option<&Host>, done: Done| {
+    let (node_info, ask) = (*node_info, ClientRequest::Change(change.clone()));
+    let then = move |host: Option<&Host>, done: ClientResult| {
         let result = done.applied();
         if let Err(Failure::Unchanged(why)) = result
             && needs_confirmation(why)
@@ -232,7 +232,7 @@ fn submit(node_info: &NodeInfo, change: Change, deadline_ms: Option<u32>) -> Res
 
 /// Checks the leader's reason for a refusal with a linearizable read.
 fn confirm_refusal(node_info: NodeInfo, why: ChangeRefusal, change: Change, deadline_ticks: u64) -> Plan<Wrote> {
-    after_read(node_info, Ask::Read, deadline_ticks, "the membership was not changed", move |strong| {
+    after_read(node_info, ClientRequest::Read, deadline_ticks, "the membership was not changed", move |strong| {
         // Until the first change the addresses come from each node's start options, and the leader's count.
         let is_by_options =
             why == ChangeRefusal::AddressTaken && strong.log().durable().members_at(strong.applied()).is_none();
@@ -475,8 +475,8 @@ impl Method for Backup {
         if let Some(from) = self.from {
             return Ok(Plan::act(node_info.id, move |host, _| backup_chunk(host, Some(&from.0))));
         }
-        let begin = move |_: &Strong| Ok(Plan::act(node_info.id, |host, _| backup_chunk(host, None)));
-        Ok(after_read(node_info, Ask::Read, deadline(None)?, "nothing was read", begin))
+        let begin = move |_: &Replica| Ok(Plan::act(node_info.id, |host, _| backup_chunk(host, None)));
+        Ok(after_read(node_info, ClientRequest::Read, deadline(None)?, "nothing was read", begin))
     }
 }
 

@@ -2,8 +2,8 @@
 //!
 //! A snapshot is a copy of the state, which shares structure with it and costs nothing. But its bytes must be on disk
 //! before the log is compacted, and writing takes time. So a snapshot takes two steps. The driver takes a due one
-//! ([`super::Strong::take_due`]), and another thread writes its state ([`Due::state`]). Then the driver returns it
-//! ([`super::Strong::snapshot_written`]), and a small record makes it valid.
+//! ([`super::Replica::take_due`]), and another thread writes its state ([`Due::state`]). Then the driver returns it
+//! ([`super::Replica::snapshot_written`]), and a small record makes it valid.
 //!
 //! While this node fetches a snapshot, the driver writes the received rows in the same way, in several batches. No
 //! record follows these writes: the store already has the rows when the log installs the snapshot.
@@ -140,12 +140,12 @@ pub(super) mod tests {
     use rand_pcg::Pcg64Mcg;
 
     use super::*;
-    use crate::ask::Done;
+    use crate::ask::ClientResult;
     use crate::log;
     use crate::log::state::{DurableState, Record as LogRecord};
     use crate::quorum::Members;
     use crate::service::command::{Action, Command};
-    use crate::strong::{Options, Strong};
+    use crate::strong::{Options, Replica};
     use crate::types::{NodeId, RequestId};
     use crate::{Effect, Event, Record};
 
@@ -153,11 +153,11 @@ pub(super) mod tests {
 
     /// The only node of its cluster, which leads.
     pub(in crate::strong) struct SingleNode {
-        pub(in crate::strong) strong: Strong,
+        pub(in crate::strong) strong: Replica,
         /// The slots of the saved snapshots.
         saved: Vec<u64>,
         /// The results sent to clients.
-        pub(in crate::strong) results: Vec<Done>,
+        pub(in crate::strong) results: Vec<ClientResult>,
         puts: u64,
     }
 
@@ -172,15 +172,15 @@ pub(super) mod tests {
             let options = Options { snapshots, log, ..Options::default() };
             let durable = DurableState { proven: true, ..DurableState::default() };
             let members = Members::new([id]).unwrap();
-            let strong = Strong::new(id, members, options, durable, Pcg64Mcg::seed_from_u64(1));
+            let strong = Replica::new(id, members, options, durable, Pcg64Mcg::seed_from_u64(1));
             let mut alone = Self { strong, saved: Vec::new(), results: Vec::new(), puts: 0 };
             while alone.strong.log().leads().is_none() {
-                alone.step(Strong::on_tick);
+                alone.step(Replica::on_tick);
             }
             alone
         }
 
-        pub(in crate::strong) fn step(&mut self, step: impl FnOnce(&mut Strong, &mut Out)) {
+        pub(in crate::strong) fn step(&mut self, step: impl FnOnce(&mut Replica, &mut Out)) {
             let mut out = Out::default();
             step(&mut self.strong, &mut out);
             self.strong.flush(&mut out);
@@ -263,7 +263,7 @@ pub(super) mod tests {
         let mut alone = serving_snapshot();
         assert!(alone.strong.take_due().is_none());
         while alone.strong.log().is_sending_snapshot() {
-            alone.step(Strong::on_tick);
+            alone.step(Replica::on_tick);
         }
         alone.put(1);
         assert!(alone.strong.take_due().is_some(), "the other node has given up");
@@ -304,7 +304,7 @@ pub(super) mod tests {
         let SingleNode { strong: before, .. } = alone;
         let rng = Pcg64Mcg::seed_from_u64(2);
         let members = before.log().membership().clone();
-        let mut strong = Strong::new(before.id, members, before.options, durable, rng);
+        let mut strong = Replica::new(before.id, members, before.options, durable, rng);
         strong.settle(&mut Out::default());
         assert!(strong.applied() >= lost.slot);
         assert_eq!(strong.take_due().map(|due| due.slot), Some(strong.applied()), "it is due again");

@@ -42,7 +42,7 @@ impl Staleness {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use crate::ask::Done;
+    use crate::ask::ClientResult;
     use crate::strong::snapshots::tests::SingleNode;
     use crate::types::RequestId;
 
@@ -60,6 +60,6 @@ pub(crate) mod tests {
         assert_eq!(alone.strong.behind_ms(), Some(600), "it is answered without the leader");
         alone.step(|strong, out| strong.read_within(RequestId(3), 599, 100, out));
         assert_eq!(alone.strong.behind_ms(), Some(0));
-        assert_eq!(alone.results, [const { Done::Readable(Ok(())) }; 3]);
+        assert_eq!(alone.results, [const { ClientResult::Readable(Ok(())) }; 3]);
     }
 }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Strong;
+use super::Replica;
 use crate::bully::MessageCounts;
 use crate::service::kv::limits::KvUsage;
 use crate::types::{Ballot, NodeId};
@@ -63,7 +63,7 @@ pub struct StrongStatus {
 
 impl StrongStatus {
     #[doc(hidden)]
-    pub fn of(strong: &Strong) -> Self {
+    pub fn of(strong: &Replica) -> Self {
         let (status, durable) = (strong.bully().status(), strong.log().durable());
         let (leader, epoch) = strong.leader().unzip();
         let textbook = strong.bully().is_textbook().then_some(true);

@@ -158,7 +158,7 @@ mod tests {
 
     use super::*;
     use crate::Out;
-    use crate::ask::Done;
+    use crate::ask::ClientResult;
     use crate::bully::{Heartbeat, Message as Election, Rank};
     use crate::log::state::DurableState;
     use crate::quorum::Members;
@@ -166,7 +166,7 @@ mod tests {
     use crate::service::kv::limits::KvLimitsChange;
     use crate::service::legacy::required_version;
     use crate::strong::snapshots::tests::SingleNode;
-    use crate::strong::{Failure, Message, Options, Strong};
+    use crate::strong::{Failure, Message, Options, Replica};
     use crate::testing::cluster::node;
     use crate::types::{Ballot, RequestId};
     use crate::{Effect, Event};
@@ -202,9 +202,9 @@ mod tests {
     fn command_waits_until_all_members_support_its_version() {
         let members = Members::new([1, 2, 3].map(node)).unwrap();
         let rng = Pcg64Mcg::seed_from_u64(1);
-        let mut strong = Strong::new(node(1), members, Options::default(), DurableState::default(), rng);
+        let mut strong = Replica::new(node(1), members, Options::default(), DurableState::default(), rng);
         let mut out = Out::default();
-        let mut step = |strong: &mut Strong, versions: [u8; 2]| {
+        let mut step = |strong: &mut Replica, versions: [u8; 2]| {
             for (from, version) in [2, 3].into_iter().zip(versions) {
                 strong.on_message(node(from), heartbeat(from, version), &mut out);
             }
@@ -213,7 +213,9 @@ mod tests {
             for effect in out.drain() {
                 match effect {
                     Effect::Send { message: crate::Message::Strong(Message::Forward { .. }), .. } => forwarded += 1,
-                    Effect::Notify(Event::Done { done: Done::Applied { result: Err(failure), .. }, .. }) => {
+                    Effect::Notify(Event::Done {
+                        done: ClientResult::Applied { result: Err(failure), .. }, ..
+                    }) => {
                         failed.push(failure);
                     }
                     _ => {}
@@ -223,7 +225,7 @@ mod tests {
         };
         step(&mut strong, [2, 1]);
         assert_eq!(strong.leader().map(|(leader, _)| leader), Some(node(3)));
-        let early = |strong: &mut Strong, id| strong.command(RequestId(id), kv_limit(), false, 3, &mut Out::default());
+        let early = |strong: &mut Replica, id| strong.command(RequestId(id), kv_limit(), false, 3, &mut Out::default());
         early(&mut strong, 1);
         assert_eq!(step(&mut strong, [2, 1]), (0, vec![]));
         assert_eq!(step(&mut strong, [2, 0]), (0, vec![]));
@@ -234,13 +236,13 @@ mod tests {
 
     /// Node 1 of three, which follows node 3 and has these commands in its log. `second` is the version that node 2 has
     /// reported, if any.
-    fn follower(log: &[Vec<u8>], second: Option<u8>) -> Strong {
+    fn follower(log: &[Vec<u8>], second: Option<u8>) -> Replica {
         let mut durable = DurableState::default();
         let epoch = Ballot { round: 1, node: node(3) };
         durable.entries.append(epoch, super::Command::Noop);
         log.iter().for_each(|bytes| durable.entries.append(epoch, super::Command::Service(bytes[..].into())));
         let members = Members::new([1, 2, 3].map(node)).unwrap();
-        let mut strong = Strong::new(node(1), members, Options::default(), durable, Pcg64Mcg::seed_from_u64(1));
+        let mut strong = Replica::new(node(1), members, Options::default(), durable, Pcg64Mcg::seed_from_u64(1));
         for (from, version) in [(3, VERSION)].into_iter().chain(second.map(|version| (2, version))) {
             strong.on_message(node(from), heartbeat(from, version), &mut Out::default());
         }
@@ -286,7 +288,7 @@ mod tests {
         alone.step(|strong, _| _ = strong.log.append(super::Command::Service(encoded(Action::Expire).into())));
         assert_eq!(alone.strong.services().version(), 0);
         let length = alone.strong.log().durable().length();
-        (0..5).for_each(|_| alone.step(Strong::on_tick));
+        (0..5).for_each(|_| alone.step(Replica::on_tick));
         assert_eq!((alone.strong.services().version(), alone.strong.applied()), (VERSION, length + 1));
     }
 
@@ -327,7 +329,7 @@ mod tests {
             };
             check(with_id(SCOPED, 5, TAKE));
             check(with_id("me", 5, TAKE));
-            alone.step(Strong::on_tick);
+            alone.step(Replica::on_tick);
         }
         alone.step(|strong, out| strong.command(RequestId(1), with_id(SCOPED, 6, INCR).encode(), true, 100, out));
         assert_eq!(alone.strong.services().version(), VERSION);
@@ -358,10 +360,10 @@ mod tests {
         assert_eq!(alone.strong.log().durable().length(), length);
         let before = alone.strong.services().clone();
         alone.step(|strong, _| _ = strong.log.append(super::Command::Service(newer.into())));
-        alone.step(Strong::on_tick);
+        alone.step(Replica::on_tick);
         assert_eq!(alone.strong.log().durable().committed, length + 1);
         assert!(alone.strong.applied() == length && *alone.strong.services() == before);
-        (0..1000).for_each(|_| alone.step(Strong::on_tick));
+        (0..1000).for_each(|_| alone.step(Replica::on_tick));
         assert!(alone.strong.log().leads().is_none());
     }
 }

@@ -68,7 +68,7 @@ impl Method for Transfer {
         for (node, account, change) in [(self.from_node, self.from, -amount), (self.to_node, self.to, amount)] {
             *ask.0.entry(node).or_default().entry(account.into()).or_default() += change;
         }
-        let then = move |done: crate::ask::Done| {
+        let then = move |done: crate::ask::ClientResult| {
             let ended = done.of::<Tpc>().unwrap_or(Err(Failure::Unknown));
             Plan::Answer(ended.map_err(|failure| match failure {
                 Failure::NoRoom => disk_full(me, "nothing was moved"),

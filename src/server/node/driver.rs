@@ -38,7 +38,7 @@ use synod_base::{clock, info, warn};
 use synod_lab::links::FaultAction;
 use synod_lab::trace::Kind;
 use synod_lab::trace::ring::Ring;
-use synod_protocol::ask::{Ask, Done};
+use synod_protocol::ask::{ClientRequest, ClientResult};
 use synod_protocol::clock::{Clocks, Stamp};
 use synod_protocol::cluster::ClusterId;
 use synod_protocol::delivery::{Arrival, Outgoing};
@@ -51,7 +51,7 @@ use synod_protocol::paxos::{Outcome, Proposal};
 use synod_protocol::recovery::Identity;
 use synod_protocol::recovery::state::Record as RecoveryRecord;
 use synod_protocol::register::Register;
-use synod_protocol::strong::Strong;
+use synod_protocol::strong::Replica;
 use synod_protocol::strong::snapshots::Due;
 use synod_protocol::types::{Ballot, Instance, NodeId, RequestId};
 use synod_protocol::{Effect, Event, Out, Record};
@@ -174,7 +174,7 @@ struct CommitStall {
 
 impl CommitStall {
     fn observe(&mut self, host: &Host, ticks: u32) {
-        let Some(log) = host.strong().map(Strong::log) else { return };
+        let Some(log) = host.strong().map(Replica::log) else { return };
         let (committed, length) = (log.durable().committed, log.durable().length());
         let is_stalled = log.leads().is_some() && length > committed && committed == self.committed;
         *self = Self { committed, ticks: if is_stalled { self.ticks.saturating_add(ticks) } else { 0 } };
@@ -322,7 +322,7 @@ impl Driver {
             return Ok(());
         }
         self.check_disk_space()?;
-        if let Some(due) = self.host.strong_mut().and_then(Strong::take_due) {
+        if let Some(due) = self.host.strong_mut().and_then(Replica::take_due) {
             self.snapshot_writer.write(due, self.store.state_writer());
         }
         self.count_leader_change();
@@ -409,7 +409,7 @@ impl Driver {
     /// leader is confirming its leadership, and proposals while earlier proposals are in flight. At a tick, all queues
     /// are drained. See [`super::batch_queue`].
     fn queues_to_drain(&self, ticked: bool) -> Demand {
-        let log = self.host.strong().map(Strong::log);
+        let log = self.host.strong().map(Replica::log);
         let commands = ticked || !log.is_some_and(Log::is_writing);
         let reads = ticked || !log.is_some_and(Log::is_confirming);
         Demand { commands, reads, proposals: ticked || !self.host.paxos().is_batch_in_flight() }
@@ -501,11 +501,11 @@ impl Driver {
     }
 
     /// Starts a client's call under a new request ID.
-    fn ask(&mut self, ask: Ask, deadline_ticks: u64, end: Completion) {
+    fn ask(&mut self, ask: ClientRequest, deadline_ticks: u64, end: Completion) {
         self.last_work_ticks = self.now_ticks;
         self.next_request += 1;
         let request = RequestId(self.next_request);
-        if let Ask::Propose(Proposal { instance, value, .. }) = &ask {
+        if let ClientRequest::Propose(Proposal { instance, value, .. }) = &ask {
             self.counters.proposals += 1;
             self.tracer.record(&mut self.clocks, Kind::Call, || Description::wish(instance, value));
         }
@@ -545,7 +545,7 @@ impl Driver {
 
     /// Counts a change of the leader or of its epoch.
     fn count_leader_change(&mut self) {
-        let leader = self.host.strong().and_then(Strong::leader);
+        let leader = self.host.strong().and_then(Replica::leader);
         if leader.is_some() && leader != self.leader {
             self.leader = leader;
             self.counters.leader_changes += 1;
@@ -648,8 +648,8 @@ impl Driver {
         match event {
             Event::Done { request, done } => {
                 match &done {
-                    Done::Applied { result: Err(_), .. } => counters.commands_failed += 1,
-                    Done::Readable(Err(_)) => counters.reads_failed += 1,
+                    ClientResult::Applied { result: Err(_), .. } => counters.commands_failed += 1,
+                    ClientResult::Readable(Err(_)) => counters.reads_failed += 1,
                     _ => {}
                 }
                 if let Some(end) = waiting.remove(&request) {
@@ -806,7 +806,7 @@ impl Driver {
     /// Whether the state machine has applied log entries that are not saved yet, so that a result would expose them.
     /// This happens in a single-member cluster, which commits without waiting for a peer.
     fn has_applied_unsaved_entries(&self) -> bool {
-        let applied = self.host.strong().map_or(0, Strong::applied);
+        let applied = self.host.strong().map_or(0, Replica::applied);
         let is_applied = |record| matches!(record, &Record::Log(LogRecord::Append { after, .. }) if after < applied);
         self.records.iter().any(is_applied)
     }
@@ -895,7 +895,7 @@ impl Driver {
         }
     }
 
-    fn log_status(&self, strong: &Strong) -> StrongStatus {
+    fn log_status(&self, strong: &Replica) -> StrongStatus {
         let mut status = StrongStatus::of(strong);
         if self.disk_space == DiskSpace::Missing {
             // The stopped protocols still hold the result of their last election.
@@ -1005,8 +1005,8 @@ fn class_of(action: &Action, files: &FileWriter) -> Class {
         Action::Send(_) => Class::Message,
         // These two results never wait for the decided files. An undecided read may turn into a watch, and the file
         // writer's thread must not start a watch. A proposal that a restart has aborted ends before the restart is saved.
-        Action::End(_, Done::Chosen(Outcome::Undecided | Outcome::Restarted)) => Class::Report,
-        Action::End(_, Done::Chosen(_)) => Class::Decision,
+        Action::End(_, ClientResult::Chosen(Outcome::Undecided | Outcome::Restarted)) => Class::Report,
+        Action::End(_, ClientResult::Chosen(_)) => Class::Decision,
         Action::End(..) => Class::Result,
         Action::Respond(..) if responds_to_guest(action) => Class::Confirmation,
         Action::Respond(..) | Action::Look(_) => Class::Response,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
 
 use synod_lab::links::FaultAction;
-use synod_protocol::ask::{Ask, Done};
+use synod_protocol::ask::{ClientRequest, ClientResult};
 use synod_protocol::clock::Stamp;
 use synod_protocol::delivery::{Arrival, Outgoing};
 use synod_protocol::host::{Host, Sender};
@@ -19,9 +19,9 @@ use super::status::Snapshot;
 
 /// Passes a response to the waiting thread or connection. It must not block.
 pub(crate) type Responder<T> = Box<dyn FnOnce(T) + Send>;
-/// A callback that passes the result of an [`Ask`] to its client. It also receives the protocols' current state, the
-/// `Host`. That argument is `None` for a [`Done::Chosen`] whose response had to wait for the decided files.
-pub(crate) type Completion = Box<dyn FnOnce(Option<&Host>, Done) + Send>;
+/// A callback that passes the result of a [`ClientRequest`] to its client. It also receives the protocols' current state, the
+/// `Host`. That argument is `None` for a [`ClientResult::Chosen`] whose response had to wait for the decided files.
+pub(crate) type Completion = Box<dyn FnOnce(Option<&Host>, ClientResult) + Send>;
 /// Reads the protocols' state once all of it is durable, and responds to the client.
 pub(crate) type ReadFn = Box<dyn FnOnce(&Host) + Send>;
 /// A callback that checks whether the change that a client awaits has happened. If so, it responds to the client and
@@ -34,7 +34,7 @@ pub(crate) type MutateFn = Box<dyn FnOnce(Option<(&mut Host, &mut Out)>) -> Resp
 /// An input of the driver.
 pub(crate) enum Input {
     /// A client's call that involves other nodes.
-    Ask { ask: Ask, deadline_ticks: u64, end: Completion },
+    Ask { ask: ClientRequest, deadline_ticks: u64, end: Completion },
     /// A client's call that changes only this node.
     Act(MutateFn),
     /// A client reads this node's state.
@@ -93,7 +93,7 @@ pub(super) enum Action {
     /// Writes or removes decided files.
     Write(Task),
     /// Completes a client's call with its result.
-    End(Completion, Done),
+    End(Completion, ClientResult),
     /// Serves a client's local read.
     Look(ReadFn),
     /// Responds with the node's status.

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use synod_base::{error, info, warn};
 use synod_protocol::cluster::Cluster;
 use synod_protocol::host::{Host, Problem};
-use synod_protocol::strong::Strong;
+use synod_protocol::strong::Replica;
 use synod_protocol::types::{Ballot, NodeId};
 
 use super::rate_limiter::RateLimiter;
@@ -110,7 +110,7 @@ fn describe_cluster(cluster: &Cluster) -> String {
 }
 
 /// Describes the current leader, or why the previous one was lost.
-fn leader_line(strong: &Strong, me: NodeId, before: Option<(NodeId, Ballot)>) -> String {
+fn leader_line(strong: &Replica, me: NodeId, before: Option<(NodeId, Ballot)>) -> String {
     let members = strong.log().membership().addresses();
     if let Some((leader, epoch)) = strong.leader() {
         let whose = if leader == me { " (this node)" } else { "" };

@@ -12,7 +12,7 @@ use synod_protocol::host::{Host, Problem};
 use synod_protocol::log::Log;
 use synod_protocol::recovery::state::{Corruption, Part};
 use synod_protocol::recovery::{MissingResponses, Survivor};
-use synod_protocol::strong::Strong;
+use synod_protocol::strong::Replica;
 pub use synod_protocol::strong::status::StrongStatus; // public for compatibility: see `compat`
 use synod_protocol::types::{Ballot, Instance, NodeId};
 
@@ -155,7 +155,7 @@ impl RecoveryStatus {
 
     pub(super) fn of(host: &Host) -> Self {
         let (status, memory) = (host.recovery_status(), host.recovery().durable());
-        let log = host.strong().map(Strong::log);
+        let log = host.strong().map(Replica::log);
         let row = |(part, MissingResponses { silent, needed }): (Part, MissingResponses)| ForgottenRow {
             part: part.to_string(),
             waits_for: silent,

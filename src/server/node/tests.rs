@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use synod_lab::trace::ring::Ring;
 use synod_protocol::Record;
-use synod_protocol::ask::Ask;
+use synod_protocol::ask::ClientRequest;
 use synod_protocol::durable::Durable;
 use synod_protocol::host::{self, Host};
 use synod_protocol::log::state::Record as LogRecord;
@@ -17,7 +17,7 @@ use synod_protocol::paxos::Proposal;
 use synod_protocol::quorum::Members;
 use synod_protocol::service::command::{Action, Command};
 use synod_protocol::service::reply::Reply;
-use synod_protocol::strong::{self, Failure, Strong};
+use synod_protocol::strong::{self, Failure, Replica};
 use synod_protocol::types::{Instance, NodeId, Value};
 use synod_store::decided_files::DecidedFiles;
 use synod_store::memory::MemoryStore;
@@ -129,7 +129,7 @@ impl SingleNode {
     }
 
     /// Reads the state of election, log and services.
-    fn inspect<T: Send + 'static>(&self, look: impl FnOnce(&Strong) -> T + Send + 'static) -> Receiver<T> {
+    fn inspect<T: Send + 'static>(&self, look: impl FnOnce(&Replica) -> T + Send + 'static) -> Receiver<T> {
         let (reply, answer) = sync_channel(1);
         let look = Box::new(move |host: &Host| _ = reply.send(look(host.strong().unwrap())));
         self.inputs.send(Input::Look(look)).unwrap();
@@ -164,7 +164,7 @@ impl SingleNode {
         let action = Action::KvPut { key: "k", value: "<int>1</int>", fence: None };
         let command = Command { request: None, time_ms: 0, author: 1, action }.encode();
         let end: Completion = Box::new(move |_, done| _ = reply.send(done.applied()));
-        let ask = Ask::Command { command, keyed: false };
+        let ask = ClientRequest::Command { command, keyed: false };
         self.wake(self.batch_queues.commands.push(Input::Ask { ask, deadline_ticks: 500, end }));
         answer
     }
@@ -172,7 +172,7 @@ impl SingleNode {
     fn read(&self) -> Result<(), Failure> {
         let (reply, answer) = sync_channel(1);
         let end: Completion = Box::new(move |_, done| _ = reply.send(done.readable()));
-        self.wake(self.batch_queues.reads.push(Input::Ask { ask: Ask::Read, deadline_ticks: 500, end }));
+        self.wake(self.batch_queues.reads.push(Input::Ask { ask: ClientRequest::Read, deadline_ticks: 500, end }));
         answer.recv().unwrap()
     }
 }
@@ -191,7 +191,7 @@ fn local_read_never_sees_unsaved_state() {
     let open = single.block_driver();
     let (read, put) = (single.has_key(), single.put());
     let (instance, value) = (Instance::default(), Value::new("<int>5</int>"));
-    let ask = Ask::Propose(Proposal { instance, value, impatient: 0, ballot_ticks: None });
+    let ask = ClientRequest::Propose(Proposal { instance, value, impatient: 0, ballot_ticks: None });
     single.inputs.send(Input::Ask { ask, deadline_ticks: 500, end: Box::new(|_, _| ()) }).unwrap();
     let (reply, status) = sync_channel(1);
     single.inputs.send(Input::Status { from: None, limit: 9, reply }).unwrap();
@@ -210,7 +210,7 @@ fn bounded_stale_read_never_sees_unsaved_state() {
     let (open, (reply, seen)) = (single.block_driver(), sync_channel(1));
     let has_key = |host: &Host| host.strong().unwrap().services().kv_get("k").is_some();
     let end: Completion = Box::new(move |host, _| _ = reply.send(host.is_some_and(has_key)));
-    single.inputs.send(Input::Ask { ask: Ask::ReadWithin(60_000), deadline_ticks: 500, end }).unwrap();
+    single.inputs.send(Input::Ask { ask: ClientRequest::ReadWithin(60_000), deadline_ticks: 500, end }).unwrap();
     let put = single.put();
     *single.mode.lock() = Mode::DiskFull;
     open.send(()).unwrap();
@@ -282,7 +282,7 @@ fn status_counts_unwritten_file_of_a_new_decision_as_pending() {
     let single = SingleNode::start();
     let open = single.block_driver();
     let (instance, value) = (Instance::default(), Value::new("<int>5</int>"));
-    let ask = Ask::Propose(Proposal { instance, value, impatient: 0, ballot_ticks: None });
+    let ask = ClientRequest::Propose(Proposal { instance, value, impatient: 0, ballot_ticks: None });
     single.inputs.send(Input::Ask { ask, deadline_ticks: 500, end: Box::new(|_, _| ()) }).unwrap();
     let (reply, status) = sync_channel(1);
     single.inputs.send(Input::Status { from: None, limit: 9, reply }).unwrap();

@@ -6,7 +6,7 @@ use synod_lab::topics::{Change, NodeState};
 use synod_lab::trace::Kind;
 use synod_lab::trace::MessageId;
 use synod_lab::trace::ring::Ring;
-use synod_protocol::ask::Done;
+use synod_protocol::ask::ClientResult;
 use synod_protocol::bully::State;
 use synod_protocol::clock::{Clocks, Stamp};
 use synod_protocol::description::Description;
@@ -41,7 +41,7 @@ impl Tracer {
 
     /// Records a protocol event. Completed client calls are too frequent to record, except for proposals.
     pub(super) fn record_event(&self, clocks: &mut Clocks, event: &Event) {
-        if !matches!(event, Event::Done { done, .. } if !matches!(done, Done::Chosen(_))) {
+        if !matches!(event, Event::Done { done, .. } if !matches!(done, ClientResult::Chosen(_))) {
             self.record(clocks, Kind::Tell, || event.about());
         }
     }

@@ -12,7 +12,7 @@ use synod_base::clock;
 use synod_protocol::host::Host;
 use synod_protocol::method::Topic;
 use synod_protocol::service::reply::Notice;
-use synod_protocol::strong::Strong;
+use synod_protocol::strong::Replica;
 
 use super::input::Watch;
 
@@ -148,7 +148,7 @@ impl Watches {
     pub(super) fn poll(&mut self, host: &mut Host, now_ticks: u64, ticked: bool) {
         let changes = host.changes();
         let merged = mem::replace(&mut self.changes, changes) != changes;
-        let quiet = host.strong().map_or(0, Strong::reported_through);
+        let quiet = host.strong().map_or(0, Replica::reported_through);
         let mut ids = host.strong_mut().map(|strong| self.topics.affected(strong.take_changes())).unwrap_or_default();
         if merged {
             ids.extend(&self.topics.registry);
@@ -157,7 +157,7 @@ impl Watches {
         ids.extend(&self.topics.leader);
         // A call that is only due for a recheck is unaffected by all changes reported so far, so its check can start
         // after this log index.
-        let reported = host.strong().map_or(0, Strong::reported_through);
+        let reported = host.strong().map_or(0, Replica::reported_through);
         let due = self.due.range(..=(now_ticks, u64::MAX)).take_while(|_| ticked).map(|(_, id)| (*id, reported));
         for (id, quiet) in ids.into_iter().map(|id| (id, quiet)).chain(due) {
             if let Some(waiting) = self.waiting.get_mut(&id).filter(|waiting| waiting.queued.is_none()) {

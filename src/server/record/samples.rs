@@ -14,7 +14,7 @@ use synod_protocol::eventual::message::{Ask, Have, Spread, Tell};
 use synod_protocol::eventual::state::{Operation, Stamp};
 use synod_protocol::log::entries::{Command, Entry};
 use synod_protocol::log::members::{Change, ChangeRefusal, Membership};
-use synod_protocol::log::{Beginning, Holding, Message as Log, Piece};
+use synod_protocol::log::{EpochStart, LogSummary, Message as Log, Piece};
 use synod_protocol::paxos::{Batch, Message as Paxos, learner};
 use synod_protocol::recovery::Message as Recovery;
 use synod_protocol::recovery::message::{self, Inquiry, InquiryResponse, Page};
@@ -204,11 +204,11 @@ fn entries() -> Vec<Entry> {
 
 fn log() -> Vec<Message> {
     let (epoch, entries, hash) = (ballot(), entries(), u64::MAX - 5);
-    let holds = Holding { accepted: Some(epoch), length: 2, committed: 1 };
-    let nothing = Holding { accepted: None, length: 0, committed: 0 };
+    let holds = LogSummary { accepted: Some(epoch), length: 2, committed: 1 };
+    let nothing = LogSummary { accepted: None, length: 0, committed: 0 };
     let (accepted, length, start) = (Some(epoch), 3, 4);
-    let began = Some(Beginning { accepted, length, start });
-    let anew = Some(Beginning { accepted: None, length, start });
+    let began = Some(EpochStart { accepted, length, start });
+    let anew = Some(EpochStart { accepted: None, length, start });
     let messages = [
         Log::Accept { epoch, began, after: 4, hash, entries: entries.clone(), committed: 3 },
         Log::Accept { epoch, began: anew, after: 4, hash, entries, committed: 3 },
@@ -265,9 +265,9 @@ fn recovery() -> Vec<Message> {
     let (accepted, decided) = (Some((ballot, value())), Some((ballot, value())));
     let known = InstanceState { promised: Some(ballot), accepted, is_inherited: false, decided };
     let rows = vec![(Instance::default(), known), ("x".parse().unwrap(), InstanceState::default())];
-    let holds = Holding { accepted: Some(ballot), length: 7, committed: 6 };
+    let holds = LogSummary { accepted: Some(ballot), length: 7, committed: 6 };
     let log = message::Log { promised: Some(ballot), holds, hash: u64::MAX - 3, members: members(), previous: None };
-    let holds = Holding { accepted: None, length: 0, committed: 0 };
+    let holds = LogSummary { accepted: None, length: 0, committed: 0 };
     let no_log = message::Log { promised: None, holds, hash: 0, members: None, previous: None };
     let last = Page::Single { rows: vec![], more: false };
     let last = InquiryResponse { after: Some("x".into()), ..response(Part::Single, Some(last)) };

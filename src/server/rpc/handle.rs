@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use synod_lab::parent::Parent;
 use synod_lab::trace::ring::Ring;
 use synod_protocol::Out;
-use synod_protocol::ask::Ask;
+use synod_protocol::ask::ClientRequest;
 use synod_protocol::delivery::Arrival;
 use synod_protocol::host::{Host, Problem};
 use synod_protocol::method::slots::Slots;
@@ -107,11 +107,11 @@ impl Handle {
 
     /// Starts a call that involves other nodes. The driver calls `end` with the result. If the driver stops first, it
     /// drops `end`.
-    pub(crate) fn ask(&self, ask: Ask, deadline_ticks: u64, end: Completion) {
+    pub(crate) fn ask(&self, ask: ClientRequest, deadline_ticks: u64, end: Completion) {
         let queue = match ask {
-            Ask::Command { .. } => Some(&self.batch_queues.commands),
-            Ask::Read | Ask::Renew { .. } => Some(&self.batch_queues.reads),
-            Ask::Propose(_) => Some(&self.batch_queues.proposals),
+            ClientRequest::Command { .. } => Some(&self.batch_queues.commands),
+            ClientRequest::Read | ClientRequest::Renew { .. } => Some(&self.batch_queues.reads),
+            ClientRequest::Propose(_) => Some(&self.batch_queues.proposals),
             _ => None,
         };
         let input = Input::Ask { ask, deadline_ticks, end };

@@ -11,7 +11,7 @@ use synod_lab::gates;
 use synod_lab::links::{LinkStatus, Links, MAX_DELAY, file_of};
 use synod_lab::trace;
 use synod_lab::trace::ring::Row;
-use synod_protocol::ask::Ask;
+use synod_protocol::ask::ClientRequest;
 use synod_protocol::clock::Stamp;
 use synod_protocol::delivery::{Kind, Outgoing};
 use synod_protocol::description::Description;
@@ -463,7 +463,7 @@ impl Method for StartProposal {
                 return Err(NO_MEMBER.fault(format!("{me} is not an acceptor, so it cannot propose; nothing was done")));
             }
             let proposal = Proposal { instance, value, impatient: u32::MAX, ballot_ticks: Some(u64::MAX) };
-            handle.ask(Ask::Propose(proposal), u64::MAX, Box::new(|_, _| {}));
+            handle.ask(ClientRequest::Propose(proposal), u64::MAX, Box::new(|_, _| {}));
             Ok(true)
         })))
     }

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use serde::Serialize;
 use synod_base::{debug, error, info};
 use synod_client::node::HEAL;
-use synod_protocol::ask::Ask;
+use synod_protocol::ask::ClientRequest;
 use synod_protocol::faults::{
     DISK_FULL, HALF_WRITTEN, NOT_CONFIRMED, NOT_NOW, NOT_REACHED, START_NODES, STOPPED, UNAVAILABLE, UNKNOWN,
 };
@@ -358,7 +358,7 @@ fn execute(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipient)
         Plan::Ask { ask, deadline_ticks, then } => {
             // Once the proposal is made, the remaining step only formats the chosen value. It can be skipped like a
             // read if the budget is spent.
-            if let (Ask::Propose(_), Some(share)) = (&ask, &mut to.share) {
+            if let (ClientRequest::Propose(_), Some(share)) = (&ask, &mut to.share) {
                 share.is_read = true;
             }
             handle.ask(

@@ -10,7 +10,7 @@ use synod_lab::explain::operation::Subject;
 use synod_lab::trace::Kind;
 use synod_lab::trace::ring::Ring;
 use synod_protocol::acl::Object;
-use synod_protocol::ask::{Ask, Done};
+use synod_protocol::ask::{ClientRequest, ClientResult};
 use synod_protocol::clock::Stamp;
 use synod_protocol::host::Host;
 use synod_protocol::method::Plan;
@@ -51,7 +51,7 @@ impl TracedCall {
 
     /// Records the request, before its plan runs.
     pub(super) fn begin<A>(&mut self, plan: &Plan<A>) {
-        if let Plan::Ask { ask: Ask::Command { command, .. }, .. } = plan
+        if let Plan::Ask { ask: ClientRequest::Command { command, .. }, .. } = plan
             && let Ok(Command { request: Some(key), .. }) = Command::decode(command)
         {
             let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one((key.client, key.sequence));
@@ -61,14 +61,15 @@ impl TracedCall {
     }
 
     /// Keeps what the log has reported about the call.
-    pub(super) fn observe(&mut self, host: Option<&Host>, done: &Done) {
+    pub(super) fn observe(&mut self, host: Option<&Host>, done: &ClientResult) {
         match (done, host.zip(host.and_then(Host::strong))) {
-            (Done::Applied { result: Ok(reply), entry }, _) => {
+            (ClientResult::Applied { result: Ok(reply), entry }, _) => {
                 self.response.index = self.response.index.or_else(|| reply.position().map(|at| at.counter)).or(*entry);
             }
-            (Done::Applied { result: Err(failure), .. } | Done::Readable(Err(failure)), Some((host, strong)))
-                if !matches!(failure, Failure::Unchanged(_)) =>
-            {
+            (
+                ClientResult::Applied { result: Err(failure), .. } | ClientResult::Readable(Err(failure)),
+                Some((host, strong)),
+            ) if !matches!(failure, Failure::Unchanged(_)) => {
                 let (members, peers) = (strong.log().members(), strong.bully().status().hears);
                 let contacts = members.iter().filter(|node| *node == host.id() || peers.contains(node));
                 self.response.contacts = contacts.map(NodeId::number).collect();

@@ -5,7 +5,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use synod_protocol::method::DEFAULT_DEADLINE;
-use synod_protocol::strong::Strong;
+use synod_protocol::strong::Replica;
 
 use super::GRACE;
 use crate::node::driver::TICK;
@@ -23,7 +23,7 @@ pub(super) fn drain(handle: &Handle) {
 pub(super) fn start_transfer(handle: &Handle) -> Receiver<bool> {
     let (sender, has_started) = sync_channel(1);
     let report = move |started: Option<bool>| _ = sender.send(started == Some(true));
-    handle.act(|host, _| host.strong_mut().is_some_and(Strong::retire), Box::new(report));
+    handle.act(|host, _| host.strong_mut().is_some_and(Replica::retire), Box::new(report));
     has_started
 }
 
@@ -35,7 +35,7 @@ pub(super) fn retire(handle: &Handle) {
     let mut busy_at = Instant::now();
     wait_until(handle, GRACE, || {
         let (sender, is_relieved) = sync_channel(1);
-        handle.look(Box::new(move |host| _ = sender.send(host.strong().is_none_or(Strong::is_relieved))));
+        handle.look(Box::new(move |host| _ = sender.send(host.strong().is_none_or(Replica::is_relieved))));
         if is_relieved.recv_timeout(GRACE) != Ok(true) || handle.peers.has_unsent_results() {
             busy_at = Instant::now();
             return false;

@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
-use synod_protocol::ask::Ask;
+use synod_protocol::ask::ClientRequest;
 use synod_protocol::bully::{self, Announcement, Answer, Message, State};
 use synod_protocol::durable::Durable;
 use synod_protocol::host::{Host, Sender};
@@ -244,7 +244,7 @@ impl Subject for ElectionChecker {
         self.next_request += 1;
         let (request, deadline_ticks) = (RequestId(self.next_request), 100);
         let command = Command { request: None, time_ms: 0, author: at.number(), action: Action::Expire }.encode();
-        Some((at, Call::Ask { request, ask: Ask::Command { command, keyed: false }, deadline_ticks }))
+        Some((at, Call::Ask { request, ask: ClientRequest::Command { command, keyed: false }, deadline_ticks }))
     }
 
     fn on_heal(&mut self) {
@@ -268,7 +268,7 @@ impl Subject for ElectionChecker {
 
     fn check_converged(&self, core: &[&Host]) -> Result<(), String> {
         let Some(healing) = &self.healing else { return Ok(()) };
-        let views: BTreeSet<_> = core.iter().map(|host| host.strong().and_then(strong::Strong::leader)).collect();
+        let views: BTreeSet<_> = core.iter().map(|host| host.strong().and_then(strong::Replica::leader)).collect();
         let late = healing.ticks > LATE_TICKS + SOON_TICKS;
         let agreed = views.len() == 1 && !views.contains(&None) && late;
         // Unhealed nodes may delay the election. If all are healed, `check_liveness` enforces a tighter bound.

@@ -58,7 +58,7 @@ use rand_pcg::Pcg64Mcg;
 use readers::{Readers, TICK_MS};
 use replay::{MS, Replay};
 use replicas::Replicas;
-use synod_protocol::ask::{Ask, Done};
+use synod_protocol::ask::{ClientRequest, ClientResult};
 use synod_protocol::durable::Durable;
 use synod_protocol::host::{Host, Sender};
 use synod_protocol::log::Message;
@@ -333,10 +333,14 @@ impl Subject for LogChecker {
     fn call_undeliverable(&mut self, call: &Call) {
         let Call::Ask { request, ask, .. } = call else { return };
         match (ask, &mut self.changes) {
-            (Ask::Command { .. } | Ask::Read | Ask::ReadWithin(_) | Ask::Renew { .. }, _) => {
-                self.clients.call_undeliverable(*request)
-            }
-            (Ask::Change(_), Some(changes)) => changes.call_undeliverable(*request),
+            (
+                ClientRequest::Command { .. }
+                | ClientRequest::Read
+                | ClientRequest::ReadWithin(_)
+                | ClientRequest::Renew { .. },
+                _,
+            ) => self.clients.call_undeliverable(*request),
+            (ClientRequest::Change(_), Some(changes)) => changes.call_undeliverable(*request),
             _ => {}
         }
     }
@@ -356,7 +360,7 @@ impl Subject for LogChecker {
 
     fn on_effect(&mut self, who: NodeIdentity, host: &Host, effect: &Effect) -> Verdict {
         match (effect, host.strong()) {
-            (Effect::Notify(Event::Done { request, done: Done::Readable(Ok(())) }), Some(strong)) => {
+            (Effect::Notify(Event::Done { request, done: ClientResult::Readable(Ok(())) }), Some(strong)) => {
                 // A sole member can bootstrap and serve a read in the same step, so check for a second bootstrap first.
                 self.stop_at_undetectable_state_loss(host)?;
                 let mut readers = self.readers.iter_mut();
@@ -408,7 +412,7 @@ impl Subject for LogChecker {
     fn on_event(&mut self, who: NodeIdentity, event: &Event, _disk: &Durable) -> Verdict {
         let Event::Done { request, done } = event else { return Ok(()) };
         match done {
-            Done::Applied { result, entry } => {
+            ClientResult::Applied { result, entry } => {
                 if let Ok(reply) = result {
                     if let Some(slot) = entry {
                         // A successful response implies a commit. Tell the ledger, which may not consider the slot
@@ -431,7 +435,7 @@ impl Subject for LogChecker {
                 self.clients.on_reply(who, *request, result)?;
                 self.check_session_lasts(who)
             }
-            Done::Readable(result) => {
+            ClientResult::Readable(result) => {
                 self.clients.read(*request, result);
                 Ok(())
             }

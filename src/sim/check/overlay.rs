@@ -24,7 +24,7 @@ use ledger::Ledger;
 use quiescence::Sweep;
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
-use synod_protocol::ask::Ask as AnyAsk;
+use synod_protocol::ask::ClientRequest;
 use synod_protocol::durable::Durable;
 use synod_protocol::host::{Host, Sender};
 use synod_protocol::overlay::{
@@ -272,7 +272,7 @@ impl Subject for OverlayChecker {
     fn on_call(&mut self, who: NodeIdentity, call: &Call) {
         let Call::Ask { request, ask, deadline_ticks } = call else { return };
         let what = match ask {
-            AnyAsk::Registered(registry::Ask::Overlay(Ask::Key(which, call))) => {
+            ClientRequest::Registered(registry::Ask::Overlay(Ask::Key(which, call))) => {
                 self.ledger.on_request(who.generation, *which, call);
                 Some((*which, call.clone()))
             }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
-use synod_protocol::ask::{Ask, Done};
+use synod_protocol::ask::{ClientRequest, ClientResult};
 use synod_protocol::durable::{Durable, InstanceState};
 use synod_protocol::host::{Host, Sender};
 use synod_protocol::paxos::fast_ballot::is_fast;
@@ -273,7 +273,7 @@ impl Subject for Paxos {
         let ballot_ticks = rng.random_ratio(1, 8).then(|| rng.random_range(1..10));
         let request = self.request();
         let value = Value::new(&format!("<int>{}</int>", request.0));
-        let ask = Ask::Propose(Proposal { instance, value, impatient, ballot_ticks });
+        let ask = ClientRequest::Propose(Proposal { instance, value, impatient, ballot_ticks });
         Some((at, Call::Ask { request, ask, deadline_ticks }))
     }
 
@@ -292,7 +292,7 @@ impl Subject for Paxos {
         self.goal_request = Some(request);
         let value = Value::new(&format!("<int>{}</int>", request.0));
         let (instance, deadline_ticks) = (self.goal.clone(), 500);
-        let ask = Ask::Propose(Proposal { instance, value, impatient: 0, ballot_ticks: None });
+        let ask = ClientRequest::Propose(Proposal { instance, value, impatient: 0, ballot_ticks: None });
         Some((core[rng.random_range(0..core.len())], Call::Ask { request, ask, deadline_ticks }))
     }
 
@@ -326,7 +326,7 @@ impl Subject for Paxos {
     }
 
     fn on_call(&mut self, who: NodeIdentity, call: &Call) {
-        if let Call::Ask { request, ask: Ask::Propose(Proposal { instance, value, .. }), .. } = call {
+        if let Call::Ask { request, ask: ClientRequest::Propose(Proposal { instance, value, .. }), .. } = call {
             self.tally.proposals += 1;
             self.instance_record(who.generation, instance).proposed.insert(value.clone());
             self.requests.insert(*request, (who.node, (who.generation, instance.clone()), value.clone()));
@@ -453,7 +453,7 @@ impl Subject for Paxos {
 
     fn on_event(&mut self, who: NodeIdentity, event: &Event, _disk: &Durable) -> Verdict {
         match event {
-            Event::Done { request, done: Done::Chosen(outcome) } => self.on_outcome(who, *request, outcome),
+            Event::Done { request, done: ClientResult::Chosen(outcome) } => self.on_outcome(who, *request, outcome),
             Event::Decided { instance, value, .. } => self.check_chosen(who.node, who.generation, instance, value),
             _ => Ok(()),
         }
@@ -545,7 +545,7 @@ impl Subject for Paxos {
             Proposal { instance: Instance::default(), value: Value::new(value), impatient: 0, ballot_ticks: None };
         // Use no deadline. An interactive user may propose the same value twice, so one failed call would not prove
         // that the value is never chosen.
-        Some(Call::Ask { request: self.request(), ask: Ask::Propose(proposal), deadline_ticks: u64::MAX })
+        Some(Call::Ask { request: self.request(), ask: ClientRequest::Propose(proposal), deadline_ticks: u64::MAX })
     }
 
     fn count(&self, tally: &mut Tally) {

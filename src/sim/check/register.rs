@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 use synod_history::{Answer, Event as Seen, Op};
-use synod_protocol::ask::Ask as AnyAsk;
+use synod_protocol::ask::ClientRequest;
 use synod_protocol::durable::Durable;
 use synod_protocol::host::Host;
 use synod_protocol::recovery::state::Part;
@@ -242,7 +242,8 @@ impl Subject for Registers {
     }
 
     fn on_call(&mut self, who: NodeIdentity, call: &Call) {
-        let Call::Ask { request, ask: AnyAsk::Registered(registry::Ask::Register(Ask { name, value })), .. } = call
+        let Call::Ask { request, ask: ClientRequest::Registered(registry::Ask::Register(Ask { name, value })), .. } =
+            call
         else {
             return;
         };

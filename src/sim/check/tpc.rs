@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
-use synod_protocol::ask::Ask as AnyAsk;
+use synod_protocol::ask::ClientRequest;
 use synod_protocol::durable::Durable;
 use synod_protocol::host::Host;
 use synod_protocol::quorum::Members;
@@ -85,7 +85,7 @@ impl Transfers {
         for ((node, account), change) in [(from, -amount), (to, amount)] {
             *ask.0.entry(node).or_default().entry(Arc::from(account)).or_default() += change;
         }
-        Call::Ask { request: RequestId(self.requests), ask: AnyAsk::from(ask), deadline_ticks }
+        Call::Ask { request: RequestId(self.requests), ask: ClientRequest::from(ask), deadline_ticks }
     }
 
     fn is_committed(&self, generation: u64, id: TransactionId) -> bool {

@@ -4,7 +4,7 @@ use std::fmt;
 
 use synod_protocol::host::Host;
 use synod_protocol::recovery::state::Part;
-use synod_protocol::strong::Strong;
+use synod_protocol::strong::Replica;
 use synod_protocol::types::Ballot;
 
 /// A node's stage of recovery.
@@ -49,7 +49,7 @@ pub(crate) struct View {
     pub(crate) has_data: bool,
 }
 
-pub(crate) const fn replicated(host: &Host) -> &Strong {
+pub(crate) const fn replicated(host: &Host) -> &Replica {
     host.strong().expect("the node runs the replicated log")
 }
 

@@ -8,7 +8,7 @@ use synod_protocol::host::{Host, Options as HostOptions};
 use synod_protocol::paxos::Options as PaxosOptions;
 use synod_protocol::recovery::StartContext;
 use synod_protocol::recovery::state::{Part, Record as RecoveryRecord};
-use synod_protocol::strong::Strong;
+use synod_protocol::strong::Replica;
 
 use super::{Event, Input, MAX_LATE_TICKS, World};
 use crate::check::{NodeIdentity, Verdict};
@@ -87,7 +87,7 @@ impl World {
     /// node may change state or crash.
     pub(super) fn begin_snapshot(&mut self, at: usize) {
         let node = &mut self.nodes[at];
-        let Some(due) = node.host.as_mut().and_then(Host::strong_mut).and_then(Strong::take_due) else { return };
+        let Some(due) = node.host.as_mut().and_then(Host::strong_mut).and_then(Replica::take_due) else { return };
         // Not drawn from the common stream, so that snapshots do not affect other random decisions.
         let mut hasher = DefaultHasher::new();
         (self.seed, at, self.steps).hash(&mut hasher);

@@ -180,7 +180,7 @@ impl World {
             }
             Input::Call(Call::Ask { request, ask, deadline_ticks }) => _ = host.ask(request, ask, deadline_ticks, out),
             Input::Call(Call::Tell(instance)) => {
-                let known = host.tell(&instance, out);
+                let known = host.report_instance(&instance, out);
                 return Ok(Some((instance, known)));
             }
             Input::Call(Call::Board(call)) => ask_board(host, call, out),

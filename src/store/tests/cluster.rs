@@ -8,7 +8,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use synod_protocol::ask::{Ask, Done};
+use synod_protocol::ask::{ClientRequest, ClientResult};
 use synod_protocol::eventual::Eventual;
 use synod_protocol::host::{Host, Options, Sender};
 use synod_protocol::overlay::{self, Key, Overlay, OverlayKind};
@@ -106,7 +106,7 @@ impl Cluster {
         let result = run(host, &mut out);
         host.flush(&mut out);
         store.check_reads().unwrap();
-        if let Some(due) = host.strong_mut().and_then(strong::Strong::take_due) {
+        if let Some(due) = host.strong_mut().and_then(strong::Replica::take_due) {
             host.strong_mut().unwrap().snapshot_written(due, &mut out);
         }
         let (mut records, mut sync) = (Vec::new(), false);
@@ -186,7 +186,7 @@ impl Cluster {
     }
 
     /// Sends a client's call to a node and waits for its answer.
-    fn call(&mut self, at: usize, ask: Ask) -> Done {
+    fn call(&mut self, at: usize, ask: ClientRequest) -> ClientResult {
         self.requests += 1;
         let mine = RequestId(self.requests);
         self.events.clear();
@@ -213,8 +213,10 @@ impl Cluster {
     /// Proposes a value; returns the chosen one.
     pub(super) fn propose(&mut self, at: usize, instance: &str, value: &str) -> ClientResponse {
         let (instance, value) = (instance.parse().unwrap(), Value::new(value));
-        match self.call(at, Ask::Propose(Proposal { instance, value, impatient: 0, ballot_ticks: None })) {
-            Done::Chosen(Outcome::Chosen { value, .. }) => ClientResponse::Value(Some(value.as_str().to_owned())),
+        match self.call(at, ClientRequest::Propose(Proposal { instance, value, impatient: 0, ballot_ticks: None })) {
+            ClientResult::Chosen(Outcome::Chosen { value, .. }) => {
+                ClientResponse::Value(Some(value.as_str().to_owned()))
+            }
             done => ClientResponse::Refused(format!("{done:?}")),
         }
     }
@@ -222,16 +224,16 @@ impl Cluster {
     /// Writes a key of the replicated key-value store.
     pub(super) fn put(&mut self, key: &str, value: &str) -> ClientResponse {
         let command = Call { request: None, time_ms: 0, author: 0, action: Action::KvPut { key, value, fence: None } };
-        match self.call(self.leader(), Ask::Command { command: command.encode(), keyed: false }) {
-            Done::Applied { result: Ok(_), .. } => ClientResponse::Value(None),
+        match self.call(self.leader(), ClientRequest::Command { command: command.encode(), keyed: false }) {
+            ClientResult::Applied { result: Ok(_), .. } => ClientResponse::Value(None),
             done => ClientResponse::Refused(format!("{done:?}")),
         }
     }
 
     /// Reads a key of the replicated key-value store.
     pub(super) fn get(&mut self, at: usize, key: &str) -> ClientResponse {
-        match self.call(at, Ask::Read) {
-            Done::Readable(Ok(())) => {
+        match self.call(at, ClientRequest::Read) {
+            ClientResult::Readable(Ok(())) => {
                 let services = self.nodes[at].host.strong().unwrap().services();
                 ClientResponse::Value(services.kv_get(key).map(|entry| entry.value.as_str().to_owned()))
             }

@@ -16,7 +16,7 @@ use super::super::{Bully, Message, Options, Phase, Transition};
 use super::format;
 use crate::durable::Durable;
 use crate::host::Sender;
-use crate::log::{Holding, Message as LogMessage};
+use crate::log::{LogSummary, Message as LogMessage};
 use crate::quorum::Members;
 use crate::testing::cluster::{Adapter, Cluster, Envelope, Node, members};
 use crate::types::{Ballot, NodeId};
@@ -342,7 +342,7 @@ impl BullyCluster {
                     self.set_promised(to, epoch);
                     self.adapter.preparing.remove(&to);
                     self.adapter.promised.entry(epoch).or_default().insert(to);
-                    let holds = Holding { accepted: None, length: 0, committed: 0 };
+                    let holds = LogSummary { accepted: None, length: 0, committed: 0 };
                     let promise = LogMessage::Promise { epoch, holds, votes: true, members: None, previous: None };
                     self.send_from(to, from, promise);
                     self.step(to, |bully, out| {

@@ -7,7 +7,7 @@ use super::super::{Election, Message, Options, Rank};
 use super::adapter::BullyCluster;
 use crate::Out;
 use crate::log::state::DurableState;
-use crate::strong::{self, Strong};
+use crate::strong::{self, Replica};
 use crate::testing::{members, node};
 
 /// The highest node starts one election after another, and receives no response.
@@ -31,7 +31,7 @@ pub(crate) fn a_candidate_that_never_wins_does_not_block_the_others() {
 pub(crate) fn node_is_eligible_only_if_its_durable_state_is_complete() {
     for proven in [true, false] {
         let (durable, rng) = (DurableState { proven, ..DurableState::default() }, Pcg64Mcg::seed_from_u64(1));
-        let mut strong = Strong::new(node(8000), members(1), strong::Options::default(), durable, rng);
+        let mut strong = Replica::new(node(8000), members(1), strong::Options::default(), durable, rng);
         strong.on_tick(&mut Out::default());
         assert_eq!(strong.bully().status().eligible, proven);
     }

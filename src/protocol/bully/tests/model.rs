@@ -1,4 +1,4 @@
-//! Explores every run of an election in small clusters of three nodes. It uses real [`Strong`]s: the real log's Prepare
+//! Explores every run of an election in small clusters of three nodes. It uses real [`Replica`]s: the real log's Prepare
 //! and Promise give a winner its epoch, and a promise is saved before any node learns of it.
 //!
 //! To keep the number of states finite, some messages are left out. Of the log only Prepare, Promise, Reject, and the
@@ -25,7 +25,7 @@ use crate::durable::Durable;
 use crate::log::{self, Message as LogMessage};
 use crate::mutants::Mutant;
 use crate::recovery::Identity;
-use crate::strong::{self, Strong};
+use crate::strong::{self, Replica};
 use crate::testing::explore::{self, ExternalInput, Messages, State as World3, Subject, World};
 use crate::testing::node;
 use crate::{Effect, Event, Message as HostMessage};
@@ -49,7 +49,7 @@ pub(crate) enum Input {
 /// The election and log of one node, with what the test has observed since the node's last start.
 #[derive(Debug, Clone)]
 pub(crate) struct Elector {
-    strong: Strong,
+    strong: Replica,
     /// The highest epoch that this node had promised when it started, or has requested since. Its next epoch must be
     /// higher.
     floor: Option<Ballot>,
@@ -91,11 +91,11 @@ impl Elector {
         let options = strong::Options { bully, log, ..strong::Options::default() };
         durable.log.proven = true;
         let floor = durable.log.promised;
-        let strong = Strong::new(id, members, options, durable.log, Pcg64Mcg::seed_from_u64(seed));
+        let strong = Replica::new(id, members, options, durable.log, Pcg64Mcg::seed_from_u64(seed));
         Self { strong, floor, asked: None, number: 0, candidacies: 0, origin: None, violation: None }
     }
 
-    fn step(&mut self, out: &mut Out, input: impl FnOnce(&mut Strong, &mut Out)) {
+    fn step(&mut self, out: &mut Out, input: impl FnOnce(&mut Replica, &mut Out)) {
         input(&mut self.strong, out);
         self.strong.flush(out);
         for effect in &out.effects {
@@ -106,7 +106,7 @@ impl Elector {
     }
 
     /// Runs a step, and drops its broadcast heartbeats unless they request a response.
-    fn step_filtered(&mut self, out: &mut Out, input: impl FnOnce(&mut Strong, &mut Out)) {
+    fn step_filtered(&mut self, out: &mut Out, input: impl FnOnce(&mut Replica, &mut Out)) {
         let mut own = Out::default();
         self.step(&mut own, input);
         let effects: Vec<Effect> = own.drain().collect();
@@ -205,7 +205,7 @@ impl Subject for Elector {
 
     fn on_input(&mut self, input: &Input, out: &mut Out) {
         match input {
-            Input::Elapse(ticks) => (0..*ticks).for_each(|_| self.step_filtered(out, Strong::on_tick)),
+            Input::Elapse(ticks) => (0..*ticks).for_each(|_| self.step_filtered(out, Replica::on_tick)),
             Input::Greeting(from) => {
                 self.step_filtered(out, |strong, out| strong.on_message(*from, greeting(*from), out))
             }
@@ -410,7 +410,7 @@ fn stable_node(id: NodeId) -> (Elector, Durable) {
         let mut in_flight = VecDeque::new();
         for (&from, (elector, durable)) in &mut nodes {
             let mut out = Out::default();
-            elector.step(&mut out, Strong::on_tick);
+            elector.step(&mut out, Replica::on_tick);
             in_flight.extend(execute_effects(from, durable, out));
         }
         while let Some((from, to, message)) = in_flight.pop_front() {

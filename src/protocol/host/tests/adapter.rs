@@ -15,7 +15,7 @@ pub(super) struct HostAdapter {
     /// The arguments of each node: whether it has `--new`, and its contacts.
     arguments: BTreeMap<NodeId, (bool, Members)>,
     /// The results of calls.
-    pub(super) results: BTreeMap<RequestId, Done>,
+    pub(super) results: BTreeMap<RequestId, ClientResult>,
     /// The minimum one-way delay, and the maximum random extra delay, in ticks.
     pub(super) delay: (u64, u64),
     /// The probability that a message is lost. The same probability applies to a duplicate that arrives much later.
@@ -141,13 +141,13 @@ impl HostCluster {
     }
 
     /// Starts a call, and returns its number.
-    pub(super) fn ask(&mut self, id: u32, ask: impl Into<Ask>) -> RequestId {
+    pub(super) fn ask(&mut self, id: u32, ask: impl Into<ClientRequest>) -> RequestId {
         let request = self.next_request();
         self.step(node(id), |host, out| _ = host.ask(request, ask.into(), 1000, out));
         request
     }
 
-    pub(super) fn call(&mut self, id: u32, ask: impl Into<Ask>) -> Done {
+    pub(super) fn call(&mut self, id: u32, ask: impl Into<ClientRequest>) -> ClientResult {
         let request = self.ask(id, ask);
         self.until("result", |cluster| cluster.adapter.results.contains_key(&request));
         self.adapter.results[&request].clone()
@@ -157,16 +157,18 @@ impl HostCluster {
     pub(super) fn put(&mut self, id: u32, value: &str) -> bool {
         let action = Action::KvPut { key: "k", value, fence: None };
         let command = Command { request: None, time_ms: 0, author: id, action }.encode();
-        self.call(id, Ask::Command { command, keyed: false }).applied().is_ok()
+        self.call(id, ClientRequest::Command { command, keyed: false }).applied().is_ok()
     }
 
     /// Starts an empty node with one contact, and adds it.
     pub(super) fn add(&mut self, id: u32, contact: u32) {
         self.boot(id, &[contact]);
-        self.call(contact, Ask::Change(Change::Add { node: node(id), address: "".into() })).applied().unwrap();
+        self.call(contact, ClientRequest::Change(Change::Add { node: node(id), address: "".into() }))
+            .applied()
+            .unwrap();
     }
 
     pub(super) fn remove(&mut self, id: u32, by: u32) {
-        self.call(by, Ask::Change(Change::Remove { node: node(id) })).applied().unwrap();
+        self.call(by, ClientRequest::Change(Change::Remove { node: node(id) })).applied().unwrap();
     }
 }

@@ -56,7 +56,7 @@ fn response_to(new: &mut Host) -> (Host, Vec<Effect>) {
 /// The ballot in which a new instance is chosen.
 fn chosen_in(cluster: &mut HostCluster, id: u32, number: u64) -> Ballot {
     match cluster.call(id, proposal(name_of(number), "A")) {
-        Done::Chosen(Outcome::Chosen { ballot, .. }) => ballot,
+        ClientResult::Chosen(Outcome::Chosen { ballot, .. }) => ballot,
         other => panic!("{other:?}"),
     }
 }

@@ -11,12 +11,12 @@ use crate::register::Register;
 
 const THREE: [u32; 3] = [1, 2, 3];
 
-pub(super) fn propose(instance: u64, value: &str) -> Ask {
+pub(super) fn propose(instance: u64, value: &str) -> ClientRequest {
     proposal(format!("i{instance}").parse().unwrap(), value)
 }
 
-fn chosen(done: Done) -> Option<Value> {
-    if let Done::Chosen(Outcome::Chosen { value, .. }) = done { Some(value) } else { None }
+fn chosen(done: ClientResult) -> Option<Value> {
+    if let ClientResult::Chosen(Outcome::Chosen { value, .. }) = done { Some(value) } else { None }
 }
 
 fn register(value: Option<&str>) -> register::Ask {
@@ -63,7 +63,7 @@ pub(crate) fn node_with_a_corrupt_entry_sends_no_log_state() {
     cluster.wipe(1);
     cluster.corrupt(3, 2..=2);
     cluster.boot(3, &THREE);
-    assert!(cluster.log(3).tell().is_none());
+    assert!(cluster.log(3).report().is_none());
     [1, 2].into_iter().for_each(|id| cluster.boot(id, &THREE));
     cluster.run(500);
     assert!(cluster.votes(3) && !cluster.votes(1), "3 is repaired, and 1 has two responses of five members");
@@ -94,9 +94,9 @@ pub(crate) fn wiped_first_member_waits_for_former_peers_before_bootstrap() {
 fn failed_save_is_definite_only_if_no_other_node_can_have_the_value() {
     let mut cluster = HostCluster::of(&[1], 1);
     let chosen = cluster.call(1, propose(0, "value"));
-    assert_eq!(chosen.clone().withheld(cluster.host(1), 0), Done::Chosen(Outcome::NoRoom));
+    assert_eq!(chosen.clone().withheld(cluster.host(1), 0), ClientResult::Chosen(Outcome::NoRoom));
     cluster.add(2, 1);
-    assert!(matches!(chosen.withheld(cluster.host(1), 0), Done::Chosen(Outcome::Unknown { .. })));
+    assert!(matches!(chosen.withheld(cluster.host(1), 0), ClientResult::Chosen(Outcome::Unknown { .. })));
 }
 
 #[test]
@@ -328,7 +328,7 @@ fn churn(seed: u64) -> u64 {
     (cluster.adapter.delay, cluster.adapter.faults) = ((0, 3), 0.02);
     let (mut proposals, mut reads, mut decided) = (Vec::new(), Vec::new(), BTreeMap::new());
     let mut views = BTreeSet::new();
-    let timestamp = |done: &Done| match done.clone().of::<Register>()?.ok()? {
+    let timestamp = |done: &ClientResult| match done.clone().of::<Register>()?.ok()? {
         register::Done::Written(timestamp) => Some(Some(timestamp)),
         register::Done::Read(held) => Some(held.map(|held| held.timestamp)),
     };
@@ -345,9 +345,9 @@ fn churn(seed: u64) -> u64 {
                 reads.push((floor, cluster.ask(id, register((step % 2 == 0).then_some("v")))));
             }
             75..90 if is_member(cluster.host(id)) => {
-                _ = cluster.ask(id, Ask::Change(Change::Remove { node: node(other) }))
+                _ = cluster.ask(id, ClientRequest::Change(Change::Remove { node: node(other) }))
             }
-            75..95 => _ = cluster.ask(id, Ask::Change(Change::Add { node: node(other), address: "".into() })),
+            75..95 => _ = cluster.ask(id, ClientRequest::Change(Change::Add { node: node(other), address: "".into() })),
             95..98 => cluster.boot(id, &contacts(id)),
             _ => {
                 let has_spare =

@@ -130,7 +130,7 @@ impl Subject for ModelHost {
             Input::Propose(text) => {
                 let (instance, value) = (Instance::default(), Value::new(text));
                 let proposal = Proposal { instance, value, impatient: 0, ballot_ticks: None };
-                self.0.ask(request, Ask::Propose(proposal), FOREVER, out);
+                self.0.ask(request, ClientRequest::Propose(proposal), FOREVER, out);
             }
             Input::Write(text) => self.register().write(request, NAME, Value::new(text), FOREVER, out),
             Input::Read => self.register().read(request, NAME, FOREVER, out),
@@ -154,7 +154,7 @@ impl Subject for ModelHost {
     fn response(event: Event) -> Option<ClientResponse> {
         let Event::Done { done, .. } = event else { return None };
         match done {
-            Done::Chosen(Outcome::Chosen { value, .. }) => Some(ClientResponse::Chosen(value)),
+            ClientResult::Chosen(Outcome::Chosen { value, .. }) => Some(ClientResponse::Chosen(value)),
             done => match done.of::<Register>()?.ok()? {
                 register::Done::Written(timestamp) => Some(ClientResponse::Written(timestamp)),
                 register::Done::Read(held) => Some(ClientResponse::Read(held.map(|held| held.timestamp))),

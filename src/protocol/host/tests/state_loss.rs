@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::*;
 use crate::log::entries::{Command, Entries};
 use crate::log::members::Membership;
-use crate::log::{self, Holding};
+use crate::log::{self, LogSummary};
 use crate::recovery::message::{Inquiry, InquiryResponse, Log, Message as Recovery, Page, Referral};
 use crate::recovery::state::{BootId, Corruption, DurableState, Part, PeerState, Record as Saved};
 use crate::recovery::{Identity, StartContext};
@@ -202,7 +202,8 @@ pub(crate) fn log_recovery_inquires_again_after_a_full_disk() {
     let page = Some(log_page(Some(epoch), 5, chain.last_hash()));
     let response = Message::from(Recovery::Told(first_page(Part::Log, page)));
     let accept = |count| {
-        let (began, entries) = (Some(log::Beginning { accepted: None, length: 0, start: 1 }), chain.page(0, count, 99));
+        let (began, entries) =
+            (Some(log::EpochStart { accepted: None, length: 0, start: 1 }), chain.page(0, count, 99));
         Message::Log(log::Message::Accept { epoch, began, after: 0, hash: 0, entries, committed: 0 })
     };
     let deliver = |host: &mut Host, from, message: Message| receive(host, sent_by(from, 1), message);
@@ -280,7 +281,7 @@ pub(crate) fn removed_member_is_queried_until_its_removal_is_chosen() {
         for committed in [1, 2] {
             let mut recovering = host(1, has_itself, 1);
             (0..3).for_each(|_| _ = effects(&mut recovering, Host::on_tick));
-            let log = host(2, other_has, committed).strong().unwrap().log().tell().unwrap();
+            let log = host(2, other_has, committed).strong().unwrap().log().report().unwrap();
             let response = first_page(Part::Log, Some(Page::Log(Box::new(log))));
             receive(&mut recovering, sent_by(2, 1), Recovery::Told(response));
             let (is_chosen, is_lost) = (other_has && committed == 2, recovering.recovery().is_lost(Part::Log));
@@ -317,7 +318,7 @@ fn bootstrap_waits_for_a_caller_even_if_its_message_was_ignored() {
 }
 
 fn log_page(epoch: Option<Ballot>, length: u64, hash: u64) -> Page {
-    let holds = Holding { accepted: epoch, length, committed: 0 };
+    let holds = LogSummary { accepted: epoch, length, committed: 0 };
     Page::Log(Box::new(Log { promised: epoch, holds, hash, members: None, previous: None }))
 }
 

@@ -28,8 +28,8 @@ fn remove(id: u32) -> Change {
     Change::Remove { node: node(id) }
 }
 
-pub(super) const fn empty_log() -> Holding {
-    Holding { accepted: None, length: 0, committed: 0 }
+pub(super) const fn empty_log() -> LogSummary {
+    LogSummary { accepted: None, length: 0, committed: 0 }
 }
 
 impl TestNode {
@@ -62,7 +62,7 @@ impl TestNode {
         self.step(|log, out| log.on_message(node(from), message, out));
     }
 
-    pub(super) fn promise(&mut self, from: u32, holds: Holding, members: Option<Arc<Membership>>) {
+    pub(super) fn promise(&mut self, from: u32, holds: LogSummary, members: Option<Arc<Membership>>) {
         let epoch = self.log.durable().promised.unwrap();
         self.receive(from, Message::Promise { epoch, holds, votes: true, members, previous: None });
     }
@@ -208,7 +208,7 @@ pub(crate) fn promises_are_counted_by_the_members_of_the_log_that_is_adopted() {
     one.step(Log::campaign);
     one.sent.clear();
     // Two of the three known members have promised, but node 2's log contains a fourth member.
-    let holds = Holding { accepted: Some(epoch(1, 2)), length: 5, committed: 3 };
+    let holds = LogSummary { accepted: Some(epoch(1, 2)), length: 5, committed: 3 };
     one.promise(2, holds, Some(members(&[1, 2, 3, 4])));
     assert_eq!(one.sent.len(), 1);
     assert_eq!(one.receivers_of(|message| matches!(message, Message::Prepare { .. })), [4].into());
@@ -242,14 +242,14 @@ fn truncation_restores_previous_membership() {
     let mut one = TestNode::new(3);
     let first = Entry::after(0, epoch(1, 2), Command::Noop);
     let second = Entry::after(first.hash, epoch(1, 2), Command::Members(members(&[1, 2, 3, 4])));
-    let began = Some(Beginning { accepted: None, length: 0, start: 1 });
+    let began = Some(EpochStart { accepted: None, length: 0, start: 1 });
     let entries = vec![first.clone(), second];
     one.receive(2, Message::Accept { epoch: epoch(1, 2), began, after: 0, hash: 0, entries, committed: 1 });
     assert_eq!(one.log.members().len(), 4);
     // The next leader never received the membership change. This node does not consider that leader a member, but still
     // accepts its messages.
     let other = Entry::after(first.hash, epoch(2, 7), Command::Noop);
-    let began = Some(Beginning { accepted: Some(epoch(1, 2)), length: 1, start: 2 });
+    let began = Some(EpochStart { accepted: Some(epoch(1, 2)), length: 1, start: 2 });
     let (after, hash, entries) = (1, first.hash, vec![other]);
     one.receive(7, Message::Accept { epoch: epoch(2, 7), began, after, hash, entries, committed: 1 });
     assert_eq!((one.log.members().len(), one.log.durable().length()), (3, 2));
@@ -273,7 +273,7 @@ fn late_fetch_does_not_truncate_committed_entries() {
     let mut one = TestNode::new(3);
     let entries = recovering::chain(epoch(1, 2), 5);
     let (hash_at, epoch) = (|slot: usize| entries[slot - 1].hash, epoch(1, 2));
-    let began = Some(Beginning { accepted: None, length: 0, start: 1 });
+    let began = Some(EpochStart { accepted: None, length: 0, start: 1 });
     let first = entries[..1].to_vec();
     one.receive(2, Message::Accept { epoch, began, after: 0, hash: 0, entries: first, committed: 0 });
     let none = Vec::new();
@@ -305,7 +305,7 @@ fn unflushed_entries_are_neither_served_nor_reported() {
     };
     // The leader does not report unflushed entries to a recovering node either, because that node would wait for them
     // forever.
-    let reported = |one: &TestNode| one.log.tell().unwrap().holds.length;
+    let reported = |one: &TestNode| one.log.report().unwrap().holds.length;
     assert_eq!((fetched(&mut one), reported(&one)), (1, 1), "the second entry is not flushed yet");
     one.step(Log::flush);
     assert_eq!((fetched(&mut one), reported(&one)), (2, 2));
@@ -342,7 +342,7 @@ fn stale_accepted_does_not_stall_replication_after_compaction() {
 pub(crate) fn fetch_from_unknown_leader_is_retried_on_its_next_message() {
     let mut one = TestNode::new(3);
     let (epoch, none) = (epoch(1, 9), Vec::new());
-    let began = Some(Beginning { accepted: None, length: 0, start: 1 });
+    let began = Some(EpochStart { accepted: None, length: 0, start: 1 });
     let lacking = Message::Accept { epoch, began, after: 3, hash: 7, entries: none, committed: 0 };
     let asked = |one: &mut TestNode| one.receivers_of(|message| matches!(message, Message::Fetch { .. })).contains(&9);
     one.receive(9, lacking.clone());
@@ -377,7 +377,7 @@ pub(crate) fn election_in_joint_configuration_needs_both_majorities() {
     let mut one = TestNode::new(3);
     one.log.highest_round = 1;
     one.step(Log::campaign);
-    let holds = Holding { accepted: Some(epoch(1, 2)), length: 5, committed: 3 };
+    let holds = LogSummary { accepted: Some(epoch(1, 2)), length: 5, committed: 3 };
     let (epoch, previous) = (one.log.campaigns().unwrap(), Some(members(&[1, 2, 3, 4])));
     one.receive(2, Message::Promise { epoch, holds, votes: true, members: Some(members(&[1, 2, 3])), previous });
     assert!(!one.log.is_fetching(), "two of three, but only two of four");
@@ -406,7 +406,7 @@ pub(crate) fn fetch_is_cancelled_when_source_loses_state() {
     for has_lost_state in [false, true] {
         let mut one = TestNode::new(3);
         let entry = Entry::after(0, epoch(1, 2), Command::Noop);
-        let began = Some(Beginning { accepted: None, length: 0, start: 1 });
+        let began = Some(EpochStart { accepted: None, length: 0, start: 1 });
         let epoch = epoch(2, 2);
         let (after, hash) = (1, entry.hash);
         one.receive(2, Message::Accept { epoch, began, after, hash, entries: Vec::new(), committed: 0 });

@@ -32,10 +32,10 @@ pub(crate) fn recovering_node_votes_only_with_all_entries_its_peers_accepted() {
     let entries = chain(epoch, 5);
     let mut log = new_log(1, 3, DurableState::default());
     log.set_recovering(true);
-    let holds = Holding { accepted: Some(epoch), length: 5, committed: 0 };
+    let holds = LogSummary { accepted: Some(epoch), length: 5, committed: 0 };
     let report = Report { promised: Some(epoch), holds, hash: entries[4].hash, members: None, previous: None };
     log.inherit([(node(2), &report), (node(3), &report)].into_iter(), &mut Out::default());
-    let began = Some(Beginning { accepted: None, length: 0, start: 1 });
+    let began = Some(EpochStart { accepted: None, length: 0, start: 1 });
     let accept = |through: usize| {
         let entries = entries[..through].to_vec();
         Message::Accept { epoch, began, after: 0, hash: 0, entries, committed: 5 }
@@ -50,7 +50,7 @@ pub(crate) fn recovering_node_votes_only_with_all_entries_its_peers_accepted() {
 #[test]
 fn non_voting_promise_is_neither_adopted_nor_counted() {
     let (mut log, epoch) = candidate(DurableState::default());
-    let holds = Holding { accepted: Some(Ballot { round: 0, node: node(3) }), length: 25, committed: 0 };
+    let holds = LogSummary { accepted: Some(Ballot { round: 0, node: node(3) }), length: 25, committed: 0 };
     deliver(&mut log, 3, promise_message(epoch, holds, false));
     assert_eq!((log.campaigns(), log.is_fetching()), (Some(epoch), false), "a non-voting promise is not counted");
     deliver_promise(&mut log, epoch, None, 0);
@@ -76,8 +76,8 @@ fn candidate_among_five(entries: Vec<Entry>) -> (Log, Ballot) {
 /// epoch without the chosen entry.
 #[test]
 pub(crate) fn voting_promise_overrides_non_voting_one_in_any_order() {
-    let empty = Holding { accepted: None, length: 0, committed: 0 };
-    let whole = Holding { accepted: Some(Ballot { round: 0, node: node(5) }), length: 1, committed: 0 };
+    let empty = LogSummary { accepted: None, length: 0, committed: 0 };
+    let whole = LogSummary { accepted: Some(Ballot { round: 0, node: node(5) }), length: 1, committed: 0 };
     for order in [&[false, true][..], &[true, false], &[false, true, false], &[true, false, true]] {
         let (mut log, epoch) = candidate_among_five(Vec::new());
         let of_second = order.iter().map(|&votes| (2, if votes { whole } else { empty }, votes));
@@ -178,7 +178,7 @@ pub(crate) fn entries_after_gap_are_not_truncated_within_their_epoch() {
         let piece = Piece::Entries { after: 1, entries: Vec::new() };
         log.on_message(node(2), Message::Fetched { epoch: None, piece }, &mut Out::default());
         log.on_tick(&mut Out::default());
-        let (began, entries) = (Some(Beginning { accepted: None, length: 0, start: 1 }), original[..through].to_vec());
+        let (began, entries) = (Some(EpochStart { accepted: None, length: 0, start: 1 }), original[..through].to_vec());
         let length =
             accepted_length(&mut log, Message::Accept { epoch, began, after: 0, hash: 0, entries, committed: 0 });
         assert_eq!((length, log.votes(), log.durable().end().0), ((through == 5).then_some(5), through == 5, 5));
@@ -195,7 +195,7 @@ fn follower_with_stale_accepted_epoch_accepts_leaders_log() {
     durable.apply(&Record::Append { after: 0, entries: entries[..3].to_vec() });
     durable.committed = 3;
     let mut log = new_log(1, 3, durable);
-    let began = Some(Beginning { accepted: None, length: 0, start: 1 });
+    let began = Some(EpochStart { accepted: None, length: 0, start: 1 });
     let (after, hash) = (3, entries[2].hash);
     let accept = Message::Accept { epoch, began, after, hash, entries: entries[3..].to_vec(), committed: 5 };
     assert_eq!(accepted_length(&mut log, accept), Some(5));
@@ -231,7 +231,7 @@ fn log_repaired_by_snapshot_follows_later_epoch() {
         let rows = state("").page(&[], usize::MAX).unwrap().rows;
         let piece = Piece::Rows { slot: 6, hash: original[5].hash, offset: 0, rows, next: None, members: None };
         log.on_message(node(2), Message::Fetched { epoch: None, piece }, &mut Out::default());
-        let began = Some(Beginning { accepted: Some(epoch), length: 1, start: 2 });
+        let began = Some(EpochStart { accepted: Some(epoch), length: 1, start: 2 });
         let entries = original[6..].to_vec();
         let accept = Message::Accept { epoch: next, began, after: 6, hash: original[5].hash, entries, committed };
         assert_eq!(accepted_length(&mut log, accept), length, "{committed} is the commit index of the leader");

@@ -75,7 +75,7 @@ fn follower_resumes_fetch_from_next_leader() {
     entries.push(Entry::after(entries[4].hash, epoch(2, 3), Command::Noop));
     let mut one = TestNode::new(3);
     let announce = |epoch, accepted, length, start: u64| {
-        let (began, hash) = (Some(Beginning { accepted, length, start }), entries[start as usize - 1].hash);
+        let (began, hash) = (Some(EpochStart { accepted, length, start }), entries[start as usize - 1].hash);
         Message::Accept { epoch, began, after: start, hash, entries: Vec::new(), committed: 0 }
     };
     one.receive(2, announce(epoch(1, 2), None, 4, 5));

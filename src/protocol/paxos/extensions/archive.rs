@@ -308,7 +308,7 @@ impl Paxos {
 
     /// Returns the state of an instance for a client. If the decision is not durable yet, the node saves it first. So a
     /// decision that a client has seen survives even a power failure.
-    pub fn tell(&mut self, instance: &Instance, out: &mut Out) -> Option<InstanceState> {
+    pub fn report_instance(&mut self, instance: &Instance, out: &mut Out) -> Option<InstanceState> {
         let known = self.state(instance);
         if let Some((ballot, value)) = known.as_ref().and_then(|known| known.decided.clone()) {
             self.sync_decision(instance, ballot, value, out);
@@ -327,7 +327,7 @@ impl Paxos {
         if self.is_retired(instance) {
             return Some(Outcome::Retired);
         }
-        let (ballot, value) = self.tell(instance, out)?.decided?;
+        let (ballot, value) = self.report_instance(instance, out)?.decided?;
         Some(Outcome::Chosen { ballot, yours: proposed == Some(&value), value, attempts: 0 })
     }
 
@@ -404,7 +404,7 @@ impl Paxos {
         })
     }
 
-    /// The learned values from `first` on, in name order. Call [`Paxos::tell`] before reporting one.
+    /// The learned values from `first` on, in name order. Call [`Paxos::report_instance`] before reporting one.
     pub fn decisions_from(&self, first: Bound<&str>) -> impl Iterator<Item = Known> + use<'_> {
         self.states_from(first)
             .filter_map(|(instance, state)| state.decided.map(|(ballot, value)| Known { instance, ballot, value }))

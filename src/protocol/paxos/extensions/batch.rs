@@ -54,7 +54,7 @@ impl Paxos {
             return;
         }
         let is_batched =
-            |to, message: &Message| message.is_request() && (to == self.id || self.ext.batches.are_supported_by(to));
+            |to, message: &Message| message.is_request() && (to == self.id || self.ext.batches.peers.contains_key(&to));
         for (to, message) in take_sends(out, before, is_batched) {
             self.ext.batches.outbox.entry(to).or_default().push(message);
         }

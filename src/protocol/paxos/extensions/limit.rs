@@ -13,7 +13,7 @@ use synod_xmlrpc::any_u64;
 
 use super::archive;
 use crate::Out;
-use crate::ask::Done;
+use crate::ask::ClientResult;
 use crate::paxos::{Outcome, Paxos};
 use crate::service::reply::{Refusal, Resource};
 use crate::types::{Instance, Value};
@@ -190,7 +190,7 @@ impl Paxos {
     pub(crate) fn on_disk_full(&mut self, out: &mut Out) {
         self.abort_proposers("", &Outcome::NoRoom, out);
         for (_, request) in std::mem::take(&mut self.ext.readers).into_keys() {
-            out.done(request, Done::Chosen(Outcome::NoRoom));
+            out.done(request, ClientResult::Chosen(Outcome::NoRoom));
         }
     }
 }

@@ -12,7 +12,7 @@ use std::ops::RangeInclusive;
 use rand::RngExt;
 
 use crate::Out;
-use crate::ask::Done;
+use crate::ask::ClientResult;
 use crate::paxos::{Batch, Message, Outcome, Paxos};
 use crate::quorum::Tally;
 use crate::types::{Instance, NodeId, RequestId, Value};
@@ -41,7 +41,7 @@ impl Paxos {
         proposing.chain(self.ext.readers.keys().map(|(_, request)| *request))
     }
 
-    /// Starts a read. The client gets [`Done::Chosen`] before the deadline.
+    /// Starts a read. The client gets [`ClientResult::Chosen`] before the deadline.
     pub(crate) fn read(&mut self, request: RequestId, instance: Instance, deadline_ticks: u64, out: &mut Out) {
         if let Some(proposer) = self.proposers.get_mut(&instance)
             && self.ext.readers.range(readers_of(&instance)).next().is_none()
@@ -49,7 +49,7 @@ impl Paxos {
             proposer.reset_timeouts();
         }
         if self.is_retired(&instance) {
-            return out.done(request, Done::Chosen(Outcome::Retired));
+            return out.done(request, ClientResult::Chosen(Outcome::Retired));
         }
         self.add_reader((instance, request), deadline_ticks, false, out);
     }
@@ -141,7 +141,7 @@ impl Paxos {
             true => self.final_outcome(instance, None, out).unwrap_or(Outcome::Undecided),
             false => Outcome::Unavailable { silent: settled.missing(&self.members), attempts: 0 },
         };
-        out.done(*request, Done::Chosen(outcome));
+        out.done(*request, ClientResult::Chosen(outcome));
     }
 
     /// Continues the reads of an instance whose value this node has just learned.
@@ -158,7 +158,7 @@ impl Paxos {
         let is_retired =
             |name: &Instance, reader: &Reader| name.as_str().starts_with(prefix) && !reader.is_announcement;
         let ended = self.ext.readers.extract_if(.., |(name, _), reader| is_retired(name, reader));
-        ended.for_each(|((_, request), _)| out.done(request, Done::Chosen(Outcome::Retired)));
+        ended.for_each(|((_, request), _)| out.done(request, ClientResult::Chosen(Outcome::Retired)));
     }
 
     /// Restarts all reads after the acceptors have changed. A Report counts only towards a majority of the acceptor set

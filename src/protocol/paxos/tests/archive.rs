@@ -90,7 +90,8 @@ pub(crate) fn an_archived_instance_responds_as_if_it_had_accepted_the_value() {
 fn clients_get_an_archived_value_without_a_ballot() {
     let archived = Some(InstanceState::archived(ballot("2.8001"), value("A")));
     for (mut paxos, saves) in nodes_that_have_learned().into_iter().zip([1, 1, 0]) {
-        let mut tell = || turn(&mut paxos, |paxos, out| assert_eq!(paxos.tell(&Instance::default(), out), archived));
+        let mut tell =
+            || turn(&mut paxos, |paxos, out| assert_eq!(paxos.report_instance(&Instance::default(), out), archived));
         assert_eq!(
             tell().iter().filter(|effect| matches!(effect, Effect::Save(Record::Archive { .. }))).count(),
             saves

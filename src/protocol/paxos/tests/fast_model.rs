@@ -10,7 +10,7 @@ use super::model::proposal;
 use super::*;
 use crate::Event;
 use crate::Message as HostMessage;
-use crate::ask::Done;
+use crate::ask::ClientResult;
 use crate::mutants::Mutant;
 use crate::paxos::fast_ballot::is_fast;
 use crate::recovery::Identity;
@@ -65,7 +65,9 @@ impl Subject for Production {
 
     fn response(event: Event) -> Option<(Ballot, Value)> {
         match event {
-            Event::Done { done: Done::Chosen(Outcome::Chosen { ballot, value, .. }), .. } => Some((ballot, value)),
+            Event::Done { done: ClientResult::Chosen(Outcome::Chosen { ballot, value, .. }), .. } => {
+                Some((ballot, value))
+            }
             _ => None,
         }
     }

@@ -1,6 +1,6 @@
 //! Formats messages, records and events for the scripts' output.
 
-use crate::ask::Done;
+use crate::ask::ClientResult;
 use crate::paxos::{Message, Outcome, learner};
 use crate::testing::cluster::Envelope;
 use crate::types::{Ballot, Instance, NodeId};
@@ -112,7 +112,7 @@ pub(super) fn record(record: &Record) -> String {
 /// Describes an event, or returns nothing if other effects already show it.
 pub(super) fn event(id: NodeId, event: &Event) -> String {
     match event {
-        Event::Done { request, done: Done::Chosen(outcome) } => {
+        Event::Done { request, done: ClientResult::Chosen(outcome) } => {
             format!("{id} answers #{}: {}\n", request.0, outcome_text(outcome))
         }
         Event::Done { .. } | Event::Correspondents { .. } | Event::Election(_) => String::new(),

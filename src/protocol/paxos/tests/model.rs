@@ -13,7 +13,7 @@ use stateright::{Checker, HasDiscoveries, Model};
 
 use super::*;
 use crate::Message as HostMessage;
-use crate::ask::Done;
+use crate::ask::ClientResult;
 use crate::durable::InstanceState;
 use crate::mutants::Mutant;
 use crate::recovery::Identity;
@@ -123,7 +123,7 @@ impl Subject for Decree {
 
     fn response(event: Event) -> Option<Value> {
         match event {
-            Event::Done { done: Done::Chosen(Outcome::Chosen { value, .. }), .. } => Some(value),
+            Event::Done { done: ClientResult::Chosen(Outcome::Chosen { value, .. }), .. } => Some(value),
             _ => None,
         }
     }

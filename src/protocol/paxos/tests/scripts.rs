@@ -26,7 +26,7 @@ use synod_testkit::scripts::{Args, Fallible, Interpreter, key, pos, rest, word};
 use super::adapter::PaxosCluster;
 use super::format;
 use crate::Message as HostMessage;
-use crate::ask::Ask;
+use crate::ask::ClientRequest;
 use crate::durable::InstanceState;
 use crate::host::{Host, Sender};
 use crate::paxos::{Message, Options, Proposal};
@@ -89,7 +89,7 @@ impl Interpreter for PaxosCluster {
             // propose 8000 A [instance=default] [deadline=500] [impatient=0] [crash-after=EFFECTS]
             "propose" => {
                 let (id, request) = (pos(args)?, self.next_request());
-                let ask = Ask::Propose(Proposal {
+                let ask = ClientRequest::Propose(Proposal {
                     value: Value::new(word(args)?),
                     instance: key(args, "instance")?.unwrap_or_default(),
                     impatient: key(args, "impatient")?.unwrap_or(0),

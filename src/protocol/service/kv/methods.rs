@@ -22,7 +22,7 @@ use crate::service::command::Action;
 use crate::service::cursor::{HistoryId, WatchCursor};
 use crate::service::limits::Limits;
 use crate::service::reply::{Position, Reply, Wrote};
-use crate::strong::Strong;
+use crate::strong::Replica;
 use crate::types::Value;
 use crate::values::check_size;
 
@@ -160,7 +160,7 @@ impl Method for Get {
 }
 
 /// A key's session, and the milliseconds left of its TTL.
-fn lifetime(strong: &Strong, key: &str) -> (Option<u64>, Option<u64>) {
+fn lifetime(strong: &Replica, key: &str) -> (Option<u64>, Option<u64>) {
     match strong.services().kv_life(key) {
         None => (None, None),
         Some(Lifetime::Session(id)) => (Some(id), None),

@@ -9,7 +9,7 @@ use super::waiting::LockRequest;
 pub(in crate::service) use super::waiting::held_for_ms;
 use super::{LockInfo, Share};
 use crate::acl::{Concerns as _, Object, Space, Use};
-use crate::ask::Ask;
+use crate::ask::ClientRequest;
 use crate::faults::BAD_OPTION;
 use crate::method::limits::Checker;
 use crate::method::{
@@ -20,7 +20,7 @@ use crate::service::command::Action;
 use crate::service::queues::methods::ItemRow;
 use crate::service::reply::{LockStatus, Reply, Wrote};
 use crate::service::request::{caller_key, request_key};
-use crate::strong::Strong;
+use crate::strong::Replica;
 
 methods! {
     /// The methods of locks.
@@ -187,17 +187,23 @@ impl Method for Renew {
         // Without a token, the state machine renews the owner's oldest grant, as it does in every version. If the owner
         // has several grants, the call is ambiguous, so it is refused here before it reaches the log.
         let (request, node_info) = (options.request.map(|request| caller_key(caller.name, &request)), *node_info);
-        Ok(after_read(node_info, Ask::Read, deadline(options.deadline_ms)?, "nothing was written", move |strong| {
-            let services = strong.services();
-            let request = request.as_deref().map(request_key).transpose()?;
-            let is_retry = request.is_some_and(|request| services.is_retry(&request));
-            match services.lock_grants_of(&name, &owner) {
+        Ok(after_read(
+            node_info,
+            ClientRequest::Read,
+            deadline(options.deadline_ms)?,
+            "nothing was written",
+            move |strong| {
+                let services = strong.services();
+                let request = request.as_deref().map(request_key).transpose()?;
+                let is_retry = request.is_some_and(|request| services.is_retry(&request));
+                match services.lock_grants_of(&name, &owner) {
                 grants @ 2.. if !is_retry => Err(BAD_OPTION.fault(format!(
                     "'{owner}' has {grants} grants of lock '{name}'; nothing was changed; pass the token of the one to renew"
                 ))),
                 _ => Ok(renew),
             }
-        }))
+            },
+        ))
     }
 }
 
@@ -304,7 +310,7 @@ impl Method for List {
 }
 
 impl LockRow {
-    fn new(strong: &Strong, lock: &LockInfo) -> Self {
+    fn new(strong: &Replica, lock: &LockInfo) -> Self {
         let services = strong.services();
         let expires_in_ms = match lock.session {
             Some(id) => services.sessions().ttl_ms(id),

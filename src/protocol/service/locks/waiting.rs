@@ -9,7 +9,7 @@ use super::deadlock::deadlock;
 use super::methods::{LockAnswer, lock_answer};
 use super::terms::Share;
 use crate::acl::Rules;
-use crate::ask::{Ask, Done};
+use crate::ask::{ClientRequest, ClientResult};
 use crate::faults::{BAD_OPTION, UNKNOWN};
 use crate::host::Host;
 use crate::log::entries::Command as LogCommand;
@@ -22,7 +22,7 @@ use crate::service::limits::Limits;
 use crate::service::queues::methods::ItemRow;
 use crate::service::reply::{LockStatus, Outcome, Position, Reply, Resource};
 use crate::service::request::{caller_key, request_key};
-use crate::strong::{Failure, Strong};
+use crate::strong::{Failure, Replica};
 
 #[cfg(test)]
 mod tests;
@@ -114,16 +114,17 @@ impl LockRequest {
     ) -> Result<Plan<LockAnswer>, Fault> {
         let written = options.write(node_info, caller, self.action(0, session), lock_answer)?;
         let Plan::Ask { ask, deadline_ticks, then } = written else { return Ok(written) };
-        let add_holder = move |host: Option<&Host>, refused: LockAnswer, done: Done| match host.and_then(Host::strong) {
-            Some(strong) if done.readable().is_ok() => with_details(strong, &self.name, refused),
-            // If the read of the holder fails, the response omits the holder. It is still certain that the lock was not
-            // free.
-            _ => refused,
-        };
-        let then = move |host: Option<&Host>, done: Done| match then(host, done) {
+        let add_holder =
+            move |host: Option<&Host>, refused: LockAnswer, done: ClientResult| match host.and_then(Host::strong) {
+                Some(strong) if done.readable().is_ok() => with_details(strong, &self.name, refused),
+                // If the read of the holder fails, the response omits the holder. It is still certain that the lock was not
+                // free.
+                _ => refused,
+            };
+        let then = move |host: Option<&Host>, done: ClientResult| match then(host, done) {
             Plan::Answer(Ok(refused)) if !refused.granted => {
                 let then = Box::new(move |host: Option<&Host>, done| Plan::Answer(Ok(add_holder(host, refused, done))));
-                Plan::Ask { ask: Ask::Read, deadline_ticks, then }
+                Plan::Ask { ask: ClientRequest::Read, deadline_ticks, then }
             }
             answer => answer,
         };
@@ -173,7 +174,7 @@ impl Waiting {
     }
 
     /// Continues after the acquire, which was granted, refused or queued.
-    fn on_applied(self, done: Done) -> Plan<LockAnswer> {
+    fn on_applied(self, done: ClientResult) -> Plan<LockAnswer> {
         match done.applied() {
             Ok(Reply::Lock { at, standing: LockStatus::Queued { position } }) => self.wait(at, Some(position)),
             // The call has leased a queue item. It must wait until this node has applied the grant, to read the item
@@ -228,7 +229,7 @@ impl Waiting {
         // released.
         let wanted = LockRequest { ttl_ms: 1000, ..wanted };
         let ask = slot_command(&mut slot, &node_info, wanted.action(0, None));
-        let then = move |done: Done| match done.applied() {
+        let then = move |done: ClientResult| match done.applied() {
             Ok(Reply::Lock { standing: LockStatus::Held { token, .. }, .. }) => {
                 let LockRequest { name, owner, .. } = &wanted;
                 let release = Action::LockRelease { name, owner, token: Some(token) };
@@ -246,14 +247,14 @@ impl Waiting {
 }
 
 /// Encodes a command under the next request ID of a borrowed client name (`slot`).
-fn slot_command(slot: &mut Slot, node_info: &NodeInfo, action: Action<'_>) -> Result<Ask, Fault> {
+fn slot_command(slot: &mut Slot, node_info: &NodeInfo, action: Action<'_>) -> Result<ClientRequest, Fault> {
     command(node_info, Some(&slot.next_id(node_info.id, node_info.process)), action)
 }
 
 /// Writes a last command under a borrowed client name, and then frees the name. If the outcome is unknown, the name is
 /// never reused.
-fn finish_slot(slot: Slot, ask: Result<Ask, Fault>) -> Plan<()> {
-    let then = move |done: Done| {
+fn finish_slot(slot: Slot, ask: Result<ClientRequest, Fault>) -> Plan<()> {
+    let then = move |done: ClientResult| {
         if done.applied().is_err() {
             slot.retire();
         }
@@ -338,7 +339,7 @@ fn wait_result(services: &Services, queued: &Queued, last: bool) -> Option<LockA
 
 /// Adds details from the state to the result of an acquire. A successful take gets its queue item, and a failed acquire
 /// gets the lock's holder.
-fn with_details(strong: &Strong, name: &str, answer: LockAnswer) -> LockAnswer {
+fn with_details(strong: &Replica, name: &str, answer: LockAnswer) -> LockAnswer {
     let services = strong.services();
     if let Some(token) = answer.token {
         return LockAnswer { item: services.queue_taken(token).map(|(id, item)| ItemRow::new(id, item)), ..answer };
@@ -349,7 +350,7 @@ fn with_details(strong: &Strong, name: &str, answer: LockAnswer) -> LockAnswer {
 }
 
 /// Like [`with_details`], for a client that has waited; also reports a deadlock.
-fn with_deadlock(strong: &Strong, name: &str, owner: &str, rules: &Rules, answer: LockAnswer) -> LockAnswer {
+fn with_deadlock(strong: &Replica, name: &str, owner: &str, rules: &Rules, answer: LockAnswer) -> LockAnswer {
     let answer = with_details(strong, name, answer);
     if answer.holder.is_none() {
         return answer;
@@ -359,7 +360,7 @@ fn with_deadlock(strong: &Strong, name: &str, owner: &str, rules: &Rules, answer
 
 /// How long a lock has been held, in log time. Returns `None` if this node restored the grant from a snapshot and its
 /// log no longer has the granting entry.
-pub(in crate::service) fn held_for_ms(strong: &Strong, lock: &LockInfo) -> Option<u64> {
+pub(in crate::service) fn held_for_ms(strong: &Replica, lock: &LockInfo) -> Option<u64> {
     let logged = || match &strong.log().durable().entries.get(lock.at.counter)?.command {
         LogCommand::Service(bytes) => proposed_time(bytes),
         _ => None,

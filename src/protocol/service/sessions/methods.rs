@@ -5,7 +5,7 @@ use synod_xmlrpc::Fault;
 use synod_xmlrpc::flattened::flattened;
 
 use super::{SessionIds, SessionInfo, Sessions};
-use crate::ask::Ask;
+use crate::ask::ClientRequest;
 use crate::method::{Caller, Method, NodeInfo, Options, Plan, deadline, method, methods};
 use crate::service::calls::{Freshness, ReadOptions, WriteOptions, after_read};
 use crate::service::command::{Action, SessionKey};
@@ -107,7 +107,7 @@ impl RenewOptions {
         answer: impl FnOnce(&Sessions, Option<&str>) -> Result<T, Fault> + Send + 'static,
     ) -> Result<Plan<T>, Fault> {
         let (node_info, caller) = (*node_info, caller.name.map(str::to_owned));
-        let ask = Ask::Renew { sessions, caller: caller.clone() };
+        let ask = ClientRequest::Renew { sessions, caller: caller.clone() };
         Ok(after_read(node_info, ask, deadline(self.deadline_ms)?, "the session was not renewed", move |strong| {
             Ok(Plan::Answer(answer(strong.services().sessions(), caller.as_deref())))
         }))

@@ -4,7 +4,7 @@ use super::*;
 use crate::strong::snapshots::tests::SingleNode;
 use crate::{Effect, Event};
 
-impl Strong {
+impl Replica {
     /// Inserts a call with a request ID that was sent to these leaders in order; the last one still has it.
     pub(in crate::strong) fn insert_call_sent_to(&mut self, request: RequestId, leaders: &[NodeId]) {
         let mut call = Call::new(Submission::Command(Vec::new().into()), true, self.now_ticks + 100);

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use synod_history::{Answer, Event as Seen, Op};
-use synod_protocol::ask::Ask;
+use synod_protocol::ask::ClientRequest;
 use synod_protocol::service::Services;
 use synod_protocol::service::command::{Action, Command, RequestKey};
 use synod_protocol::service::reply::{LockStatus, Refusal, Reply};
@@ -91,7 +91,7 @@ struct Client {
 #[derive(Debug, Clone)]
 struct Open {
     call: Request,
-    ask: Ask,
+    ask: ClientRequest,
     keyed: bool,
     request: RequestId,
     node: NodeId,
@@ -197,7 +197,7 @@ impl Clients {
         let action = Action::KvPut { key: "goal", value: &value, fence: None };
         let command = Command { request, time_ms: 0, author: 0, action }.encode();
         let request = self.request();
-        Some((node, Call::Ask { request, ask: Ask::Command { command, keyed: true }, deadline_ticks: 100 }))
+        Some((node, Call::Ask { request, ask: ClientRequest::Command { command, keyed: true }, deadline_ticks: 100 }))
     }
 
     pub(super) const fn on_heal(&mut self) {
@@ -251,10 +251,10 @@ impl Clients {
         call
     }
 
-    fn begin(&mut self, at: usize, call: Request, ask: Ask, node: NodeId, deadline_ticks: u64) -> Call {
+    fn begin(&mut self, at: usize, call: Request, ask: ClientRequest, node: NodeId, deadline_ticks: u64) -> Call {
         let request = self.request();
         let open = Open {
-            keyed: matches!(ask, Ask::Command { keyed: true, .. }),
+            keyed: matches!(ask, ClientRequest::Command { keyed: true, .. }),
             call,
             ask,
             request,
@@ -270,7 +270,7 @@ impl Clients {
         };
         let call = open.call(deadline_ticks);
         match open.ask {
-            Ask::Command { .. } => self.tally.commands += 1,
+            ClientRequest::Command { .. } => self.tally.commands += 1,
             _ => self.tally.reads += 1,
         }
         if let Some(op) = open.call.op.clone() {
@@ -317,10 +317,10 @@ impl Clients {
 
     pub(super) fn on_call(&mut self, who: NodeIdentity, call: &Call) {
         self.generations.insert(who.generation);
-        if let Call::Ask { ask: Ask::Change(change), .. } = call {
+        if let Call::Ask { ask: ClientRequest::Change(change), .. } = call {
             self.calls(who.generation).changes.insert(members::about(change));
         }
-        if let Call::Ask { request, ask: Ask::Command { command, .. }, .. } = call {
+        if let Call::Ask { request, ask: ClientRequest::Command { command, .. }, .. } = call {
             let now = self.now_ms * MS;
             CallId::of_command(command).into_iter().for_each(|id| self.calls(who.generation).send(id, now));
             if let Some(at) = self.client_of(*request)
@@ -395,7 +395,7 @@ impl Clients {
             ) => {
                 let open = self.clients[at].open.as_ref();
                 if let Some(Open {
-                    ask: Ask::Command { command, .. },
+                    ask: ClientRequest::Command { command, .. },
                     generation: Some(generation),
                     is_in_doubt: false,
                     ..
@@ -500,7 +500,7 @@ impl Clients {
     /// Handles an attempt whose outcome is unknown. The client may retry the call if it has a request ID.
     fn on_unknown(&mut self, at: usize, may_retry: bool) {
         let Some(open) = &mut self.clients[at].open else { return };
-        if !matches!(open.ask, Ask::Command { .. }) {
+        if !matches!(open.ask, ClientRequest::Command { .. }) {
             return self.fail(at);
         }
         open.is_in_doubt = true;

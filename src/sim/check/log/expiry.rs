@@ -8,7 +8,7 @@ use synod_protocol::log::entries::Command as LogCommand;
 use synod_protocol::service::Services;
 use synod_protocol::service::command::{Action, Command};
 use synod_protocol::service::kv::expiry::Lifetime;
-use synod_protocol::strong::Strong;
+use synod_protocol::strong::Replica;
 use synod_protocol::types::{Ballot, NodeId};
 
 use super::rule;
@@ -111,7 +111,7 @@ impl Expiry {
 
     /// Checks that, after a tick, a leader without entries in flight has no overdue lease. All real time since it
     /// applied the last timestamped entry counts as elapsed, even across leader changes.
-    pub(crate) fn on_step(&mut self, who: NodeIdentity, strong: &Strong, now_ms: u64) -> Verdict {
+    pub(crate) fn on_step(&mut self, who: NodeIdentity, strong: &Replica, now_ms: u64) -> Verdict {
         let (durable, services) = (strong.log().durable(), strong.services());
         let (ticks, applied) = (strong.now_ticks(), strong.applied());
         if let Some(epoch) = strong.log().leads() {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
-use synod_protocol::ask::Ask;
+use synod_protocol::ask::ClientRequest;
 use synod_protocol::log::members::Change;
 use synod_protocol::quorum::Members;
 use synod_protocol::service::reply::Reply;
@@ -87,7 +87,7 @@ impl Changes {
         let request = RequestId(self.next_request);
         self.open.insert(request, (change.clone(), then, now + deadline_ticks + 40));
         self.tally.changes_asked += 1;
-        Some((asked, Call::Ask { request, ask: Ask::Change(change), deadline_ticks }))
+        Some((asked, Call::Ask { request, ask: ClientRequest::Change(change), deadline_ticks }))
     }
 
     fn pick(&mut self) -> NodeId {

@@ -4,7 +4,7 @@
 //! Random schedules seldom get that far. So these invariants check immediately whether *any* majority could violate
 //! safety.
 
-use synod_protocol::log::Beginning;
+use synod_protocol::log::EpochStart;
 use synod_protocol::quorum::Members;
 use synod_protocol::types::{Ballot, NodeId};
 
@@ -93,7 +93,7 @@ impl Replicas {
 
     /// Checks invariant P2c: a majority must have voted with logs no more up to date than the one that the leader
     /// adopted.
-    pub(super) fn check_adopted(&self, who: NodeIdentity, epoch: Ballot, began: Beginning) -> Verdict {
+    pub(super) fn check_adopted(&self, who: NodeIdentity, epoch: Ballot, began: EpochStart) -> Verdict {
         let Some((members, votes)) = self.ledgers.get(&who.generation).and_then(|ledger| ledger.campaign(epoch)) else {
             return Ok(());
         };
@@ -168,7 +168,7 @@ mod tests {
         let mut watch = begun(&[1]);
         watch.ledger(1).on_vote(node(2), epoch(), (accepted, 5));
         let leader = NodeIdentity { node: node(1), starts: 1, generation: 1, incarnation: 0 };
-        let adopts = |length| watch.check_adopted(leader, epoch(), Beginning { accepted, length, start: length + 1 });
+        let adopts = |length| watch.check_adopted(leader, epoch(), EpochStart { accepted, length, start: length + 1 });
         assert_eq!([4, 5].map(adopts).map(violated_rule), [rule::ADOPTS_HIGHEST, ""]);
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
-use synod_protocol::ask::Ask;
+use synod_protocol::ask::ClientRequest;
 use synod_protocol::types::{NodeId, RequestId};
 
 use super::rule;
@@ -51,7 +51,7 @@ impl Readers {
         let request = RequestId(self.next_request);
         self.open.insert(request, (most_ticks, self.ticks));
         let deadline_ticks = self.rng.random_range(10..=200);
-        Some((node, Call::Ask { request, ask: Ask::ReadWithin(most_ticks * TICK_MS), deadline_ticks }))
+        Some((node, Call::Ask { request, ask: ClientRequest::ReadWithin(most_ticks * TICK_MS), deadline_ticks }))
     }
 
     /// A client has learned that this slot is applied.

@@ -11,7 +11,7 @@ use synod_protocol::service::Services;
 use synod_protocol::service::command::{Action, Command, RequestKey};
 use synod_protocol::service::locks::LockInfo;
 use synod_protocol::service::reply::{Position, Refusal, Reply};
-use synod_protocol::strong::Strong;
+use synod_protocol::strong::Replica;
 use synod_protocol::types::NodeId;
 
 use super::bound::Bound;
@@ -306,7 +306,7 @@ impl Replay {
         self.compare(node, snapshot.slot, &snapshot.state, rule::SNAPSHOT)
     }
 
-    pub(crate) fn check_state(&self, node: NodeId, strong: &Strong) -> Verdict {
+    pub(crate) fn check_state(&self, node: NodeId, strong: &Replica) -> Verdict {
         self.compare(node, strong.applied(), strong.services(), rule::STATE)
     }
 

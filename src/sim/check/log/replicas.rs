@@ -7,7 +7,7 @@ use synod_protocol::log::Message;
 use synod_protocol::log::state::{DurableState, Record as LogRecord};
 use synod_protocol::quorum::Members;
 use synod_protocol::recovery::state::{Part, Record as RecoveryRecord};
-use synod_protocol::strong::{self, Strong};
+use synod_protocol::strong::{self, Replica};
 use synod_protocol::types::{Ballot, NodeId};
 use synod_protocol::{Message as HostMessage, Record};
 
@@ -80,7 +80,7 @@ impl Replicas {
     }
 
     /// A node has taken a step, whose records may not be durable yet.
-    pub(crate) fn on_step(&mut self, who: NodeIdentity, strong: &Strong) -> Verdict {
+    pub(crate) fn on_step(&mut self, who: NodeIdentity, strong: &Replica) -> Verdict {
         let memory = strong.log().durable();
         if let (Some(epoch), Some((slot, members))) = (strong.log().leads(), memory.entries.members(0, memory.length()))
         {
@@ -93,7 +93,7 @@ impl Replicas {
     }
 
     /// Checks a node that has no pending writes. Returns whether its log has changed since the last call.
-    pub(crate) fn on_idle(&mut self, who: NodeIdentity, strong: &Strong) -> Result<bool, BrokenInvariant> {
+    pub(crate) fn on_idle(&mut self, who: NodeIdentity, strong: &Replica) -> Result<bool, BrokenInvariant> {
         let (log, memory) = (strong.log(), strong.log().durable());
         let snapshot = memory.snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);
         let saved = self.stored_log(who).map_or(0, StoredLog::last_hash);

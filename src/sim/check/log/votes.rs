@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use synod_protocol::host::Host;
-use synod_protocol::log::{self, Holding};
+use synod_protocol::log::{self, LogSummary};
 use synod_protocol::quorum::Members;
 use synod_protocol::recovery::state::Part;
 use synod_protocol::types::{Ballot, NodeId};
@@ -16,7 +16,7 @@ use crate::check::view::replicated;
 use crate::check::{Verdict, ensure};
 
 /// The sender's incarnation, and its log if the promise is a vote.
-type Promise = (u64, Option<Holding>);
+type Promise = (u64, Option<LogSummary>);
 
 /// The votes that have reached one process.
 #[derive(Debug, Clone, Default)]

@@ -17,7 +17,7 @@ use crate::service::kv::limits::KvLimitsChange;
 use crate::service::kv::methods::EventRow;
 use crate::service::limits::Limits;
 use crate::service::reply::{Position, Reply, Wrote};
-use crate::strong::Strong;
+use crate::strong::Replica;
 use crate::types::digits;
 
 methods! {
@@ -237,7 +237,7 @@ pub(in crate::service) fn read_copy<A: Send + 'static>(
     look: impl FnOnce(&Services, Freshness) -> Result<A, Fault> + Send + 'static,
 ) -> Result<Plan<A>, Fault> {
     let (ask, deadline_ticks, node_info) = (options.ask()?, deadline(options.deadline_ms)?, *node_info);
-    let read = move |strong: &Strong| {
+    let read = move |strong: &Replica| {
         let (services, freshness) = (strong.services().clone(), options.freshness(strong));
         Ok(Plan::Wait(Box::new(move || look(&services, freshness))))
     };

@@ -3,7 +3,7 @@
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use synod_history::Op;
-use synod_protocol::ask::Ask;
+use synod_protocol::ask::ClientRequest;
 use synod_protocol::service::Services;
 use synod_protocol::service::command::{Action, Command, RequestKey};
 use synod_protocol::types::{NodeId, Value};
@@ -49,9 +49,12 @@ impl Clients {
             // Do not change how the command is built: saved runs replay only with the same bytes.
             let keyed = Pcg64Mcg::seed_from_u64(0).random_range(0..100) < self.keyed;
             let request = keyed.then_some(RequestKey { client: name, sequence: state.sequence });
-            Ask::Command { command: Command { request, time_ms: 0, author: node.number(), action }.encode(), keyed }
+            ClientRequest::Command {
+                command: Command { request, time_ms: 0, author: node.number(), action }.encode(),
+                keyed,
+            }
         } else {
-            Ask::Read
+            ClientRequest::Read
         };
         // Leave posts out of the history: its model needs unique texts, and an interactive user may repeat one.
         let op = Some(op).filter(|op| !matches!(op, Op::Post { .. }));

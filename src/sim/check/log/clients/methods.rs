@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 
 use synod_history::Answer;
-use synod_protocol::ask::Ask;
+use synod_protocol::ask::ClientRequest;
 use synod_protocol::method::{Caller, Methods, NodeInfo, Plan, Runner};
 use synod_protocol::service::kv::KvEntry;
 use synod_protocol::service::reply::{Refusal, Reply};
@@ -16,7 +16,7 @@ use crate::workload::Request;
 
 /// Converts a request into the first input that its RPC method submits to the log. Later steps, such as waiting for a
 /// lock, are omitted because they need a driver.
-pub(super) fn ask(request: &Request, id: NodeId) -> Ask {
+pub(super) fn ask(request: &Request, id: NodeId) -> ClientRequest {
     let node = NodeInfo { id, process: 0, address: (Ipv4Addr::LOCALHOST, 0).into(), lab: false };
     let services = [
         start::<kv::methods::KvMethods>,
@@ -30,7 +30,7 @@ pub(super) fn ask(request: &Request, id: NodeId) -> Ask {
     ask.unwrap_or_else(|| panic!("{} {} does not reach the log", request.method, request.params))
 }
 
-fn start<M: Methods<Node = NodeInfo>>(request: &Request, node: &NodeInfo) -> Option<Ask> {
+fn start<M: Methods<Node = NodeInfo>>(request: &Request, node: &NodeInfo) -> Option<ClientRequest> {
     let number = M::all().iter().position(|entry| entry.name == request.method)?;
     M::read(number, &request.params).expect("the workload's calls are well-formed").start(
         node,
@@ -42,9 +42,9 @@ fn start<M: Methods<Node = NodeInfo>>(request: &Request, node: &NodeInfo) -> Opt
 struct FirstAsk;
 
 impl Runner for FirstAsk {
-    type Started = Option<Ask>;
+    type Started = Option<ClientRequest>;
 
-    fn run<A>(self, plan: Result<Plan<A>, Fault>) -> Option<Ask> {
+    fn run<A>(self, plan: Result<Plan<A>, Fault>) -> Option<ClientRequest> {
         if let Ok(Plan::Ask { ask, .. }) = plan { Some(ask) } else { None }
     }
 }
