@@ -66,6 +66,7 @@ pub(crate) enum Task {
         is_learner: bool,
     },
     Remove(usize),
+    UpdateAddress(usize),
     Transfer(usize),
     Compact,
     Backup,
@@ -283,6 +284,7 @@ impl Draft<'_> {
                 Request::plain("cluster.add", json!([node_id(at), address(node_id(at)), {"learner": is_learner}]))
             }
             Task::Remove(at) => Request::plain("cluster.remove", json!([node_id(at), {}])),
+            Task::UpdateAddress(at) => Request::plain("cluster.update", json!([node_id(at), address(node_id(at)), {}])),
             Task::Transfer(at) => Request::plain("cluster.transfer", json!([node_id(at), {}])),
             Task::Compact => Request::write("kv.compact", json!([self.revisions.1.max(1), {}])),
             Task::Backup => Request::plain("cluster.backup", json!([])),

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use synod_protocol::cluster::ClusterId;
-use synod_protocol::host::Host;
+use synod_protocol::host::{Host, Problem};
 use synod_store::sqlite::Sqlite;
 use synod_store::{Store as _, recover};
 
@@ -119,6 +119,14 @@ impl World {
         Ok(store.write(&records, "", true)?)
     }
 
+    /// Runs `members update` if a node advises it. Old data names the real addresses at which its nodes ran.
+    fn update_stale_address(&mut self, members: &[usize]) {
+        let mut problems = members.iter().filter_map(|at| self.machines[*at].host()).flat_map(Host::problems);
+        if let Some(problem) = problems.find(|problem| problem.name == Problem::STALE_ADDRESS) {
+            self.visit(members[0], problem.peers.into_iter().map(index).map(Task::UpdateAddress).collect());
+        }
+    }
+
     fn require_recovery(
         &mut self,
         members: &[usize],
@@ -138,6 +146,9 @@ impl World {
         let failing = |world: &Self| members.iter().find(|at| !world.machines[**at].host().is_some_and(works));
         let deadline = self.now + patience;
         while failing(self).is_some() && self.now < deadline {
+            if self.has_old_data {
+                self.update_stale_address(members);
+            }
             self.run_until(self.now + 100 * MS)?;
         }
         self.reach(Sometimes::Forced);
