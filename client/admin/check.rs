@@ -2,11 +2,12 @@
 
 use std::fmt::Write as _;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Write};
+use std::io::{self, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use synod::history::{self, History, Options, ReadError, Report};
+use synod_base::text::MAX_DATA_BYTES;
 
 use crate::output;
 
@@ -20,6 +21,10 @@ pub(crate) struct CheckArgs {
     /// Search steps per object before it is reported as undecided.
     #[arg(long, value_name = "STEPS", default_value_t = Options::BUDGET, value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) budget: u64,
+
+    /// Refuse a larger history. It is checked in memory.
+    #[arg(long, value_name = "MIB", default_value_t = (MAX_DATA_BYTES >> 20) as u32)]
+    pub(crate) max_mib: u32,
 }
 
 /// The result of `synod check`. The discriminant is the exit code; other commands use different codes.
@@ -32,7 +37,7 @@ enum Outcome {
 }
 
 pub(crate) fn run(args: &CheckArgs) -> ExitCode {
-    let checked = read(&args.file).map_err(|error| error.to_string()).and_then(|history| {
+    let checked = read(&args.file, args.max_mib).and_then(|history| {
         let options = Options { budget: args.budget, ..Options::default() };
         let report = history::check(&history, options).map_err(|error| error.to_string())?;
         Ok((history, report))
@@ -53,12 +58,26 @@ pub(crate) fn run(args: &CheckArgs) -> ExitCode {
     ExitCode::from(outcome as u8)
 }
 
-fn read(path: &Path) -> Result<History, ReadError> {
-    let lines: Box<dyn BufRead> = match path {
-        path if path == Path::new("-") => Box::new(io::stdin().lock()),
-        path => Box::new(BufReader::new(File::open(path).map_err(|error| ReadError::Io { line: 1, error })?)),
+fn read(path: &Path, max_mib: u32) -> Result<History, String> {
+    let max_bytes = u64::from(max_mib) << 20;
+    let too_large = || format!("the history is larger than the limit of {max_mib} MiB; --max-mib raises it");
+    let source: Box<dyn Read> = if path == Path::new("-") {
+        Box::new(io::stdin().lock())
+    } else {
+        let file = File::open(path).map_err(|error| ReadError::Io { line: 1, error }.to_string())?;
+        if file.metadata().is_ok_and(|metadata| metadata.len() > max_bytes) {
+            return Err(too_large());
+        }
+        Box::new(file)
     };
-    History::read(lines)
+    // A pipe reports no size, so the bytes are counted too.
+    let mut source = source.take(max_bytes + 1);
+    let history = History::read(BufReader::new(&mut source));
+    // The size comes first: a history that the limit has cut may look malformed, or even valid.
+    if source.limit() == 0 {
+        return Err(too_large());
+    }
+    history.map_err(|error| error.to_string())
 }
 
 /// Formats the counterexamples, then a summary line.

@@ -9,7 +9,7 @@ use std::path::Path;
 
 /// The size limit of configuration files, cluster lists, secrets and PEM files.
 pub const MAX_BYTES: u64 = 16 << 20;
-/// The size limit of files that hold data: traces, diagnostic logs and imports.
+/// The size limit of files that hold data: traces, histories, diagnostic logs and imports.
 pub const MAX_DATA_BYTES: u64 = 256 << 20;
 
 /// Reads a whole text file of at most [`MAX_BYTES`].

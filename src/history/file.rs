@@ -71,6 +71,8 @@ struct FirstLine {
 impl History {
     /// Reads a history from JSON lines; the [module](super) describes the format. Empty lines are ignored.
     ///
+    /// The whole history is held in memory, so the caller must limit the size of untrusted input.
+    ///
     /// # Errors
     /// The first invalid line, and what is wrong with it.
     pub fn read(lines: impl BufRead) -> Result<Self, ReadError> {

@@ -161,3 +161,34 @@ fn check_reports_unreadable_and_malformed_input() {
     let ran = Shell::bare().with(["check", "-"]).run(&text);
     assert_eq!(ran.code, Some(1), "{}", ran.stderr);
 }
+
+#[test]
+fn check_refuses_an_oversized_file_without_reading_it() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    // Reading these zeros would give another error.
+    file.as_file().set_len((256 << 20) + 1).unwrap();
+    let ran = run_check(file.path(), &[]);
+    assert!(ran.assert_exit(2).is_empty());
+    ran.assert_stderr(&["error: not checked: ", "larger than the limit of 256 MiB; --max-mib raises it"]);
+}
+
+#[test]
+fn check_has_the_same_size_limit_for_files_and_pipes() {
+    const MIB: usize = 1 << 20;
+    let valid = fs::read_to_string(fixture("valid/key_one_cas_wins")).unwrap();
+    let file = tempfile::NamedTempFile::new().unwrap();
+    // In the third case, the limit cuts the last event in two.
+    for (bytes, max_mib, fits) in [(MIB, "1", true), (MIB + 1, "1", false), (MIB + 9, "1", false), (MIB + 9, "2", true)] {
+        let text = " ".repeat(bytes - valid.len()) + &valid;
+        fs::write(&file, &text).unwrap();
+        for path in [file.path().to_str().unwrap(), "-", "/dev/stdin"] {
+            let ran = Shell::bare().with(["check", "--max-mib", max_mib, path]).run(&text);
+            if fits {
+                assert!(ran.success()[0].starts_with("valid: "), "{path}: {}", ran.stdout);
+            } else {
+                assert!(ran.assert_exit(2).is_empty());
+                ran.assert_stderr(&["larger than the limit of 1 MiB"]);
+            }
+        }
+    }
+}
