@@ -84,22 +84,20 @@
 //! | Protocols | `new` of `Eventual`, `Register` and `Overlay` takes a `Start`; `Overlay::meet`, `Paxos::propose` and `Strong::read` take more arguments; `Services::kv_get` returns an owned entry |
 //! | Replicated log | `Snapshot::state` and `Log::compact` use `Services`, not bytes; `compact` and `Entries::forget` return the dropped entries; `epoch` of `Fetch` and `Fetched` is optional |
 //! | Lab and simulator | `html::draw` also takes the trace; `Header::{protocol, faults}` are strings; `Ballot::refused` is a map; `Disk::recover` cannot fail; `Member::start` takes a `Start`; the arrays `FAULTS`, `Fault::ALL`, `Protocol::ALL` and `Tally::faults` are longer |
-//!
-//! # Implementation
-//!
-//! Every crate of the workspace that had such paths has a module like this one. Each `in_*` module holds the former
-//! items of one module, which re-exports them with a glob. Nothing else in the crate may use this module.
-//! `tests/compat/paths.rs` names every path.
-//!
-//! The compiler ignores `#[deprecated]` on a `pub use`, so structs are type aliases, constants are copies and functions
-//! are wrappers; all inherit the deprecation of their module. Enums and traits are plain re-exports and give no
-//! warning, because variants cannot be imported through an alias and traits have no aliases.
-//!
-//! Two kinds of old paths cannot be defined here:
-//!
-//! - If a module still imports an item that it used to define, that import would shadow the glob. It is `pub` instead.
-//! - Methods that moved to a trait of [`crate::protocol::registry`] need that trait in scope. A deprecated inherent
-//!   method would shadow the trait's, and make current callers warn.
+
+// Every crate of the workspace that had such paths has a module like this one. Each `in_*` module holds the former
+// items of one module, which re-exports them with a glob. Nothing else in the crate may use this module.
+// `tests/compat/paths.rs` names every path.
+//
+// The compiler ignores `#[deprecated]` on a `pub use`, so structs are type aliases, constants are copies and functions
+// are wrappers; all inherit the deprecation of their module. Enums and traits are plain re-exports and give no
+// warning, because variants cannot be imported through an alias and traits have no aliases.
+//
+// Two kinds of old paths cannot be defined here:
+//
+// - If a module still imports an item that it used to define, that import would shadow the glob. It is `pub` instead.
+// - Methods that moved to a trait of `protocol::registry` need that trait in scope. A deprecated inherent
+//   method would shadow the trait's, and make current callers warn.
 
 /// Defines an alias for each of these structs of the module `new`.
 macro_rules! aliases {

@@ -13,6 +13,7 @@
 //! | encode and decode XML-RPC | [`xmlrpc`], a serde data format |
 //! | check a history for linearizability | [`history`] |
 //! | run a simulation | [`sim`] |
+//! | port a program from an earlier release | [`compat`] |
 //! | study the protocols | [`protocol::paxos`], then [`protocol::log`] and [`node::driver`] |
 //!
 //! The storage engine, the lab and the race controller are parts of the program, and are documented in their own crates.
@@ -99,7 +100,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
-mod compat;
+pub mod compat;
 
 #[doc(inline)]
 pub use synod_server::{api, guide, node, rpc, startup as server};
