@@ -70,7 +70,7 @@ mod api {
 }
 
 /// Security, configuration, backups, diagnostics and packaging.
-mod operations {
+mod admin {
     pub(crate) mod access;
     mod addresses;
     pub(crate) mod backup;

@@ -10,7 +10,7 @@ use synod::rpc::client::CallError;
 use synod::rpc::methods::{METHODS, Method};
 use synod::xmlrpc::{self, Value};
 
-use crate::operations::access::roles::arguments;
+use crate::admin::access::roles::arguments;
 use crate::support::http::{Response, exchange, get, post};
 use crate::support::nodes::Nodes;
 use crate::support::until;

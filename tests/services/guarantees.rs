@@ -11,7 +11,7 @@ use synod::protocol::service::limits::Limits;
 use synod::rpc::client::CallError;
 use tempfile::TempDir;
 
-use crate::operations::backup::{back_up, restored};
+use crate::admin::backup::{back_up, restored};
 use crate::support::nodes::{Nodes, fault, retry_unavailable};
 use crate::support::wait_for;
 

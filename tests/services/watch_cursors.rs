@@ -12,7 +12,7 @@ use synod::protocol::faults::{FORGOTTEN, OTHER_HISTORY};
 use synod::rpc::client::CallError;
 use synod::xmlrpc::Fault;
 
-use crate::operations::backup::{back_up, restored};
+use crate::admin::backup::{back_up, restored};
 use crate::support::http;
 use crate::support::nodes::{Nodes, fault};
 use crate::support::shell::{Sandbox, Shell};

@@ -178,7 +178,8 @@ fn check_has_the_same_size_limit_for_files_and_pipes() {
     let valid = fs::read_to_string(fixture("valid/key_one_cas_wins")).unwrap();
     let file = tempfile::NamedTempFile::new().unwrap();
     // In the third case, the limit cuts the last event in two.
-    for (bytes, max_mib, fits) in [(MIB, "1", true), (MIB + 1, "1", false), (MIB + 9, "1", false), (MIB + 9, "2", true)] {
+    for (bytes, max_mib, fits) in [(MIB, "1", true), (MIB + 1, "1", false), (MIB + 9, "1", false), (MIB + 9, "2", true)]
+    {
         let text = " ".repeat(bytes - valid.len()) + &valid;
         fs::write(&file, &text).unwrap();
         for path in [file.path().to_str().unwrap(), "-", "/dev/stdin"] {

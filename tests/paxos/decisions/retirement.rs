@@ -6,7 +6,7 @@ use serde_json::{Value as Json, json};
 use synod::protocol::faults::{BAD_OPTION, RETIRED};
 
 use super::{decide, decide_many, page, wait_for_decisions, write};
-use crate::operations::backup::{back_up, restored};
+use crate::admin::backup::{back_up, restored};
 use crate::support::nodes::{Nodes, fault};
 use crate::support::shell::Shell;
 use crate::support::wait_for;

@@ -14,7 +14,7 @@ use synod::rpc::access::basic;
 use synod::rpc::client::{Authorities, CallError, Calling, Client};
 use synod::server::{Node, Settings};
 
-use crate::operations::certificates::OperatorDir;
+use crate::admin::certificates::OperatorDir;
 use crate::support::nodes::{Nodes, SYNOD, TIMEOUT, address_of, retry_unavailable};
 use crate::support::ports::Ports;
 use crate::support::process::{Process, Ran};

@@ -5,7 +5,7 @@ use synod::api::{EntryRow, Whose};
 use synod::xmlrpc::Value;
 
 use super::Workdir;
-use crate::operations::backup::restored;
+use crate::admin::backup::restored;
 use crate::support::http::get;
 use crate::support::nodes::{Nodes, address_of};
 use crate::support::wait_for;

@@ -28,7 +28,7 @@ fn the_dashboard_and_the_alerts_use_existing_metrics() {
     let text = get(nodes.ports.at(0), "/metrics", &[]).body;
     let samples = text.lines().filter(|line| !line.starts_with('#'));
     let mut there: BTreeSet<&str> = samples.filter_map(|line| line.split(['{', ' ']).next()).collect();
-    // Only nodes with TLS export this metric; `tests/operations/certificates.rs` checks it.
+    // Only nodes with TLS export this metric; `tests/admin/certificates.rs` checks it.
     there.insert("synod_certificate_expiry_seconds");
     for (file, least) in [("grafana.json", 20), ("alerts.yml", 12)] {
         let named = metrics_in(file);
