@@ -1,8 +1,14 @@
-//! Node processes on machines numbered from 1, whose contacts and flags are chosen at each start.
+//! The harness for clusters of `synod serve` processes: it owns their ports, directories, processes and diagnostic logs.
+//!
+//! Machines are numbered from 1, and their contacts and flags are chosen at each start. [`super::nodes::Nodes`] wraps a
+//! cluster whose member list is fixed.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::Arc;
+use std::thread;
 use std::time::{Duration, Instant};
 
 use rusqlite::Connection;
@@ -16,18 +22,21 @@ use synod::protocol::values::shown;
 use synod::rpc::client::{CallError, Client};
 use tempfile::TempDir;
 
-use super::nodes::{SYNOD, TIMEOUT, address_of, print_log_on_failure, serve_command, spawn_node, wrapped};
+use super::nodes::{SYNOD, TIMEOUT, address_of, serve_command, spawn_node, wrapped};
 use super::ports::Ports;
 use super::process::Process;
 use super::{security, until, wait_for};
 
 pub(crate) const THREE: [u32; 3] = [1, 2, 3];
 
+#[derive(Debug)]
 pub(crate) struct Cluster {
     // Declared before the directory, so that the nodes are dropped before it is removed.
     processes: BTreeMap<u32, Process>,
-    ports: Ports,
+    pub(super) ports: Arc<Ports>,
     dir: TempDir,
+    /// Whether data directories and diagnostic logs are named after ports instead of machine numbers.
+    has_port_names: bool,
     /// Contact addresses that override the nodes' own, such as those of proxies.
     pub(crate) proxies: BTreeMap<u32, String>,
     /// The binary that each node runs from its next start.
@@ -43,17 +52,26 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Ports and directories for this many nodes; none is started.
     pub(crate) fn new(count: u16) -> Self {
-        let (ports, dir) = (Ports::take(count), TempDir::new().unwrap());
+        let (ports, dir) = (Arc::new(Ports::take(count)), TempDir::new().unwrap());
         Self {
             processes: BTreeMap::new(),
             ports,
             dir,
+            has_port_names: false,
             proxies: BTreeMap::new(),
             program: SYNOD.into(),
             wrapper: Vec::new(),
             host: "127.0.0.1",
             ids: BTreeMap::new(),
         }
+    }
+
+    /// Like [`Self::new`], with the layout of a shell's lab: node IDs and directory names are ports.
+    pub(super) fn named_by_port(count: u16) -> Self {
+        let mut cluster = Self::new(count);
+        cluster.ids = (1..).zip(cluster.ports.all().into_iter().map(u32::from)).collect();
+        cluster.has_port_names = true;
+        cluster
     }
 
     /// Creates a cluster of `count` machines, and starts these initial members.
@@ -74,12 +92,30 @@ impl Cluster {
     }
 
     pub(crate) fn spawn(&mut self, node: u32, contacts: &[u32], flags: &[&str]) {
-        let contacts = contacts.iter().map(|&contact| (self.id_of(contact), self.contact(contact)));
-        let serve = serve_command(&self.program, self.id_of(node), &self.data(node), contacts);
-        let mut command = wrapped(&self.wrapper, serve);
+        let mut command = wrapped(&self.wrapper, self.command(&self.program, node, &self.data(node), contacts));
         command.args(flags).args(["--listen", &format!("{}:{}", self.host, self.port(node))]).current_dir(self.root());
-        let process = spawn_node(&mut command, &self.log_file(node));
-        assert!(self.processes.insert(node, process).is_none(), "{node} is running");
+        assert!(self.spawn_command(node, &mut command).is_none(), "{node} is running");
+    }
+
+    /// The `serve` command of a node, without flags and listen address.
+    pub(super) fn command(&self, program: &Path, node: u32, data: &Path, contacts: &[u32]) -> Command {
+        let contacts = contacts.iter().map(|&contact| (self.id_of(contact), self.contact(contact)));
+        serve_command(program, self.id_of(node), data, contacts)
+    }
+
+    /// Runs a `serve` command on a machine. Returns the process that it replaces.
+    pub(super) fn spawn_command(&mut self, node: u32, command: &mut Command) -> Option<Process> {
+        let process = spawn_node(command, &self.log_file(node));
+        self.processes.insert(node, process)
+    }
+
+    /// The machines that were started and not stopped since. Their processes may have exited by themselves.
+    pub(super) fn spawned(&self) -> Vec<u32> {
+        self.processes.keys().copied().collect()
+    }
+
+    pub(super) fn process(&mut self, node: u32) -> &mut Process {
+        self.processes.get_mut(&node).expect("the node is up")
     }
 
     /// Waits until a node responds or has exited.
@@ -168,10 +204,11 @@ impl Cluster {
     }
 
     pub(crate) fn data(&self, node: u32) -> PathBuf {
-        self.dir.path().join(node.to_string())
+        let name = if self.has_port_names { self.port(node).into() } else { node };
+        self.dir.path().join(name.to_string())
     }
 
-    fn log_file(&self, node: u32) -> PathBuf {
+    pub(super) fn log_file(&self, node: u32) -> PathBuf {
         self.data(node).with_extension("log")
     }
 
@@ -351,6 +388,16 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         (1..).take(self.ports.count()).for_each(|node| print_log_on_failure(&self.log_file(node)));
+    }
+}
+
+/// Prints the end of a node's diagnostic log if the test is failing.
+fn print_log_on_failure(log: &Path) {
+    const LINES: usize = 30;
+    if thread::panicking() {
+        let logged = fs::read_to_string(log).unwrap_or_default();
+        let lines: Vec<&str> = logged.lines().collect();
+        eprintln!("{}:\n{}", log.display(), lines[lines.len().saturating_sub(LINES)..].join("\n"));
     }
 }
 

@@ -1,10 +1,11 @@
-//! A cluster of `synod serve` processes with a fixed member list, and the code that spawns a node.
+//! A [`Cluster`] with a fixed member list, and the code that spawns a node.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
@@ -17,8 +18,8 @@ use synod::protocol::types::{Ballot, Instance};
 use synod::protocol::values::shown;
 use synod::rpc::client::{CallError, Calling, Client};
 use synod::xmlrpc::Fault;
-use tempfile::TempDir;
 
+use super::cluster::Cluster;
 use super::ports::Ports;
 use super::process::Process;
 use super::{files, security, until, wait_for};
@@ -29,14 +30,16 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(80);
 /// The program under test.
 pub(crate) const SYNOD: &str = env!("CARGO_BIN_EXE_synod");
 
-/// Node processes, indexed from 0. Their IDs are their ports.
+/// The initial members of a cluster, indexed from 0. Their IDs are their ports, and they keep their options across starts.
+///
+/// Unlike those of [`Cluster`], calls share one client per node, and are not retried on every error.
 #[derive(Debug)]
 pub(crate) struct Nodes {
-    pub(crate) ports: Ports,
+    pub(crate) ports: Arc<Ports>,
     lab: bool,
     calling: Calling,
-    data: TempDir,
     nodes: Vec<Node>,
+    cluster: Cluster,
 }
 
 #[derive(Debug)]
@@ -47,7 +50,6 @@ struct Node {
     args: Vec<OsString>,
     /// The wrapper program and its arguments; empty if the node runs directly.
     wrapper: Vec<OsString>,
-    process: Option<Process>,
 }
 
 impl Nodes {
@@ -81,17 +83,18 @@ impl Nodes {
         // and before the node starts.
         const TRIES: usize = 5;
         for _ in 0..TRIES {
-            let ports = Ports::take(count);
+            let cluster = Cluster::named_by_port(count);
+            let ports = cluster.ports.clone();
             let node = |port| {
                 let client = Client::calling(&address_of(port), &calling);
-                Node { client, program: program.to_owned(), args: args.to_vec(), wrapper: Vec::new(), process: None }
+                Node { client, program: program.to_owned(), args: args.to_vec(), wrapper: Vec::new() }
             };
             let nodes = ports.all().into_iter().map(node).collect();
             let calling = calling.clone();
-            let mut cluster = Self { ports, lab, calling, data: TempDir::new().unwrap(), nodes };
-            cluster.all().for_each(|node| cluster.spawn(node));
-            match cluster.all().try_for_each(|node| cluster.wait_until_up(node)) {
-                Ok(()) => return cluster,
+            let mut this = Self { ports, lab, calling, nodes, cluster };
+            this.all().for_each(|node| this.spawn(node));
+            match this.all().try_for_each(|node| this.wait_until_up(node)) {
+                Ok(()) => return this,
                 Err(log) if log.contains("in use") => {}
                 Err(log) => panic!("a node did not start: {log}"),
             }
@@ -111,7 +114,7 @@ impl Nodes {
     /// Starts all nodes that are down at once, and waits until all respond.
     #[track_caller]
     pub(crate) fn start_stopped_nodes(&mut self) {
-        let down: Vec<usize> = self.all().filter(|&node| self.nodes[node].process.is_none()).collect();
+        let down: Vec<usize> = self.all().filter(|&node| !self.is_spawned(node)).collect();
         down.iter().for_each(|&node| self.spawn(node));
         for node in down {
             if let Err(log) = self.wait_until_up(node) {
@@ -123,13 +126,17 @@ impl Nodes {
     /// Starts a node on its data directory, without waiting.
     pub(crate) fn spawn(&mut self, node: usize) {
         let command = self.command(node, self.ports.at(node), &self.data_of(node));
-        self.nodes[node].process = Some(spawn_node(&mut wrapped(&self.nodes[node].wrapper, command), &self.log(node)));
+        self.cluster.spawn_command(machine(node), &mut wrapped(&self.nodes[node].wrapper, command));
+    }
+
+    fn is_spawned(&self, node: usize) -> bool {
+        self.cluster.spawned().contains(&machine(node))
     }
 
     /// The `serve` command of a node, with any listen port and data directory.
     pub(crate) fn command(&self, node: usize, listen: u16, data: &Path) -> Command {
-        let members = self.ports.all().into_iter().map(local_contact);
-        let mut command = serve_command(&self.nodes[node].program, self.ports.at(node).into(), data, members);
+        let members: Vec<u32> = self.all().map(machine).collect();
+        let mut command = self.cluster.command(&self.nodes[node].program, machine(node), data, &members);
         command.args(self.lab.then_some("--lab")).args(["--listen", &address_of(listen)]).args(&self.nodes[node].args);
         command
     }
@@ -137,13 +144,9 @@ impl Nodes {
     /// Waits until a node responds. Returns its diagnostic log as the error if it exits.
     #[track_caller]
     fn wait_until_up(&mut self, node: usize) -> Result<(), String> {
-        let log = self.log(node);
-        let Node { client, process, .. } = &mut self.nodes[node];
-        until("a node to answer", || match client.call::<_, Version>("synod.version", &()) {
+        until("a node to answer", || match self.client(node).call::<_, Version>("synod.version", &()) {
             Ok(_) => Some(Ok(())),
-            Err(_) if process.as_mut()?.0.try_wait().unwrap().is_some() => {
-                Some(Err(fs::read_to_string(&log).unwrap_or_default()))
-            }
+            Err(_) if !self.cluster.is_running(machine(node)) => Some(Err(self.cluster.read_log(machine(node)))),
             Err(_) => None,
         })
     }
@@ -166,8 +169,7 @@ impl Nodes {
     /// Waits until a node exits by itself.
     #[track_caller]
     pub(crate) fn wait_exit(&mut self, node: usize) {
-        self.process(node).wait_exit();
-        self.nodes[node].process = None;
+        self.cluster.exit_code(machine(node));
     }
 
     /// A client with the cluster's settings but other credentials.
@@ -178,23 +180,22 @@ impl Nodes {
 
     /// A node's diagnostic log.
     pub(crate) fn read_log(&self, node: usize) -> String {
-        fs::read_to_string(self.log(node)).unwrap()
+        fs::read_to_string(self.cluster.log_file(machine(node))).unwrap()
     }
 
     /// Kills a node with SIGKILL.
     #[track_caller]
     pub(crate) fn kill(&mut self, node: usize) {
-        self.nodes[node].process.take().expect("the node is up").kill();
+        self.cluster.kill(&[machine(node)]);
     }
 
     /// Sends SIGKILL to all nodes before waiting for any of them.
     pub(crate) fn kill_all(&mut self) {
-        let mut processes: Vec<Process> = self.nodes.iter_mut().filter_map(|node| node.process.take()).collect();
-        processes.iter_mut().for_each(|process| process.0.kill().unwrap());
+        self.cluster.kill(&self.cluster.spawned());
     }
 
     pub(crate) fn process(&mut self, node: usize) -> &mut Process {
-        self.nodes[node].process.as_mut().expect("the node is up")
+        self.cluster.process(machine(node))
     }
 
     pub(crate) fn all(&self) -> std::ops::Range<usize> {
@@ -202,15 +203,11 @@ impl Nodes {
     }
 
     pub(crate) fn data(&self) -> &Path {
-        self.data.path()
+        self.cluster.root()
     }
 
     pub(crate) fn data_of(&self, node: usize) -> PathBuf {
-        self.data().join(self.ports.at(node).to_string())
-    }
-
-    fn log(&self, node: usize) -> PathBuf {
-        self.data().join(format!("{}.log", self.ports.at(node)))
+        self.cluster.data(machine(node))
     }
 
     pub(crate) fn client(&self, node: usize) -> &Client {
@@ -263,7 +260,7 @@ impl Nodes {
     /// Waits until every running node has learned a decision, which must be `value`.
     #[track_caller]
     pub(crate) fn wait_learned(&self, instance: &str, value: &str) {
-        for node in self.all().filter(|&node| self.nodes[node].process.is_some()) {
+        for node in self.all().filter(|&node| self.is_spawned(node)) {
             assert_eq!(self.learned(node, instance), value, "node {node}, instance {instance}");
         }
     }
@@ -373,20 +370,9 @@ impl Nodes {
     }
 }
 
-impl Drop for Nodes {
-    fn drop(&mut self) {
-        self.all().for_each(|node| print_log_on_failure(&self.log(node)));
-    }
-}
-
-/// Prints the end of a node's diagnostic log if the test is failing.
-pub(crate) fn print_log_on_failure(log: &Path) {
-    const LINES: usize = 30;
-    if thread::panicking() {
-        let logged = fs::read_to_string(log).unwrap_or_default();
-        let lines: Vec<&str> = logged.lines().collect();
-        eprintln!("{}:\n{}", log.display(), lines[lines.len().saturating_sub(LINES)..].join("\n"));
-    }
+/// The number of the machine that runs the node with this index.
+fn machine(node: usize) -> u32 {
+    u32::try_from(node).unwrap() + 1
 }
 
 /// The command `synod serve` for a node with these contacts, each an ID and an address.
