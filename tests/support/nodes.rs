@@ -125,7 +125,12 @@ impl Nodes {
 
     /// Starts a node on its data directory, without waiting.
     pub(crate) fn spawn(&mut self, node: usize) {
-        let command = self.command(node, self.ports.at(node), &self.data_of(node));
+        self.spawn_on(node, self.ports.at(node));
+    }
+
+    /// Like [`Self::spawn`], with any listen port, so that a proxy can take the node's own.
+    pub(crate) fn spawn_on(&mut self, node: usize, listen: u16) {
+        let command = self.command(node, listen, &self.data_of(node));
         self.cluster.spawn_command(machine(node), &mut wrapped(&self.nodes[node].wrapper, command));
     }
 

@@ -2,7 +2,6 @@
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
-use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -14,14 +13,12 @@ use synod::api::Proposed;
 use super::decide;
 use crate::support::nodes::{Nodes, address_of};
 use crate::support::ports::Ports;
-use crate::support::process::Process;
 use crate::support::wait_for;
 
 /// Three nodes behind proxies.
 struct Proxied {
-    _processes: [Process; 3],
-    _hidden: Ports,
     nodes: Nodes,
+    _hidden: Ports,
     bytes: Arc<AtomicUsize>,
 }
 
@@ -32,7 +29,7 @@ impl Proxied {
     fn start(delay: Delay) -> Self {
         let (mut nodes, hidden, bytes) = (Nodes::production(3), Ports::take(3), Arc::<AtomicUsize>::default());
         nodes.kill_all();
-        let processes = [0, 1, 2].map(|node| {
+        for node in nodes.all() {
             let (proxy, port, bytes) =
                 (TcpListener::bind(address_of(nodes.ports.at(node))).unwrap(), hidden.at(node), bytes.clone());
             thread::spawn(move || {
@@ -42,11 +39,10 @@ impl Proxied {
                     relay([&far, &near], node, delay, bytes.clone());
                 }
             });
-            let mut command = nodes.command(node, port, &nodes.data_of(node));
-            Process(command.arg("--until-stdin-closes").stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap())
-        });
+            nodes.spawn_on(node, port);
+        }
         wait_for("the nodes to be ready", || nodes.all().all(|node| nodes.client(node).get("/readyz").is_ok()));
-        Self { _processes: processes, _hidden: hidden, nodes, bytes }
+        Self { nodes, _hidden: hidden, bytes }
     }
 }
 
