@@ -55,7 +55,7 @@ struct Args {
     bench: bool,
 }
 
-struct Load {
+struct Workload {
     name: &'static str,
     clients: usize,
     /// Whether the clients are spread over the nodes; otherwise all call the first.
@@ -64,10 +64,10 @@ struct Load {
     goal: f64,
 }
 
-const LOADS: [Load; 3] = [
-    Load { name: "1", clients: 1, spread: false, goal: 5.0 },
-    Load { name: "16", clients: 16, spread: true, goal: 15.0 },
-    Load { name: "16-at-one", clients: 16, spread: false, goal: 15.0 },
+const WORKLOADS: [Workload; 3] = [
+    Workload { name: "1", clients: 1, spread: false, goal: 5.0 },
+    Workload { name: "16", clients: 16, spread: true, goal: 15.0 },
+    Workload { name: "16-at-one", clients: 16, spread: false, goal: 15.0 },
 ];
 
 #[derive(Debug, Clone, Copy)]
@@ -141,8 +141,8 @@ fn main() {
     println!("{cores} cores; a synced append of 4 KiB takes {:.2} ms in {}", sync * 1e3, env!("CARGO_TARGET_TMPDIR"));
     println!("{} rounds of {} s per row, medians; a fresh instance per call\n", args.rounds, args.seconds);
     println!("{}", Row::HEAD.join("\n"));
-    let loads: Vec<&Load> =
-        LOADS.iter().filter(|load| args.only.as_ref().is_none_or(|only| only == load.name)).collect();
+    let loads: Vec<&Workload> =
+        WORKLOADS.iter().filter(|load| args.only.as_ref().is_none_or(|only| only == load.name)).collect();
     assert!(!loads.is_empty(), "--only takes 1, 16 or 16-at-one");
     for load in loads {
         let duration = Duration::from_secs_f64(args.seconds);
@@ -166,7 +166,7 @@ fn main() {
 
 /// A line of the result table.
 struct Row<'a> {
-    load: &'a Load,
+    load: &'a Workload,
     system: System,
     rounds: &'a [Measured],
 }
@@ -223,7 +223,7 @@ fn median_sync_seconds() -> io::Result<f64> {
 }
 
 /// The variant of the baseline with the highest throughput under this load.
-fn fastest_baseline(load: &Load, duration: Duration) -> System {
+fn fastest_baseline(load: &Workload, duration: Duration) -> System {
     let rates = NAIVE.map(|system| (system, measure(system, load, duration).rate));
     let tried: Vec<String> = rates.iter().map(|(system, rate)| format!("{} {rate:.0}", system.name())).collect();
     println!("{:<10} trials of {:.1} s: {}", load.name, duration.as_secs_f64(), tried.join("; "));
@@ -232,8 +232,8 @@ fn fastest_baseline(load: &Load, duration: Duration) -> System {
 }
 
 /// Starts a cluster, applies the load, and checks the decided files.
-fn measure(system: System, load: &Load, duration: Duration) -> Measured {
-    let cluster = Cluster::start(system).unwrap_or_else(|error| panic!("{}: {error}", system.name()));
+fn measure(system: System, load: &Workload, duration: Duration) -> Measured {
+    let cluster = MeasuredServers::start(system).unwrap_or_else(|error| panic!("{}: {error}", system.name()));
     let from = Instant::now() + WARM_UP;
     let until = from + duration;
     let clients: Vec<Caller> = thread::scope(|scope| {
@@ -289,14 +289,14 @@ impl Caller {
 }
 
 /// Five processes. They are killed on drop, and also exit when their stdin pipe closes.
-struct Cluster {
+struct MeasuredServers {
     processes: Vec<Child>,
     addresses: Vec<String>,
     nodes: Vec<PathBuf>,
     _data: TempDir,
 }
 
-impl Cluster {
+impl MeasuredServers {
     fn start(system: System) -> Result<Self, String> {
         let data = TempDir::new_in(env!("CARGO_TARGET_TMPDIR")).map_err(|error| error.to_string())?;
         let ports = free_ports().ok_or("cannot find five consecutive free ports")?;
@@ -374,7 +374,7 @@ impl Cluster {
     }
 }
 
-impl Drop for Cluster {
+impl Drop for MeasuredServers {
     fn drop(&mut self) {
         // Killing fails only if the process has already exited.
         self.processes.iter_mut().for_each(|process| _ = process.kill());

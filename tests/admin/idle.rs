@@ -17,7 +17,7 @@ use synod_xmlrpc::{Limits, from_response, to_call};
 const SETTLE_MS: u64 = 20_000;
 
 /// Nodes on a network without delay. A call to a missing node times out, so nothing announces a crash.
-struct Cluster {
+struct VirtualCluster {
     nodes: BTreeMap<u32, SteppedNode>,
     size: u32,
     lab: bool,
@@ -39,7 +39,7 @@ fn drain(node: &mut SteppedNode) {
     }
 }
 
-impl Cluster {
+impl VirtualCluster {
     fn idle(size: u32, lab: bool) -> Self {
         let (nodes, dir) = (BTreeMap::new(), tempfile::tempdir().unwrap());
         let mut cluster = Self { nodes, size, lab, dir, now_ms: 0, random: 0, exchanges: 0, wakeups: 0 };
@@ -133,7 +133,7 @@ impl Cluster {
     }
 }
 
-impl Drop for Cluster {
+impl Drop for VirtualCluster {
     fn drop(&mut self) {
         clock::set_virtual_time(None);
     }
@@ -142,7 +142,7 @@ impl Drop for Cluster {
 #[test]
 fn idle_traffic_is_linear_and_drivers_sleep() {
     for (size, lab) in [(5, true), (9, false)] {
-        let mut cluster = Cluster::idle(size, lab);
+        let mut cluster = VirtualCluster::idle(size, lab);
         (cluster.exchanges, cluster.wakeups) = (0, 0);
         cluster.run(10_000);
         let (exchanges, wakeups) = (cluster.exchanges / 10, cluster.wakeups / 10);
@@ -152,7 +152,7 @@ fn idle_traffic_is_linear_and_drivers_sleep() {
 
 #[test]
 fn dormant_overlays_follow_crashes_and_serve_the_first_call_at_once() {
-    let mut cluster = Cluster::idle(7, true);
+    let mut cluster = VirtualCluster::idle(7, true);
     cluster.nodes.retain(|node, _| ![2, 3].contains(node));
     cluster.run(SETTLE_MS);
     cluster.assert_ring_is_correct();
@@ -173,7 +173,7 @@ fn dormant_overlays_follow_crashes_and_serve_the_first_call_at_once() {
 
 #[test]
 fn sleep_moves_no_deadline() {
-    let mut cluster = Cluster::idle(3, false);
+    let mut cluster = VirtualCluster::idle(3, false);
     for ms in [2000, 2010, 2020, 2030, 2040] {
         cluster.run(1517);
         let (_, took) = cluster.call(1, "kv.watch", &json!(["k", cluster.applied(), ms]));
@@ -194,8 +194,8 @@ fn sleep_moves_no_deadline() {
 
 #[test]
 fn all_peers_witness_a_write_within_two_heartbeats() {
-    let mut cluster = Cluster::idle(5, false);
-    let witnessed = |cluster: &Cluster| -> Vec<u64> {
+    let mut cluster = VirtualCluster::idle(5, false);
+    let witnessed = |cluster: &VirtualCluster| -> Vec<u64> {
         cluster.hosts().flat_map(|host| host.recovery().durable().heard.values().map(|peer| peer.progress)).collect()
     };
     let before = witnessed(&cluster);

@@ -246,14 +246,14 @@ impl Callers {
     }
 }
 
-struct Cluster {
+struct PopulatedNode {
     nodes: Nodes,
     root: String,
     variables: BTreeMap<&'static str, Json>,
     flooded: Vec<(String, Json)>,
 }
 
-impl Cluster {
+impl PopulatedNode {
     fn start(keys: &Keys, has_hidden_data: bool) -> Self {
         let (nodes, root) = (keys.cluster(1, true), basic("root", &keys.root));
         let mut cluster = Self { nodes, root, variables: BTreeMap::new(), flooded: Vec::new() };
@@ -386,7 +386,7 @@ fn each_method_is_authorized_against_the_names_that_it_reads_and_writes() {
     let keys = Keys::make();
     let callers =
         Callers::add(&keys, calls().flat_map(|line| line.weakened().into_iter().chain([line.rules()])).collect());
-    let (mut full, mut bare) = (Cluster::start(&keys, true), Cluster::start(&keys, false));
+    let (mut full, mut bare) = (PopulatedNode::start(&keys, true), PopulatedNode::start(&keys, false));
 
     let mut failures = Vec::new();
     // For each method and each namespace that it may write: whether any call has changed a name in that namespace.
