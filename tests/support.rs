@@ -3,6 +3,7 @@
 pub(crate) mod cluster;
 pub(crate) mod files;
 pub(crate) mod http;
+pub(crate) mod load;
 pub(crate) mod nodes;
 pub(crate) mod ports;
 pub(crate) mod process;

@@ -3,9 +3,7 @@
 mod leader_failure;
 mod learners;
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::{self, JoinHandle};
+use std::thread;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -20,6 +18,7 @@ use tempfile::TempDir;
 
 use crate::support::cluster::{Cluster, THREE};
 use crate::support::http::{get, post};
+use crate::support::load::{Load, Stop};
 use crate::support::nodes::{address_of, fault};
 use crate::support::ports::Ports;
 use crate::support::shell::Shell;
@@ -88,35 +87,17 @@ impl Cluster {
     }
 }
 
-/// Clients that each write a sequence of keys, at any node that responds.
-struct Load {
-    stop: Arc<AtomicBool>,
-    clients: Vec<JoinHandle<u64>>,
+/// Starts clients that each write a sequence of keys, at any node that responds, and count their acknowledged writes.
+fn start_writers(cluster: &Cluster, clients: usize) -> Load<u64> {
+    let nodes: Vec<Client> = cluster.ids.keys().map(|&at| cluster.client(at)).collect();
+    Load::start(0..clients, move |name, stop| write_until(stop, &nodes, name))
 }
 
-impl Load {
-    fn start(cluster: &Cluster, clients: usize) -> Self {
-        let stop = Arc::new(AtomicBool::new(false));
-        let nodes: Vec<Client> = cluster.ids.keys().map(|&at| cluster.client(at)).collect();
-        let start = |name: usize| {
-            let (stop, nodes) = (stop.clone(), nodes.clone());
-            thread::spawn(move || write_until(&stop, &nodes, name))
-        };
-        Self { clients: (0..clients).map(start).collect(), stop }
-    }
-
-    /// Stops the clients, and returns the number of acknowledged writes of each.
-    fn end(self) -> Vec<u64> {
-        self.stop.store(true, Ordering::Relaxed);
-        self.clients.into_iter().map(|client| client.join().unwrap()).collect()
-    }
-}
-
-fn write_until(stop: &AtomicBool, nodes: &[Client], name: usize) -> u64 {
+fn write_until(stop: &Stop, nodes: &[Client], name: usize) -> u64 {
     let (mut at, mut written) = (name, 0);
     // After the stop request, a client without any successful write continues until one write succeeds or 60 attempts
     // have failed.
-    while !stop.load(Ordering::Relaxed) || (written == 0 && at < name + 60) {
+    while !stop.is_requested() || (written == 0 && at < name + 60) {
         let next = written + 1;
         let request = Some(format!("client{name}/{next}"));
         let options = WriteOptions { request, deadline_ms: Some(1000), ..WriteOptions::default() };
@@ -144,7 +125,7 @@ fn check_written(cluster: &Cluster, at: u32, written: &[u64]) {
 #[test]
 fn a_cluster_grows_and_removes_its_initial_members_under_load() {
     let mut cluster = bootstrap(5, &THREE, &[]);
-    let load = Load::start(&cluster, 3);
+    let load = start_writers(&cluster, 3);
     cluster.start(&[4], &THREE, &["--join"]);
     // Once it has the log, the node knows that it has not been added yet.
     wait_for("the joiner to receive the log", || cluster.log_status_once(4).votes);
@@ -187,7 +168,7 @@ fn a_cluster_grows_and_removes_its_initial_members_under_load() {
 #[test]
 fn a_fresh_node_replaces_one_that_was_wiped() {
     let mut cluster = bootstrap(4, &THREE, &[]);
-    let load = Load::start(&cluster, 2);
+    let load = start_writers(&cluster, 2);
     cluster.wipe(&[2]);
     cluster.remove_member(1, 2);
     cluster.start(&[4], &THREE, &["--join"]);

@@ -15,8 +15,8 @@ use synod_testkit::sample_or_full;
 
 use super::network::Network;
 use super::programs::{Failure, Kind, LANGUAGES, Language, Program, Settings, each};
-use crate::cluster::replicated_log::load::StopOnDrop;
 use crate::support::cluster::{Cluster, THREE};
+use crate::support::load::StopOnDrop;
 use crate::support::{until, wait_for, wait_for_count};
 use crate::teaching::histories::check_history;
 

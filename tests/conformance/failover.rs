@@ -12,8 +12,8 @@ use synod_testkit::sample_or_full;
 use super::network::Network;
 use super::programs::{Kind, Language, Settings, each};
 use super::setup::{Certificates, cluster_of, settings_of};
-use crate::cluster::replicated_log::load::StopOnDrop;
 use crate::support::cluster::THREE;
+use crate::support::load::StopOnDrop;
 use crate::support::nodes::{Nodes, call_any};
 use crate::support::{wait_for, wait_for_more};
 

@@ -14,9 +14,9 @@ use synod::protocol::values::shown;
 use synod::rpc::client::{CallError, Client};
 use tempfile::TempDir;
 
-use crate::cluster::replicated_log::load::StopOnDrop;
 use crate::python::script;
 use crate::support::http::get;
+use crate::support::load::StopOnDrop;
 use crate::support::nodes::{Nodes, address_of, fault};
 use crate::support::process::{Process as Child, Running};
 use crate::support::shell::{Sandbox, Shell};

@@ -15,7 +15,7 @@ use synod::rpc::client::Client;
 
 use crate::cluster::replicated_log::failover::lose_leaders;
 use crate::cluster::replicated_log::impatient_client;
-use crate::cluster::replicated_log::load::StopOnDrop;
+use crate::support::load::StopOnDrop;
 use crate::support::nodes::{Nodes, call_any, fault};
 use crate::support::wait_for_more;
 

@@ -43,7 +43,7 @@ fn lose_leader(size: u32, kind: Kind, node_fault: NodeFault, delay_ms: u64) -> D
     let mut cluster = bootstrap(u16::try_from(all).unwrap(), &initial, &["--lab"]);
     let leader = cluster.leader_among(&initial);
     let follower = leader % size + 1;
-    let load = Load::start(&cluster, 2);
+    let load = start_writers(&cluster, 2);
     let removed = match kind {
         Add => None,
         Remove | Replace => Some(follower),

@@ -33,7 +33,7 @@ impl Cluster {
 #[test]
 fn a_learner_reads_and_writes_but_no_write_waits_for_it() {
     let mut cluster = bootstrap(4, &THREE, &[]);
-    let load = Load::start(&cluster, 2);
+    let load = start_writers(&cluster, 2);
     cluster.start(&[4], &THREE, &["--join"]);
     cluster.add_learner(2, 4);
     let found: MembersAnswer = cluster.call(1, "cluster.members", &()).unwrap();
@@ -90,7 +90,7 @@ fn a_learner_is_promoted_or_removed() {
 #[test]
 fn leadership_is_transferred_under_load() {
     let mut cluster = bootstrap(3, &THREE, &[]);
-    let load = Load::start(&cluster, 3);
+    let load = start_writers(&cluster, 3);
     for round in 0..6 {
         cluster.transfer((round + 1) % 3 + 1, round % 3 + 1);
     }

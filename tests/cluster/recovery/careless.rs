@@ -19,8 +19,8 @@ use synod::rpc::client::{Calling, Client};
 use synod::rpc::cluster_id::ExpectedCluster;
 
 use super::replacement::perform;
-use crate::cluster::replicated_log::load::StopOnDrop;
 use crate::support::cluster::{Cluster, THREE, within};
+use crate::support::load::StopOnDrop;
 use crate::support::nodes::TIMEOUT;
 use crate::support::until;
 use crate::teaching::histories::{check_history, record_failure};

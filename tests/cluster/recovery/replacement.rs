@@ -14,8 +14,8 @@ use synod::protocol::types::Value;
 use synod::protocol::values::shown;
 use synod::rpc::client::{CallError, Client};
 
-use crate::cluster::replicated_log::load::StopOnDrop;
 use crate::support::cluster::{Cluster, THREE};
+use crate::support::load::StopOnDrop;
 use crate::support::{until, wait_for, wait_for_count};
 use crate::teaching::histories::{check_history, record_failure};
 

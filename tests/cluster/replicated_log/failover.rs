@@ -7,8 +7,9 @@ use std::time::Duration;
 use synod::history::{History, Process, Recorder};
 use synod::rpc::client::Client;
 
-use super::load::{Load, StopOnDrop};
+use super::load::Load;
 use super::{all_but, assert_states_converge, leader, leader_among, wait_until_caught_up};
+use crate::support::load::StopOnDrop;
 use crate::support::nodes::{Nodes, address_of};
 use crate::support::security;
 use crate::support::wait_for_more;

@@ -22,6 +22,7 @@ use synod::protocol::values::shown;
 use synod::rpc::client::{CallError, Client};
 
 use super::{get, impatient_client, is_definite};
+use crate::support::load::StopOnDrop;
 use crate::support::nodes::Nodes;
 use crate::support::{MAX_WAIT, until, wait_for_more};
 use crate::teaching::histories::check_history;
@@ -92,15 +93,6 @@ impl Load {
         }
         check_history(&self.recorder);
         assert!(kept.iter().all(|kept| kept.puts > 0), "each client was acknowledged something");
-    }
-}
-
-/// Sets the load's stop flag when dropped.
-pub(crate) struct StopOnDrop<'a>(pub(crate) &'a AtomicBool);
-
-impl Drop for StopOnDrop<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, Ordering::Relaxed);
     }
 }
 
