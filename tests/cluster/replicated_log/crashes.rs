@@ -2,7 +2,7 @@
 
 use synod_testkit::sample_or_full;
 
-use super::load::Load;
+use super::load::Writers;
 use super::{all_but, assert_states_converge, leader, leader_among, wait_until_caught_up};
 use crate::support::nodes::Nodes;
 
@@ -11,16 +11,16 @@ const CLIENTS: usize = 3;
 #[test]
 fn repeated_leader_kills_under_load_lose_and_duplicate_nothing() {
     let mut nodes = Nodes::production(3);
-    Load::default().during(&mut nodes, CLIENTS, |nodes, load| {
+    Writers::during(&mut nodes, CLIENTS, |nodes, writers| {
         for round in 0..sample_or_full(4, 20) {
             let (lost, epoch) = leader(nodes);
             // Vary the number of writes before the kill.
-            load.wait_for_writes(1 + round % 4 * 7);
+            writers.wait_for_writes(1 + round % 4 * 7);
             nodes.kill(lost);
             let others = all_but(nodes, lost);
             let (_, next) = leader_among(nodes, &others);
             assert!(next > epoch, "{next} after {epoch}");
-            load.wait_for_writes(2 * CLIENTS);
+            writers.wait_for_writes(2 * CLIENTS);
             nodes.start(lost);
             wait_until_caught_up(nodes, lost, &others);
         }
@@ -31,13 +31,13 @@ fn repeated_leader_kills_under_load_lose_and_duplicate_nothing() {
 #[test]
 fn killing_all_nodes_under_load_loses_and_duplicates_nothing() {
     let mut nodes = Nodes::production(3);
-    Load::default().during(&mut nodes, CLIENTS, |nodes, load| {
+    Writers::during(&mut nodes, CLIENTS, |nodes, writers| {
         for enough in [1, 30, 7, 60, 2] {
-            load.wait_for_writes(enough);
+            writers.wait_for_writes(enough);
             nodes.kill_all();
             nodes.start_stopped_nodes();
         }
-        load.wait_for_writes(2 * CLIENTS);
+        writers.wait_for_writes(2 * CLIENTS);
     });
     assert_states_converge(&nodes);
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use synod::history::{History, Process, Recorder};
 use synod::rpc::client::Client;
 
-use super::load::Load;
+use super::load::Writers;
 use super::{all_but, assert_states_converge, leader, leader_among, wait_until_caught_up};
 use crate::support::load::StopOnDrop;
 use crate::support::nodes::{Nodes, address_of};
@@ -100,11 +100,12 @@ pub(super) fn work<S: Default>(nodes: &mut Nodes, step: impl Fn(&mut Worker<'_>,
     recorder.history().unwrap()
 }
 
-/// The workload of [`Load`]: keys, files, transactions, listings and watches.
+/// The workload of [`Writers`]: keys, files, transactions, listings and watches.
 #[test]
 fn leader_kills_pauses_and_partitions_under_load_lose_and_duplicate_nothing() {
     let mut nodes = Nodes::lab(3);
-    Load::default()
-        .during(&mut nodes, CLIENTS, |nodes, load| lose_leaders(nodes, |_| load.wait_for_writes(2 * CLIENTS)));
+    Writers::during(&mut nodes, CLIENTS, |nodes, writers| {
+        lose_leaders(nodes, |_| writers.wait_for_writes(2 * CLIENTS))
+    });
     assert_states_converge(&nodes);
 }

@@ -5,7 +5,8 @@
 //! lines. Writes to shared keys, some of them transactions, are sent once; without a response their outcome is
 //! indefinite. Each client also lists keys, and watches them throughout. The recorded history must be linearizable.
 
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -22,7 +23,7 @@ use synod::protocol::values::shown;
 use synod::rpc::client::{CallError, Client};
 
 use super::{get, impatient_client, is_definite};
-use crate::support::load::StopOnDrop;
+use crate::support::load::{Load, Stop};
 use crate::support::nodes::Nodes;
 use crate::support::{MAX_WAIT, until, wait_for_more};
 use crate::teaching::histories::check_history;
@@ -40,10 +41,9 @@ const COMPACT_EVERY: usize = 150;
 
 /// One run of the workload, with its history.
 #[derive(Default)]
-pub(super) struct Load {
+pub(super) struct Writers {
     recorder: Recorder,
     acknowledged: AtomicUsize,
-    over: AtomicBool,
 }
 
 /// One client's acknowledged writes.
@@ -53,24 +53,20 @@ struct Acknowledged {
     files: Vec<(String, Vec<String>)>,
 }
 
-impl Load {
+impl Writers {
     /// Runs `clients` clients while `act` injects faults, then checks their results against the final state.
     #[track_caller]
-    pub(super) fn during(self, nodes: &mut Nodes, clients: usize, act: impl FnOnce(&mut Nodes, &Self)) {
+    pub(super) fn during(nodes: &mut Nodes, clients: usize, act: impl FnOnce(&mut Nodes, &Self)) {
         let all: Vec<Vec<Client>> =
             (0..clients).map(|_| nodes.all().map(|node| impatient_client(nodes, node)).collect()).collect();
-        let load = &self;
-        let kept: Vec<Acknowledged> = thread::scope(|scope| {
-            let run = |(number, clients)| scope.spawn(move || Writer::new(load, number, clients).run());
-            let threads: Vec<_> = all.into_iter().enumerate().map(run).collect();
-            {
-                // Stop the clients on a panic too, or the test would hang.
-                let _over = StopOnDrop(&load.over);
-                act(nodes, load);
-            }
-            threads.into_iter().map(|thread| thread.join().unwrap()).collect()
+        let writers = Arc::new(Self::default());
+        let shared = writers.clone();
+        let load = Load::start(all.into_iter().enumerate(), move |(number, clients), stop| {
+            Writer::new(&shared, number, clients).run(stop)
         });
-        self.verify(nodes, &kept);
+        act(nodes, &writers);
+        let kept = load.end();
+        writers.verify(nodes, &kept);
     }
 
     /// Waits until `more` further writes have been acknowledged.
@@ -97,7 +93,7 @@ impl Load {
 }
 
 struct Writer<'a> {
-    load: &'a Load,
+    writers: &'a Writers,
     number: usize,
     clients: Vec<Client>,
     turn: usize,
@@ -112,14 +108,14 @@ struct Writer<'a> {
 }
 
 impl<'a> Writer<'a> {
-    fn new(load: &'a Load, number: usize, clients: Vec<Client>) -> Self {
+    fn new(writers: &'a Writers, number: usize, clients: Vec<Client>) -> Self {
         let kept = Acknowledged { key: format!("own-{number}"), puts: 0, files: Vec::new() };
-        let (process, known) = (load.recorder.process(), Default::default());
-        Self { load, number, clients, turn: number, sequence: 0, process, kept, known, watched: 0, last: 0 }
+        let (process, known) = (writers.recorder.process(), Default::default());
+        Self { writers, number, clients, turn: number, sequence: 0, process, kept, known, watched: 0, last: 0 }
     }
 
-    fn run(mut self) -> Acknowledged {
-        for step in (0..).take_while(|_| !self.load.over.load(Ordering::Relaxed)) {
+    fn run(mut self, stop: &Stop) -> Acknowledged {
+        for step in (0..).take_while(|_| !stop.is_requested()) {
             let shared = format!("shared-{}", step / CALLS_EACH);
             match step % 7 {
                 0 => self.put_own(),
@@ -161,7 +157,7 @@ impl<'a> Writer<'a> {
         pending.returned_at(Answer::Written { version }, Some(wrote.counter));
         self.last = wrote.counter;
         self.kept.puts += 1;
-        self.load.acknowledged.fetch_add(1, Ordering::Relaxed);
+        self.writers.acknowledged.fetch_add(1, Ordering::Relaxed);
     }
 
     fn put_once(&mut self, key: &str, step: usize) {
@@ -287,7 +283,7 @@ impl<'a> Writer<'a> {
         let _: Wrote = retry(&self.clients, &mut self.turn, "files.append", &(&*name, &line, options));
         pending.returned(Answer::Done);
         lines.push(line);
-        self.load.acknowledged.fetch_add(1, Ordering::Relaxed);
+        self.writers.acknowledged.fetch_add(1, Ordering::Relaxed);
     }
 }
 

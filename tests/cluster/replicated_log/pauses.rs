@@ -8,7 +8,7 @@ use synod::protocol::faults::{FENCED, UNAVAILABLE, UNKNOWN};
 use synod::protocol::values::shown;
 use synod::rpc::client::CallError;
 
-use super::load::Load;
+use super::load::Writers;
 use super::{all_but, assert_states_converge, get, impatient_client, leader, leader_among, put};
 use crate::support::nodes::{Nodes, address_of};
 use crate::support::{until, wait_for};
@@ -16,7 +16,7 @@ use crate::support::{until, wait_for};
 #[test]
 fn a_paused_leader_steps_down_and_serves_no_stale_read() {
     let mut nodes = Nodes::production(3);
-    Load::default().during(&mut nodes, 2, |nodes, load| {
+    Writers::during(&mut nodes, 2, |nodes, writers| {
         for round in 1..=3 {
             let (paused, epoch) = leader(nodes);
             let others = all_but(nodes, paused);
@@ -26,7 +26,7 @@ fn a_paused_leader_steps_down_and_serves_no_stale_read() {
             assert!(next > epoch, "{next} after {epoch}");
             let new = format!("new {round}");
             put(nodes, &others, "watched", &new, &format!("after/{round}"));
-            load.wait_for_writes(4);
+            writers.wait_for_writes(4);
             // Some reads start during the pause, and some right after it. Each may fail, but none may be stale.
             let early = start_reads(nodes, paused, 8);
             nodes.process(paused).signal("CONT");
