@@ -20,7 +20,7 @@ use synod::rpc::cluster_id::ExpectedCluster;
 
 use super::replacement::perform;
 use crate::support::cluster::{Cluster, THREE, within};
-use crate::support::load::StopOnDrop;
+use crate::support::load::{Load, Stop};
 use crate::support::nodes::TIMEOUT;
 use crate::support::until;
 use crate::teaching::histories::{check_history, record_failure};
@@ -79,20 +79,20 @@ const CATALOGUE: [Mistake; 18] = {
     ]
 };
 
+/// Clients that each call one address, pinned to the cluster that they find there, with their history.
 #[derive(Default)]
-struct Load {
+struct PinnedClients {
     recorder: Recorder,
     calls: AtomicUsize,
     /// The clusters that have served a call.
     clusters: Mutex<BTreeSet<String>>,
     is_loss_confirmed: AtomicBool,
-    is_over: AtomicBool,
 }
 
-impl Load {
-    fn run(&self, address: &str) {
+impl PinnedClients {
+    fn run(&self, address: &str, stop: &Stop) {
         let (mut process, mut connection) = (self.recorder.process(), None);
-        while !self.is_over.load(SeqCst) {
+        while !stop.is_requested() {
             thread::sleep(PACE);
             let (client, expected) = connection.take().unwrap_or_else(|| {
                 let expected = Arc::new(ExpectedCluster::default());
@@ -130,7 +130,7 @@ impl Load {
 struct Operator<'a> {
     cluster: Cluster,
     rng: Pcg64Mcg,
-    load: &'a Load,
+    clients: &'a PinnedClients,
     has_seals: bool,
 }
 
@@ -179,7 +179,7 @@ impl Operator<'_> {
 
     /// Runs a command that warns of data loss, and records that the operator has accepted the loss.
     fn run_lossy(&self, line: &str) {
-        self.load.is_loss_confirmed.store(true, SeqCst);
+        self.clients.is_loss_confirmed.store(true, SeqCst);
         eprintln!("{line}: {:?}", self.cluster.sh(line));
     }
 
@@ -224,7 +224,7 @@ impl Operator<'_> {
                 self.start(node, &[]);
             }
             Mistake::Rollback
-                if has_survivor && (is_first || self.has_seals && !self.load.is_loss_confirmed.load(SeqCst)) =>
+                if has_survivor && (is_first || self.has_seals && !self.clients.is_loss_confirmed.load(SeqCst)) =>
             {
                 self.cluster.stop(node);
                 self.cluster.copy(&format!("snapshot-{node}"), node);
@@ -295,7 +295,7 @@ impl Operator<'_> {
             let persists = seen.iter().filter(|earlier| **earlier == state).count() >= 2 && state[1] != json!([]);
             let steps = state[usize::from(persists)].clone();
             seen.push(state);
-            self.load
+            self.clients
                 .is_loss_confirmed
                 .fetch_or(steps.as_array()?.iter().any(|step| step["loses_data"] == true), SeqCst);
             self.cluster.run_repair(&steps, &|cluster, machine| start(cluster, machine, has_seals));
@@ -305,34 +305,31 @@ impl Operator<'_> {
 }
 
 fn run_seed(seed: u64) {
-    let (load, has_seals, mut cluster) = (Load::default(), seed % 2 == 1, Cluster::new(5));
+    let (clients, has_seals, mut cluster) = (Arc::new(PinnedClients::default()), seed % 2 == 1, Cluster::new(5));
     THREE.into_iter().for_each(|node| start(&mut cluster, node, has_seals));
     cluster.fill();
-    load.clusters.lock().insert(cluster.id(&THREE));
+    clients.clusters.lock().insert(cluster.id(&THREE));
     cluster.run(&format!("synod backup --connect {} backup", cluster.address(1)));
     THREE.into_iter().for_each(|node| cluster.snapshot(node));
-    let mut operator = Operator { cluster, rng: Pcg64Mcg::seed_from_u64(seed), load: &load, has_seals };
-    thread::scope(|scope| {
-        let (_over, load) = (StopOnDrop(&load.is_over), &load);
-        for address in MACHINES.map(|machine| operator.cluster.address(machine)) {
-            scope.spawn(move || load.run(&address));
-        }
-        for step in 0..operator.rng.random_range(2..=4) {
-            let calls = load.calls.load(SeqCst);
-            within(Duration::from_millis(600), || load.calls.load(SeqCst) > calls + 40);
-            loop {
-                let (mistake, nodes) = (operator.pick(&CATALOGUE), operator.pick(&[[1, 2, 3], [2, 3, 1], [3, 1, 2]]));
-                if operator.try_mistake(mistake, nodes, step == 0) {
-                    break eprintln!("seed {seed}: {mistake:?} {nodes:?}");
-                }
+    let mut operator = Operator { cluster, rng: Pcg64Mcg::seed_from_u64(seed), clients: &clients, has_seals };
+    let (shared, addresses) = (clients.clone(), MACHINES.map(|machine| operator.cluster.address(machine)));
+    let load = Load::start(addresses, move |address, stop| shared.run(&address, stop));
+    for step in 0..operator.rng.random_range(2..=4) {
+        let calls = clients.calls.load(SeqCst);
+        within(Duration::from_millis(600), || clients.calls.load(SeqCst) > calls + 40);
+        loop {
+            let (mistake, nodes) = (operator.pick(&CATALOGUE), operator.pick(&[[1, 2, 3], [2, 3, 1], [3, 1, 2]]));
+            if operator.try_mistake(mistake, nodes, step == 0) {
+                break eprintln!("seed {seed}: {mistake:?} {nodes:?}");
             }
         }
-        let members = operator.repair();
-        // The initial data was in every directory and in the backup, so it must have survived.
-        operator.cluster.assert_intact(&members);
-    });
-    check_history(&load.recorder);
-    assert!(load.clusters.lock().len() == 1 || load.is_loss_confirmed.load(SeqCst), "{:?}", load.clusters);
+    }
+    let members = operator.repair();
+    // The initial data was in every directory and in the backup, so it must have survived.
+    operator.cluster.assert_intact(&members);
+    load.end();
+    check_history(&clients.recorder);
+    assert!(clients.clusters.lock().len() == 1 || clients.is_loss_confirmed.load(SeqCst), "{:?}", clients.clusters);
 }
 
 #[test]

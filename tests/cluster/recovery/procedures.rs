@@ -6,7 +6,7 @@
 //! `SYNOD_TEST_PROCEDURE=undo_discard/joined` plays the rows whose names contain that string.
 
 mod deployment;
-mod load;
+mod ledger;
 
 use std::{env, thread};
 
@@ -190,10 +190,10 @@ fn restore_from_survivor(deployment: &mut Deployment) {
 }
 
 fn back_up_and_wipe(deployment: &mut Deployment) {
-    let before_backup = deployment.load.acknowledged.lock().len();
+    let before_backup = deployment.ledger.acknowledged.lock().len();
     deployment.cluster.run(&format!("synod backup --connect {} backup", deployment.cluster.address(2)));
     deployment.cluster.wipe(&ALL);
-    deployment.load.acknowledged.lock().truncate(before_backup);
+    deployment.ledger.acknowledged.lock().truncate(before_backup);
 }
 
 fn restore(deployment: &mut Deployment, command: &str) {

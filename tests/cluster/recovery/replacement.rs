@@ -1,7 +1,8 @@
 //! All three members are replaced in turn, while clients use Paxos instances, registers and keys.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use synod::protocol::values::shown;
 use synod::rpc::client::{CallError, Client};
 
 use crate::support::cluster::{Cluster, THREE};
-use crate::support::load::StopOnDrop;
+use crate::support::load::{Load, Stop};
 use crate::support::{until, wait_for, wait_for_count};
 use crate::teaching::histories::{check_history, record_failure};
 
@@ -26,21 +27,21 @@ const KINDS: usize = 5;
 const CALLS_PER_NAME: usize = 4 * KINDS;
 const PACE: Duration = Duration::from_millis(2);
 
+/// Clients that contend for the same names, with their history.
 #[derive(Default)]
-struct Load {
+struct Contenders {
     recorder: Recorder,
     /// The successful calls of each kind.
     successes: [AtomicUsize; KINDS],
     decisions: Mutex<BTreeMap<String, String>>,
-    is_over: AtomicBool,
 }
 
-impl Load {
+impl Contenders {
     /// Calls all machines in turn, whether they are members or not. Returns how many names it used.
-    fn run(&self, number: usize, machines: &[Client]) -> usize {
+    fn run(&self, number: usize, machines: &[Client], stop: &Stop) -> usize {
         let mut process = self.recorder.process();
         let mut step = 0;
-        while !self.is_over.load(Ordering::Relaxed) {
+        while !stop.is_requested() {
             let (kind, client) = (step % KINDS, &machines[(number + step) % machines.len()]);
             let (key, value) = (format!("n{}", step / CALLS_PER_NAME), format!("{number}-{step}"));
             let op = match kind {
@@ -110,27 +111,23 @@ pub(super) fn perform(client: &Client, op: &Op) -> Result<Answer, CallError> {
 fn every_member_is_replaced_under_load() {
     let mut cluster = Cluster::bootstrap(6, &THREE);
     let machines: Vec<Client> = (1..=6).map(|node| cluster.client(node)).collect();
-    let load = &Load::default();
-    let names = thread::scope(|scope| {
-        let machines = &machines;
-        let clients: Vec<_> = (0..CLIENTS).map(|number| scope.spawn(move || load.run(number, machines))).collect();
-        let over = StopOnDrop(&load.is_over);
-        load.wait_for_progress();
-        for old in THREE {
-            let (stays, new) = (old + 1, old + 3);
-            cluster.start(&[new], &[stays], &["--join"]);
-            cluster.add(stays, new);
-            load.wait_for_progress();
-            cluster.remove(stays, old);
-            cluster.wipe(&[old]);
-            load.wait_for_progress();
-        }
-        drop(over);
-        clients.into_iter().map(|client| client.join().unwrap()).max().unwrap()
-    });
+    let contenders = Arc::new(Contenders::default());
+    let (shared, clients) = (contenders.clone(), machines.clone());
+    let load = Load::start(0..CLIENTS, move |number, stop| shared.run(number, &clients, stop));
+    contenders.wait_for_progress();
+    for old in THREE {
+        let (stays, new) = (old + 1, old + 3);
+        cluster.start(&[new], &[stays], &["--join"]);
+        cluster.add(stays, new);
+        contenders.wait_for_progress();
+        cluster.remove(stays, old);
+        cluster.wipe(&[old]);
+        contenders.wait_for_progress();
+    }
+    let names = load.end().into_iter().max().unwrap();
     cluster.wait_for_handoff(&[4, 5, 6]);
 
-    let decisions = load.decisions.lock().clone();
+    let decisions = contenders.decisions.lock().clone();
     for node in [4, 5, 6] {
         let client = cluster.client(node);
         for (instance, chosen) in &decisions {
@@ -143,15 +140,15 @@ fn every_member_is_replaced_under_load() {
 
     // With a minority down, read the final state of every object into the history.
     cluster.kill(&[4]);
-    let mut process = load.recorder.process();
+    let mut process = contenders.recorder.process();
     for (name, client) in (0..=names).zip(machines[4..].iter().cycle()) {
         let key = format!("n{name}");
         let propose = Op::Propose { instance: key.clone(), value: "last".to_owned() };
         for op in [propose, Op::ReadRegister { key: key.clone() }, Op::Get { key }] {
-            wait_for("a call with a minority down", || load.record(&mut process, client, &op));
+            wait_for("a call with a minority down", || contenders.record(&mut process, client, &op));
         }
     }
     cluster.write_register(5, "last", "new");
     cluster.put(6, "last", "new");
-    check_history(&load.recorder);
+    check_history(&contenders.recorder);
 }

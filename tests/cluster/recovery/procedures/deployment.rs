@@ -8,7 +8,7 @@ use synod::protocol::faults::{CHANGING, MEMBER, NO_MEMBER, UNAVAILABLE, UNKNOWN}
 use synod::rpc::client::CallError;
 use synod_testkit::sample_or_full;
 
-use super::load::Load;
+use super::ledger::Ledger;
 use crate::cluster::recovery::writes::{JOURNAL, Kind, PAGE};
 use crate::support::cluster::{Cluster, THREE};
 use crate::support::wait_for;
@@ -36,7 +36,7 @@ pub(super) struct Options {
 }
 
 pub(super) struct Deployment {
-    pub(super) load: Load,
+    pub(super) ledger: Ledger,
     pub(super) cluster: Cluster,
     /// The machines that must be the members. The operator connects to the first.
     pub(super) members: Vec<u32>,
@@ -48,7 +48,8 @@ impl Deployment {
     pub(super) fn new(Variant { has_joined, has_seal, .. }: Variant, program: PathBuf) -> Self {
         let mut cluster = Cluster::new(MACHINES);
         cluster.program = program;
-        let mut this = Self { load: Load::default(), cluster, members: Vec::new(), options: BTreeMap::new(), has_seal };
+        let mut this =
+            Self { ledger: Ledger::default(), cluster, members: Vec::new(), options: BTreeMap::new(), has_seal };
         this.start_as_members(if has_joined { &[REMOVED] } else { &THREE });
         this.cluster.put(this.members[0], "first", "write");
         if has_joined {
@@ -62,25 +63,25 @@ impl Deployment {
             [(Kind::Decision, sample_or_full(4, 8) * PAGE), (Kind::Key, 20), (Kind::Register, PAGE + 20)]
         {
             let names = this.cluster.write_many(1, kind, count);
-            this.load.acknowledged.lock().extend(names.into_iter().map(|name| (kind, name)));
+            this.ledger.acknowledged.lock().extend(names.into_iter().map(|name| (kind, name)));
         }
-        this.load.start(ALL.into_iter().chain(SPARE).map(|machine| this.cluster.client(machine)).collect());
-        this.load.wait_for_progress();
+        this.ledger.start(ALL.into_iter().chain(SPARE).map(|machine| this.cluster.client(machine)).collect());
+        this.ledger.wait_for_progress();
         this
     }
 
     /// Asserts that the cluster serves, with the expected membership and every acknowledged write.
     pub(super) fn assert_intact(&self) {
-        let Self { cluster, members, load, .. } = self;
+        let Self { cluster, members, ledger, .. } = self;
         cluster.wait_until_ready(members);
         cluster.wait_until_ready(&[LEARNER]);
-        load.wait_for_progress();
+        ledger.wait_for_progress();
         for kind in [Kind::Decision, Kind::Key] {
-            members.iter().for_each(|&machine| cluster.assert_kept(machine, kind, &load.names(kind)));
+            members.iter().for_each(|&machine| cluster.assert_kept(machine, kind, &ledger.names(kind)));
         }
         // Every member reads a register from a majority, so one suffices.
-        cluster.assert_kept(members[members.len() - 1], Kind::Register, &load.names(Kind::Register));
-        cluster.assert_kept(LEARNER, Kind::Key, &load.names(Kind::Key));
+        cluster.assert_kept(members[members.len() - 1], Kind::Register, &ledger.names(Kind::Register));
+        cluster.assert_kept(LEARNER, Kind::Key, &ledger.names(Kind::Key));
 
         let row = |&machine: &u32| json!({ "node": cluster.id_of(machine), "address": cluster.address(machine) });
         let listed: Json = cluster.retry(members[0], "cluster.members", &());
@@ -172,8 +173,8 @@ impl Deployment {
     pub(super) fn lose_majority(&mut self) {
         self.cluster.wipe(&[3]);
         // Every quorum now includes member 1, so these reads bring it up to date, and later writes reach it.
-        Kind::ALL.into_iter().for_each(|kind| self.cluster.assert_kept(1, kind, &self.load.names(kind)));
-        self.load.wait_for_progress();
+        Kind::ALL.into_iter().for_each(|kind| self.cluster.assert_kept(1, kind, &self.ledger.names(kind)));
+        self.ledger.wait_for_progress();
         self.cluster.wipe(&[2]);
     }
 
