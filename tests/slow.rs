@@ -77,7 +77,6 @@ mod admin {
     mod bench;
     pub(crate) mod certificates;
     mod cluster_lists;
-    mod deployment;
     mod diagnostic_log;
     mod directories;
     mod doctor;
@@ -85,6 +84,7 @@ mod admin {
     mod imports;
     mod operators;
     mod packaging;
+    mod production;
 }
 
 /// Traces, diagrams, lessons, the simulator and the history checker.
