@@ -142,8 +142,8 @@ pub enum Fault {
     Crash,
     /// A crash leaves an incomplete record, which recovery removes. May happen at any crash.
     Tear,
-    /// A synced record is corrupted. The node detects this at startup, and stays down. May happen at any crash, as long
-    /// as a majority of the nodes is intact.
+    /// A synced record is corrupted. The node detects this at startup, and recovers the lost state from its peers.
+    /// May happen at any crash, if the other nodes can compensate for it.
     Rot,
     /// All or part of the disk is rolled back. May happen at any crash, if the other nodes can compensate for it.
     /// `sim::disk` describes which rollbacks the store detects.
