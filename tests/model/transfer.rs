@@ -1,4 +1,4 @@
-//! State transfer and timeouts: the end of "Readmission", and "Timeouts", in `docs/concepts/membership.md`.
+//! State transfer and timeouts: "Readmission" and "Timeouts" in `docs/concepts/membership.md`.
 //!
 //! A candidate needs the promise of a node that must first fetch [`CHUNKS`] chunks from either of two sources. The
 //! environment loses messages, stops one source at a time and changes the round trip. From every state that it can
