@@ -5,6 +5,7 @@ use synod_protocol::log::members::{MAX_ADDRESS, MAX_MEMBERS};
 use synod_protocol::method::limits::{LIMITS, Limit, Unit};
 use synod_protocol::method::{MAX_DEADLINE, Role};
 use synod_protocol::overlay::{self, items};
+use synod_protocol::paxos::wire::CALLS;
 use synod_protocol::service::calls::MAX_ENTRY_BYTES;
 use synod_protocol::service::kv::history::HistoryLimits;
 use synod_protocol::service::kv::limits::KvLimits;
@@ -42,15 +43,22 @@ fn chapters() -> String {
 /// The table of the methods that only lab nodes serve, or of the others, with the unprefixed ones first. It omits peer
 /// messages and the validation suite.
 fn methods(lab: bool) -> String {
-    let is_peer_message =
-        |method: &Method| ["For nodes", "For production nodes"].iter().any(|it| method.help.starts_with(it));
+    // A lab's guests have no envelope, so they may send only the Paxos messages that need none.
+    let is_for_guests = |method: &Method| {
+        CALLS.iter().any(|it| it.name == method.name) && method.parameters.iter().all(|it| it.name != "envelope")
+    };
+    let is_peer_message = |method: &Method| method.role == Role::Peer && !is_for_guests(method);
     let is_listed = |method: &&Method| !is_peer_message(method) && !method.name.starts_with("validator1.");
     let mut methods: Vec<_> = METHODS.iter().filter(is_listed).filter(|method| method.lab == lab).collect();
     methods.sort_by_key(|method| method.name.split_once('.').map(|(family, _)| family));
     let row = |method: &&Method| {
         let is_for_admins = !matches!(method.role, Role::Reader | Role::Client);
         assert!(is_for_admins || !lab, "the guide states that the lab's methods need an administrator");
-        let whose = if is_for_admins && !lab { " Administrators only." } else { "" };
+        let whose = match method.role {
+            Role::Peer => " Only in a lab.",
+            _ if is_for_admins && !lab => " Administrators only.",
+            _ => "",
+        };
         format!("| `{}({})` | {}.{whose} |\n", method.name, method.usage, first_clause(method.help))
     };
     format!("| method | what it does |\n|---|---|\n{}", methods.iter().map(row).collect::<String>())
