@@ -189,7 +189,9 @@ impl Bully {
         if self.has_fresh_claim(epoch) && outranks(epoch.node, candidate) {
             return Some(epoch.node);
         }
-        self.connected_peers().filter(|&peer| self.peers[&peer].eligible && outranks(peer, self.rank)).last()
+        // That peer must get the candidate's Election too, or no node would stand.
+        let will_stand = |peer| self.peers[&peer].eligible && self.are_connected(candidate.id, peer);
+        self.connected_peers().filter(|&peer| will_stand(peer) && outranks(peer, self.rank)).last()
     }
 
     /// Whether this node recently yielded to a candidate that then failed. Such a candidate must not block elections.
