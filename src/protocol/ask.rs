@@ -1,9 +1,9 @@
 //! Client requests to a node's protocols, and their results.
 //!
-//! A call that involves other nodes is a [`ClientRequest`]. [`Host::ask`](super::host::Host::ask) starts it under a request
-//! number, and an [`Event::Done`](super::Event::Done) with that number completes it, immediately or by its deadline.
-//! The driver keeps one table of waiting clients for all protocols. A purely local operation is not a `ClientRequest`, but a
-//! method of its [`Host`](super::host::Host).
+//! A call that involves other nodes is a [`ClientRequest`]. [`Host::ask`](super::host::Host::ask) starts it under a
+//! request number, and an [`Event::Done`](super::Event::Done) with that number completes it, immediately or by its
+//! deadline. The driver keeps one table of waiting clients for all protocols. A purely local operation is not a
+//! `ClientRequest`, but a method of its [`Host`](super::host::Host).
 
 use super::log::members::Change;
 use super::paxos::proposal::{Outcome, Proposal};
@@ -30,7 +30,8 @@ pub enum ClientRequest {
     },
     /// Changes the membership. Ends in [`ClientResult::Applied`].
     Change(Change),
-    /// A linearizable read of the services. Ends in [`ClientResult::Readable`], after which the local state is recent enough.
+    /// A linearizable read of the services. Ends in [`ClientResult::Readable`], after which the local state is recent
+    /// enough.
     Read,
     /// A read of the services that may be stale by at most this many milliseconds. Ends in [`ClientResult::Readable`].
     ReadWithin(u64),

@@ -169,7 +169,8 @@ pub struct Caller<'a> {
     pub rules: Option<&'a Arc<[Rule]>>,
 }
 
-/// The continuation of a plan after a [`ClientRequest`]. It gets the host's current state, except after [`ClientRequest::Propose`].
+/// The continuation of a plan after a [`ClientRequest`]. It gets the host's current state, except after
+/// [`ClientRequest::Propose`].
 pub(crate) type Then<A> = Box<dyn FnOnce(Option<&Host>, ClientResult) -> Plan<A> + Send>;
 
 /// The remaining steps of a call.

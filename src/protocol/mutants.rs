@@ -38,7 +38,7 @@
 /// A defect, written like a match arm: `Name | Other if condition => statement`. The statement runs only while one of
 /// these mutants is enabled. `let variable = value` replaces a variable's value for the rest of the block.
 ///
-/// A name alone tells whether that mutant is enabled; it is the constant `false` if the mutant is not compiled in.
+/// A name alone evaluates to whether that mutant is enabled: the constant `false` if it is not compiled in.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! mutant {

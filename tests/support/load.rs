@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 
-/// Client threads that each return a `T`. Dropping the load stops them, without waiting.
+/// Client threads that each return a `T`. Dropping the load stops them, so that none reaches a later test's ports.
 pub(crate) struct Load<T = ()> {
     stop: Stop,
     clients: Vec<JoinHandle<T>>,
@@ -48,6 +48,7 @@ impl<T: Send + 'static> Load<T> {
 impl<T> Drop for Load<T> {
     fn drop(&mut self) {
         self.stop.request();
+        self.clients.drain(..).for_each(|client| _ = client.join());
     }
 }
 

@@ -19,8 +19,9 @@ use super::status::Snapshot;
 
 /// Passes a response to the waiting thread or connection. It must not block.
 pub(crate) type Responder<T> = Box<dyn FnOnce(T) + Send>;
-/// A callback that passes the result of a [`ClientRequest`] to its client. It also receives the protocols' current state, the
-/// `Host`. That argument is `None` for a [`ClientResult::Chosen`] whose response had to wait for the decided files.
+/// A callback that passes the result of a [`ClientRequest`] to its client. It also receives the protocols' current
+/// state, the `Host`. That argument is `None` for a [`ClientResult::Chosen`] whose response had to wait for the decided
+/// files.
 pub(crate) type Completion = Box<dyn FnOnce(Option<&Host>, ClientResult) + Send>;
 /// Reads the protocols' state once all of it is durable, and responds to the client.
 pub(crate) type ReadFn = Box<dyn FnOnce(&Host) + Send>;
