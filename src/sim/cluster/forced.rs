@@ -4,7 +4,7 @@
 //! nodes with the same cluster ID have the same log, entries committed by a survivor are kept, and the cluster makes
 //! progress again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use synod_protocol::cluster::ClusterId;
@@ -119,11 +119,13 @@ impl World {
         Ok(store.write(&records, "", true)?)
     }
 
-    /// Runs `members update` if a node advises it. Old data names the real addresses at which its nodes ran.
-    fn update_stale_address(&mut self, members: &[usize]) {
-        let mut problems = members.iter().filter_map(|at| self.machines[*at].host()).flat_map(Host::problems);
-        if let Some(problem) = problems.find(|problem| problem.name == Problem::STALE_ADDRESS) {
-            self.visit(members[0], problem.peers.into_iter().map(index).map(Task::UpdateAddress).collect());
+    /// Runs `members update` once for each member for which a node advises it. Old data names the real addresses at
+    /// which its nodes ran.
+    fn update_stale_addresses(&mut self, members: &[usize], updated: &mut BTreeSet<usize>) {
+        let problems = members.iter().filter_map(|at| self.machines[*at].host()).flat_map(Host::problems);
+        let stale = problems.filter(|it| it.name == Problem::STALE_ADDRESS).flat_map(|it| it.peers).map(index);
+        for at in Vec::from_iter(stale.filter(|at| updated.insert(*at))) {
+            self.probe(members[0], &[Task::UpdateAddress(at)]);
         }
     }
 
@@ -144,10 +146,10 @@ impl World {
                 && host.problems().is_empty()
         };
         let failing = |world: &Self| members.iter().find(|at| !world.machines[**at].host().is_some_and(works));
-        let deadline = self.now + patience;
+        let (deadline, mut updated) = (self.now + patience, BTreeSet::new());
         while failing(self).is_some() && self.now < deadline {
             if self.has_old_data {
-                self.update_stale_address(members);
+                self.update_stale_addresses(members, &mut updated);
             }
             self.run_until(self.now + 100 * MS)?;
         }
