@@ -35,7 +35,6 @@ pub fn files_below(directory: &str) -> Vec<String> {
 /// The Markdown files that users read, as paths from the root of the repository.
 #[must_use]
 pub fn markdown_files() -> Vec<String> {
-    let others =
-        ["README.md", "CHANGELOG.md", "data/README.md", "client/python/README.md", "src/grade/kit/handout.md"];
+    let others = ["README.md", "CHANGELOG.md", "data/README.md", "client/python/README.md", "src/grade/kit/handout.md"];
     files_below("docs").into_iter().filter(|file| file.ends_with(".md")).chain(others.map(str::to_owned)).collect()
 }

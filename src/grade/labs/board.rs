@@ -342,8 +342,10 @@ impl Client {
         }
         let setting = [post, edit, delete][operation as usize].as_ref();
         let mut form = Form::fill(&forms, operation, setting, text).ok_or_else(|| unclear(operation))?;
-        let is_extra = |(name, _): &(String, _)| name != "entry" && (name != "delete" || operation == Operation::Post);
-        form.set(fields.clone().into_iter().filter(is_extra));
+        let mut extra = fields.clone();
+        extra.retain(|name, _| name != "entry" && (name != "delete" || operation == Operation::Post));
+        extra.retain(|name, _| form.value(name) != Some(text) && setting.is_none_or(|it| !it.contains_key(name)));
+        form.set(extra);
         Ok(form)
     }
 
@@ -380,23 +382,28 @@ impl Client {
         let outcome = if *rule == REPLICATED { run.eventually(compare).map(drop) } else { run.stably(rule, compare) };
         let submitted = self.submitted.take();
         if matches!(outcome, Err(Abort::Violated(violated, _)) if !violated.cause.is_safety) {
-            submitted.iter().try_for_each(|request| self.expect_accepted(run, request, rule))?;
+            self.expect_accepted(run, &submitted, rule)?;
         }
         outcome
     }
 
     /// Replication is not blamed for a request that its server rejected, or may not have understood.
-    fn expect_accepted(&self, run: &mut Run, request: &Submitted, rule: &Rule) -> Outcome {
-        let Form { operation, is_assumed, .. } = request.form;
-        let status = run.cluster.take_response(request.id).map_or(0, |response| response.status);
-        let is_applied = |run: &mut Run, node| {
+    fn expect_accepted(&self, run: &mut Run, requests: &[Submitted], rule: &Rule) -> Outcome {
+        let is_applied = |run: &mut Run, node, request: &Submitted| {
             let board = self.read(run, node, &REPLICATED);
-            board.map(|board| board.contains(request.name) != (operation == Operation::Delete))
+            board.map(|board| board.contains(request.name) != (request.form.operation == Operation::Delete))
         };
-        let is_rejected = status >= 400 && !is_applied(run, request.node)?;
-        require(!is_rejected, &ACCEPTED, format!("{} with HTTP status {status}.", request.description))?;
-        let mut is_ignored = || run.running().into_iter().all(|node| matches!(is_applied(run, node), Ok(false)));
-        if is_assumed && *rule == REPLICATED && is_ignored() { Err(unclear(operation)) } else { Ok(()) }
+        let mut is_ignored = |it| run.running().into_iter().all(|node| matches!(is_applied(run, node, it), Ok(false)));
+        let ignored: Vec<_> = requests.iter().filter(|&it| it.form.is_assumed && is_ignored(it)).collect();
+        // Of conflicting requests, all but one may rightly have no effect.
+        if let Some(request) = ignored.first().filter(|_| *rule == REPLICATED || ignored.len() == requests.len()) {
+            return Err(unclear(request.form.operation));
+        }
+        requests.iter().try_for_each(|request| {
+            let status = run.cluster.take_response(request.id).map_or(0, |response| response.status);
+            let is_rejected = status >= 400 && !is_applied(run, request.node, request)?;
+            require(!is_rejected, &ACCEPTED, format!("{} with HTTP status {status}.", request.description))
+        })
     }
 
     /// Checks that all servers show the same allowed board, and returns it.

@@ -226,6 +226,7 @@ impl<'a> Session<'a> {
         let is_safety_only = plan.requirement == Some(Requirement::SafetyOnly);
         let passed = if is_safety_only { 0 } else { self.prescreen(schedules, plan.requirement) };
         let (mut failures, mut note, mut timeouts) = (Vec::<Failure>::new(), None, 0);
+        let mut diagnosed = Vec::new();
         for (at, (seed, steps)) in schedules.iter().enumerate().skip(passed) {
             if at > 0
                 && plan.is_random
@@ -239,7 +240,7 @@ impl<'a> Session<'a> {
             }
             let has_failed = failures.iter().any(|known| known.rule.name != rules::PROMISE.name);
             let requirement = if has_failed { Some(Requirement::SafetyOnly) } else { plan.requirement };
-            let Some(found) = self.find(steps, requirement)? else { continue };
+            let Some(found) = self.find(steps, requirement, plan.has_thread_race)? else { continue };
             let rule = found.violation.rule;
             timeouts += usize::from(found.is_timeout);
             let low_promise = found.low_promise.clone().filter(|_| rule != rules::PROMISE);
@@ -249,7 +250,8 @@ impl<'a> Session<'a> {
                 let rule = found.violation.suspected_rule();
                 let is_known = |it: &Failure| it.cause == rule.cause;
                 let counts = requirement != Some(Requirement::SafetyOnly) || rules::is_safety_rule(rule);
-                if counts && !failures.iter().any(is_known) {
+                if counts && !failures.iter().any(is_known) && !diagnosed.contains(&(rule, found.violation.rule)) {
+                    diagnosed.push((rule, found.violation.rule));
                     failures.extend(self.diagnose(found, *seed, requirement)?);
                 }
             }
@@ -257,6 +259,7 @@ impl<'a> Session<'a> {
                 break;
             }
         }
+        failures.sort_by_key(|failure| !failure.cause.is_safety);
         Ok(if failures.is_empty() { Verdict::Passed(note) } else { Verdict::Failed(failures) })
     }
 
@@ -332,7 +335,8 @@ impl<'a> Session<'a> {
                 steps.iter_mut().for_each(|step| step.rotate(lab.count));
             }
         }
-        if plan.has_thread_race && self.can_afford_challenges() {
+        let race_time = self.timings.proposal * 2 * RACE_RUNS as u32;
+        if plan.has_thread_race && race_time <= self.submission.time_limit().mul_f64(CHALLENGE_TIME) {
             let repeats = schedules[..lab.pair.map_or(1, |_| lab.count)].iter().cycle().take(RACE_RUNS - 1);
             schedules = repeats.chain(&schedules).cloned().collect();
         }
@@ -369,8 +373,13 @@ impl<'a> Session<'a> {
     }
 
     /// Runs a schedule and returns its failure, if any. If a timer or leftover state may have caused the failure, the
-    /// schedule is repeated with new processes, and the failure counts only if it recurs.
-    fn find(&mut self, steps: &[Step], requirement: Option<Requirement>) -> Result<Option<Counterexample>, Stop> {
+    /// schedule is repeated with new processes, and the failure counts only if it recurs. A race gets several chances.
+    fn find(
+        &mut self,
+        steps: &[Step],
+        requirement: Option<Requirement>,
+        is_race: bool,
+    ) -> Result<Option<Counterexample>, Stop> {
         let Some(found) = self.play(steps, requirement)? else { return Ok(None) };
         let rule = found.violation.rule;
         let is_certain = self.isolation != Isolation::Reset && !rules::is_liveness_rule(rule);
@@ -379,8 +388,14 @@ impl<'a> Session<'a> {
         if is_certain || is_ignored || self.explanation(&found).is_some() || self.skip_reason(steps).is_some() {
             return Ok(Some(found));
         }
-        self.state = State::NeedsWarmUp;
-        self.play(steps, requirement)
+        for attempt in 0..if is_race && rules::is_safety_rule(rule) { RACE_RUNS } else { 1 } {
+            self.state = State::NeedsWarmUp;
+            let again = self.play(steps, requirement)?;
+            if again.as_ref().is_some_and(|it| attempt == 0 || rules::is_safety_rule(it.violation.rule)) {
+                return Ok(again);
+            }
+        }
+        Ok(None)
     }
 
     /// Runs a schedule once, from a clean state.

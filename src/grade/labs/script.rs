@@ -222,6 +222,7 @@ pub(super) struct Run {
     start_ups: Rc<RefCell<StartUps>>,
     /// Whether start-up has exhausted its attempts.
     has_given_up: bool,
+    has_lagged_before_control: bool,
     last_event: Duration,
     steps: Vec<String>,
     recorder: Recorder,
@@ -275,6 +276,7 @@ impl Run {
             kept_bytes: 0,
             start_ups,
             has_given_up: false,
+            has_lagged_before_control: false,
             last_event: Duration::ZERO,
             steps: Vec::new(),
             recorder: Recorder::new(count),
@@ -322,7 +324,8 @@ impl Run {
 
     /// Whether the grader's own lag may have caused a failure, and a rerun on new servers is possible.
     fn is_lagged(&mut self) -> bool {
-        self.cluster.take_lag() && self.submission().why_no_restarts().is_none()
+        let has_lagged = self.cluster.take_lag() | mem::take(&mut self.has_lagged_before_control);
+        has_lagged && self.submission().why_no_restarts().is_none()
     }
 
     /// Stops all servers, deletes their files, and begins a new record.
@@ -337,11 +340,14 @@ impl Run {
         Ok(())
     }
 
-    /// Runs a control on new servers. A violation of `sought` ends the script; otherwise the control leaves no record.
+    /// Runs a control on new servers. A violation of `sought` ends the script. If that is a liveness rule, so does any
+    /// other lack of progress. Otherwise the control leaves no record.
     pub(super) fn control(&mut self, sought: &Rule, script: impl FnOnce(&mut Self) -> Outcome) -> Outcome {
         let record = (self.steps.clone(), self.recorder.clone());
+        let is_alike = |rule: &Rule| rule == sought || !(rule.cause.is_safety || sought.cause.is_safety);
+        self.has_lagged_before_control |= self.cluster.take_lag();
         match self.wipe().and_then(|()| script(self)) {
-            Err(Abort::Violated(rule, evidence)) if rule == sought => return require(false, rule, evidence),
+            Err(Abort::Violated(rule, evidence)) if is_alike(rule) => return require(false, rule, evidence),
             Err(Abort::Stopped(stop)) if !matches!(stop, Stop::Server(_)) => return Err(stop.into()),
             _ => (self.steps, self.recorder) = record,
         }

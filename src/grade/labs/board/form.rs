@@ -7,6 +7,9 @@ use std::collections::BTreeMap;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
+/// The key of a setting that selects a form by the end of its action.
+const ACTION: &str = "formaction";
+
 /// Values by name.
 pub(super) type Table = BTreeMap<String, String>;
 
@@ -31,7 +34,7 @@ pub(super) struct Form {
     pub(super) label: String,
     /// What the form was filled in for.
     pub(super) operation: Operation,
-    /// Whether standard fields were added to a form of the page.
+    /// Whether the operation depends on a standard field that the page's form lacks.
     pub(super) is_assumed: bool,
 }
 
@@ -41,19 +44,37 @@ impl Form {
         let deletes = operation == Operation::Delete;
         let flag = u8::from(deletes).to_string();
         let rank = |form: &&Self| {
-            let listed = setting.into_iter().flatten().filter(|(name, value)| form.value(name) == Some(value.as_str()));
-            (listed.count(), form.value("delete") == Some(&flag), form.deletes() == deletes)
+            let listed = setting.into_iter().flatten().filter(|(name, value)| match name.as_str() {
+                ACTION => form.action.ends_with(*value),
+                _ => form.value(name).is_some_and(|own| own == *value || value.contains("{text}")),
+            });
+            let posts = operation == Operation::Post && form.value("entry").is_some();
+            (listed.count(), posts, form.value("delete") == Some(&flag), form.deletes() == deletes)
         };
         let mut form = forms.iter().rev().max_by_key(rank).cloned().unwrap_or_default();
         let is_same = |other: &Self| (&other.action, &other.fields) == (&form.action, &form.fields);
         let is_clear = form.deletes() == deletes && forms.iter().all(|it| is_same(it) == (rank(&it) == rank(&&form)));
-        let is_standard = form.value("entry").is_some() || form.inputs.is_empty();
+        let has_entry = form.value("entry").is_some();
+        let is_standard = has_entry || form.inputs.is_empty();
+        let only_deletes = form.deletes() && !has_entry;
         if let Some(setting) = setting {
-            form.set(setting.iter().map(|(name, value)| (name.clone(), value.replace("{text}", text))));
-        } else if operation != Operation::Post && is_standard && forms.iter().all(is_same) && !(deletes && is_clear) {
-            form.is_assumed = !forms.is_empty();
+            if forms.iter().any(|it| it.action != form.action && rank(&it) == rank(&&form)) {
+                return None;
+            }
+            let fields = setting.iter().filter(|(name, _)| *name != ACTION);
+            form.set(fields.map(|(name, value)| (name.clone(), value.replace("{text}", text))));
+        } else if operation != Operation::Post
+            && is_standard
+            && forms.iter().all(is_same)
+            && !(only_deletes && is_clear)
+        {
+            let is_offered = has_entry && (!deletes || matches!(form.value("delete"), Some("0" | "1")));
+            form.is_assumed = !forms.is_empty() && !is_offered;
             form.set([("entry".to_owned(), text.to_owned()), ("delete".to_owned(), flag)]);
-        } else if operation != Operation::Post && !is_clear {
+            if only_deletes && !deletes {
+                form.action.clear();
+            }
+        } else if !is_clear && (operation != Operation::Post || !is_standard) {
             return None;
         } else if !deletes {
             let name = if is_standard { "entry" } else { form.inputs.first().filter(|_| form.inputs.len() == 1)? };
@@ -104,6 +125,8 @@ mod tests {
         let standard = ["/7 entry=new&delete=0", "/7 entry=new&delete=1"];
         for (controls, expected) in [
             ("<input name=entry>", standard),
+            ("<input name=entry><input type=checkbox name=delete value=1><button>Modify/Delete", standard),
+            ("<button formaction=/board/7/delete>X", [" entry=new&delete=0", "/7/delete "]),
             ("<input name=entry><button>Save</button><button>Delete</button>", standard),
             (
                 "<input name=entry value=old><button name=delete value=1>X<button name=delete value=0>OK",
@@ -128,5 +151,21 @@ mod tests {
             });
             assert_eq!(requests, expected, "{controls}");
         }
+    }
+
+    #[test]
+    fn one_of_several_forms_is_selected_by_its_fields_or_action() {
+        let page = b"<form action=/><input name=q></form><form action=/><input name=entry></form>\
+                     <form action=/7/edit><input name=t></form><form action=/7/drop><button>X</form>";
+        let forms = |id| PageParser::new("/", "p").unwrap().forms(page, id);
+        assert_eq!(Form::fill(&forms(None), Operation::Post, None, "new").unwrap().body(), "entry=new");
+        let request = |operation, name: &str, value: &str| {
+            let setting = Table::from([(name.to_owned(), value.to_owned())]);
+            Form::fill(&forms(Some("7")), operation, Some(&setting), "new")
+                .map(|it| format!("{} {}", it.action, it.body()))
+        };
+        assert_eq!(request(Operation::Edit, "t", "{text}").unwrap(), "/7/edit t=new");
+        assert_eq!(request(Operation::Delete, "formaction", "/drop").unwrap(), "/7/drop ");
+        assert_eq!(request(Operation::Delete, "op", "x"), None);
     }
 }

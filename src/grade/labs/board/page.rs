@@ -27,7 +27,10 @@ pub(super) struct PageParser {
 impl PageParser {
     /// A parser for the board at `path`, whose posts consist of `prefix` and a letter.
     pub(super) fn new(path: &str, prefix: &str) -> Result<Self, regex::Error> {
-        let action = format!(r#"action=["']?[^"'\s>]*{}"#, regex::escape(path.trim_matches('/')));
+        let action = match path.trim_matches('/') {
+            "" => r#"action=["']?(?:https?://[^/"'\s>]+)?"#.to_owned(),
+            path => format!(r#"action=["']?[^"'\s>]*{}"#, regex::escape(path)),
+        };
         Ok(Self {
             post: Regex::new(&format!(r#"{action}/(?<id>[^/"'\s>]+)|{prefix}(?<name>[A-Z])"#))?,
             action: Regex::new(&format!(r#"{action}(?<rest>/(?<id>[^/"'\s>]+)[^"'\s>]*|/?)(?:["'\s>]|$)"#))?,

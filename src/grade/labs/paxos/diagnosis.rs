@@ -34,6 +34,8 @@ pub(super) struct Findings {
     reported: BTreeSet<&'static str>,
     /// The rules for which the search for two chosen values has run.
     searched: BTreeSet<&'static str>,
+    /// The controls that have passed, with the rule sought and the cluster's size.
+    passed: Vec<(&'static Rule, usize, Vec<String>)>,
 }
 
 impl Session<'_> {
@@ -97,10 +99,15 @@ impl Session<'_> {
     /// The first run of these schedules that violates `rule`, whatever it has violated before.
     fn search(&mut self, schedules: &[Vec<Step>], rule: &'static Rule) -> Result<Option<Counterexample>, Stop> {
         for steps in schedules {
+            let control = (rule, self.lab.count, steps.iter().map(Step::to_string).collect());
+            if self.findings.passed.contains(&control) {
+                continue;
+            }
             let found = self.confirmed_experiment(steps, Some(Requirement::Only(rule)))?;
             if found.as_ref().is_some_and(|it| it.violation.rule == rule) {
                 return Ok(found);
             }
+            self.findings.passed.push(control);
         }
         Ok(None)
     }
@@ -183,7 +190,11 @@ impl Session<'_> {
         steps: &[Step],
         requirement: Option<Requirement>,
     ) -> Result<Option<Counterexample>, Stop> {
-        if self.skip_reason(steps).is_some() { Ok(None) } else { ignoring_mismatch(self.find(steps, requirement)) }
+        if self.skip_reason(steps).is_some() {
+            Ok(None)
+        } else {
+            ignoring_mismatch(self.find(steps, requirement, false))
+        }
     }
 
     /// Whether to stop refining the explanation, to stay within the time limit.
