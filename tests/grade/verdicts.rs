@@ -251,6 +251,12 @@ fn an_unclear_form_leaves_its_case_ungraded_until_the_lab_file_describes_it() {
 }
 
 #[test]
+fn a_crash_between_two_commits_is_not_blamed_for_a_participant_that_gives_up() {
+    Submission::new("labs", "2pc", "DEFECT=gives-up,pauses")
+        .has("coordinator-late", &["An in-doubt participant decides alone"]);
+}
+
+#[test]
 fn a_repeated_commit_does_not_hide_a_lost_decision() {
     let titles = ["A repeated decision is applied again", "A vote or decision is lost in a restart"];
     Submission::new("labs", "2pc", "DEFECT=repeats-commits,commits-twice,forgets-decision")

@@ -340,11 +340,13 @@ impl Run {
         Ok(())
     }
 
-    /// Runs a control on new servers. A violation of `sought` ends the script. If that is a liveness rule, so does any
-    /// other lack of progress. Otherwise the control leaves no record.
-    pub(super) fn control(&mut self, sought: &Rule, script: impl FnOnce(&mut Self) -> Outcome) -> Outcome {
+    /// Runs a control on new servers. A violation that `is_alike` ends the script; otherwise it leaves no record.
+    pub(super) fn control(
+        &mut self,
+        is_alike: impl Fn(&Rule) -> bool,
+        script: impl FnOnce(&mut Self) -> Outcome,
+    ) -> Outcome {
         let record = (self.steps.clone(), self.recorder.clone());
-        let is_alike = |rule: &Rule| rule == sought || !(rule.cause.is_safety || sought.cause.is_safety);
         self.has_lagged_before_control |= self.cluster.take_lag();
         match self.wipe().and_then(|()| script(self)) {
             Err(Abort::Violated(rule, evidence)) if is_alike(rule) => return require(false, rule, evidence),

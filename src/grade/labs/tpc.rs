@@ -270,13 +270,16 @@ impl TwoPhaseCommit {
     /// Reports a transfer that a restart left incomplete as lost state, unless a partition that lasts a little longer
     /// than the restart has the same effect.
     fn blame_restart(&self, run: &mut Run, abort: Abort) -> Outcome {
-        let (same_effect, evidence) = match abort {
-            Abort::Violated(rule, evidence) if *rule == DURABLE => (&BLOCKS, evidence),
-            Abort::Violated(rule, evidence) if *rule == TERMINATES => (rule, evidence),
+        let (has_stalled, evidence) = match abort {
+            Abort::Violated(rule, evidence) if *rule == DURABLE || *rule == TERMINATES => {
+                (*rule == TERMINATES, evidence)
+            }
             _ => return Err(abort),
         };
         let outage = Duration::from_secs((2 * run.start_time).as_secs() + 1).min(run.patience / 2);
-        run.control(same_effect, |run| self.in_doubt(run, outage))?;
+        // If the coordinator died before it sent a commit, a participant that has given up looks merely stalled.
+        let has_same_effect = |rule: &Rule| *rule == BLOCKS || has_stalled && !rule.cause.is_safety;
+        run.control(has_same_effect, |run| self.in_doubt(run, outage))?;
         require(false, &DURABLE, evidence)
     }
 

@@ -3,6 +3,7 @@
 import json
 import os
 import threading
+import time
 from pathlib import Path
 
 from common import DEFECTS, call, loses_race, serve
@@ -12,6 +13,8 @@ lock = threading.RLock()
 state = json.loads(FILE.read_text()) if FILE.exists() else {"balance": 100, "last": 0, "prepared": {}, "committed": []}
 running, finished = set(), {}
 IS_STUCK = loses_race()
+if "pauses" in DEFECTS and FILE.exists():
+    time.sleep(1)
 if "forgets-vote" in DEFECTS:
     state["prepared"] = {}
 if "forgets-decision" in DEFECTS:
@@ -37,7 +40,11 @@ def transfer(amount):
         if commits:
             state["committed"].append(txn)
             save()
-    acknowledgements = [call(node, "commit" if commits else "abort", txn) for node in (2, 3)]
+    acknowledgements = []
+    for node in (2, 3):
+        acknowledgements.append(call(node, "commit" if commits else "abort", txn))
+        if "pauses" in DEFECTS and node == 2:
+            time.sleep(0.5)
     if "repeats-commits" in DEFECTS and commits and not all(acknowledgements):
         acknowledgements = [call(node, "commit", txn) for node in (2, 3)]
     running.remove(txn)
