@@ -238,6 +238,7 @@ fn an_unclear_form_leaves_its_case_ungraded_until_the_lab_file_describes_it() {
     for (traits, settings) in [
         ("cryptic-form", "delete = { delete = 'b' }\nedit = { new_text = '{text}', delete = 'a' }"),
         ("scripted-delete", "delete = { drop = '1' }"),
+        ("scripted-delete,strict", "delete = { drop = '1' }"),
     ] {
         let mut submission = Submission::new("labs", "board", &format!("DEFECT={traits}"));
         let report = submission.report("strong-edit,eventual-post");

@@ -99,6 +99,8 @@ class Handler(BaseHTTPRequestHandler):
                 form = '<form method="post" action="/board/{}/"><input name="entry" value="{}"></form>'
                 if DEFECT in ("needs-readonly", "needs-unlisted"):
                     form = form.replace("</form>", '<input type="text" name="version" value="7" readonly></form>')
+                if DEFECT == "needs-unlisted":
+                    form = form.replace("</form>", '<select name="delete"><option>0<option>1</select></form>')
                 if BUTTONS:
                     buttons = "".join(f'<input type="submit" name="delete" value="{value}">' for value in BUTTONS)
                     form = form.replace("entry", "new_text").replace("</form>", buttons + '<input name="note"></form>')
@@ -120,6 +122,8 @@ class Handler(BaseHTTPRequestHandler):
                     return self.reply(200)
                 form = {"entry": form["new_text" if key else "message"], "delete": str(int(form.get("delete") == BUTTONS[1]))}
             if "scripted-delete" in DEFECTS:
+                if "strict" in DEFECTS and form.get("delete") == "1":
+                    return self.reply(400)
                 form["delete"] = form.get("drop")
             if key and {"needs-readonly": "version", "needs-unlisted": "secret"}.get(DEFECT, "entry") not in form:
                 return self.reply(400)
