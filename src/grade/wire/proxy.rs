@@ -108,7 +108,6 @@ fn serve(stream: &TcpStream, from: usize, to: usize, transport: Option<Transport
 #[cfg(test)]
 mod tests {
     use std::io::{Read, Write};
-    use std::time::Duration;
 
     use super::*;
 
@@ -141,7 +140,9 @@ mod tests {
     #[cfg(target_os = "linux")]
     fn dropped_call_closes_connection_and_down_server_refuses_connections() {
         let proxy = echo();
-        let send = |path| Request::http("POST", path, "text/xml", vec![]).send(proxy.address, Duration::from_secs(60));
+        let send = |path| {
+            Request::http("POST", path, "text/xml", vec![]).send(proxy.address, std::time::Duration::from_secs(60))
+        };
         assert_eq!(send("/lose").unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
         proxy.listener.set_refusing(true);
         assert_eq!(send("/").unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
