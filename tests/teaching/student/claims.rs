@@ -102,7 +102,7 @@ impl Student {
         let (able, is_done) = (self.notes.able(), summary.is("done"));
         let value = summary.json["value"].as_str().map(str::to_owned);
         match action {
-            Action::Propose(node) | Action::Post(node) if !is_done => {
+            Action::Propose(node) | Action::Post(node) if !is_done && !has_lost(summary) => {
                 self.require(!able.contains(node) || !self.notes.is_clean(), "a node with a majority failed");
                 self.notes.refused.extend((!summary.is("unknown")).then(|| text.to_owned()));
             }
@@ -200,7 +200,7 @@ impl Student {
             self.require(beaten.iter().all(|node| *node < winner), "the highest ID did not break the tie");
         }
         match action {
-            Action::Propose(_) | Action::Race(..) if summary.is("done") => {
+            Action::Propose(_) | Action::Race(..) if summary.is("done") || has_lost(summary) => {
                 let value = summary.json["value"].as_str().or(notes.chosen.as_deref()).unwrap_or_default();
                 let claims = ["is the value", "is chosen"].map(|claim| format!("'{value}' {claim}"));
                 self.require(claims.iter().any(|claim| text.contains(claim)), "it does not name the chosen value");
@@ -274,4 +274,9 @@ fn nodes_in(text: &str, pattern: &str) -> BTreeSet<u16> {
 fn epochs_in(text: &str, prefix: &str) -> Vec<Epoch> {
     let pattern = Regex::new(&format!(r"{prefix} (\d+)\.(\d+)")).unwrap();
     pattern.captures_iter(text).map(|found| (found[1].parse().unwrap(), found[2].parse().unwrap())).collect()
+}
+
+/// Whether a proposal returned the value of another one. It exits as refused, but is checked like any decision.
+fn has_lost(summary: &Output) -> bool {
+    summary.json["outcome"] == "another's"
 }
