@@ -208,10 +208,10 @@ fn log() -> Vec<Message> {
     let nothing = LogSummary { accepted: None, length: 0, committed: 0 };
     let (accepted, length, start) = (Some(epoch), 3, 4);
     let began = Some(EpochStart { accepted, length, start });
-    let anew = Some(EpochStart { accepted: None, length, start });
+    let from_empty = Some(EpochStart { accepted: None, length, start });
     let messages = [
         Log::Accept { epoch, began, after: 4, hash, entries: entries.clone(), committed: 3 },
-        Log::Accept { epoch, began: anew, after: 4, hash, entries, committed: 3 },
+        Log::Accept { epoch, began: from_empty, after: 4, hash, entries, committed: 3 },
         Log::Accept { epoch, began: None, after: 4, hash, entries: vec![], committed: 3 },
         Log::Accepted { epoch, length: None },
         Log::Accepted { epoch, length: Some(1 << 40) },
