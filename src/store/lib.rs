@@ -20,11 +20,10 @@
 //! fill. If SQLite cannot use the database, the store builds a new one from all readable rows, and keeps the old one as
 //! `node.db.damaged-1`. Rows that a repair removes are quarantined in `quarantine-1.db`.
 //!
-//! **Local repair.** The batch counts, the commit index, the node's own row, the seal, a log row with intact entries,
+//! **Local repair.** The batch counts, the commit index, the node's own row, a log row with intact entries,
 //! the archive's names and the schema are each stored redundantly or derivable from the rest, so the store repairs them without a peer.
 //!
-//! **Not detected.** After a power failure the seal may be a few seconds old, and then does not reveal the loss of
-//! batches from those seconds. If the whole directory is rolled back with its seal, only peers can detect it. 64-bit
+//! **Not detected.** Only peers can detect that the database and the seal were both rolled back (`store::seal`). 64-bit
 //! sums and hashes do not protect against deliberate forgery.
 //!
 //! **Refusal to start.** The store reports the reason and changes nothing if the disk cannot be read or written, the

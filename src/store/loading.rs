@@ -347,11 +347,9 @@ impl Inspection {
         for what in &found.repaired {
             self.notes.push(Finding::repaired("log", what.clone()));
         }
-        if found.tail == log_scan::Tail::InDoubt {
+        if let log_scan::Tail::InDoubt(why) = found.tail {
             self.parts.insert(Part::Log);
-            if found.notes.is_empty() {
-                self.notes.push(Finding::unrepaired("log", "the last entries may be missing".to_owned()));
-            }
+            self.notes.push(Finding::unrepaired("log", format!("the last entries may be missing: {why}")));
         }
         if found.newest > self.epochs.accepted {
             let what = "the log has entries newer than the last accepted epoch".to_owned();

@@ -2,11 +2,13 @@
 //!
 //! The rows form a hash chain: each row stores the hash before its first entry, and its entries extend the chain to the
 //! next row. So a corrupt, missing or stale row leaves a [`Gap`] between two known hashes, and any entries that connect
-//! them are the right ones. Three sources record where the log ends: `log_epoch` holds its length at the start of the
-//! epoch; `log_lost` holds the end of a trailing gap found earlier; and the seal holds its length, unless something
-//! shows that the seal is out of date. Within a corrupt row, only the entries that cannot be verified become gaps
+//! them are the right ones. Within a corrupt row, only the entries that cannot be verified become gaps
 //! ([`entry_salvage`]).
+//!
+//! No later row confirms the end of the log. The seal, the commit index and the length at the start of the epoch are only
+//! lower bounds: they can show that rows are missing, but not how many. [`Tail::judge`] has the cases.
 
+use std::cmp::Ordering::{self, Equal, Greater, Less};
 use std::collections::VecDeque;
 
 use rusqlite::Connection;
@@ -37,21 +39,21 @@ pub(super) struct Evidence<'a> {
 /// What is known about the end of the log.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Tail {
-    /// The seal confirms it. Any missing entries are gaps between known hashes.
-    Sealed,
-    /// No seal confirms it, but nothing contradicts it.
-    Unsealed,
-    /// Accepted entries may be missing beyond it, so the node must recover from its peers before it votes.
+    /// Nothing contradicts it. Any missing entries are gaps between known hashes.
     #[default]
-    InDoubt,
+    Known,
+    /// Accepted entries may be missing beyond it, so the node must recover from its peers before it votes.
+    InDoubt(&'static str),
 }
 
 impl Tail {
-    const fn judge(matches_snapshot: bool, matches_seal: bool, has_suspect_row: bool) -> Self {
-        match (matches_snapshot, matches_seal, has_suspect_row) {
-            (false, _, _) | (true, false, true) => Self::InDoubt,
-            (true, false, false) => Self::Unsealed,
-            (true, true, _) => Self::Sealed,
+    /// `length` compares the end of the rows with the highest lower bound.
+    const fn judge(continues_snapshot: bool, has_suspect_row: bool, length: Ordering) -> Self {
+        match (continues_snapshot, has_suspect_row, length) {
+            (false, _, _) => Self::InDoubt("the rows do not continue the snapshot"),
+            (true, true, _) => Self::InDoubt("a row is stale or unreadable"),
+            (true, false, Less) => Self::InDoubt("the log was longer"),
+            (true, false, Equal | Greater) => Self::Known,
         }
     }
 }
@@ -244,9 +246,9 @@ pub(super) fn read(connection: &Connection, evidence: &Evidence<'_>) -> rusqlite
     if evidence.is_epoch_intact {
         found.drop_stale(&evidence.epochs);
     }
-    let matches_seal = found.check_end(evidence);
-    let matches_snapshot = found.skip_covered(covered);
-    found.tail = Tail::judge(matches_snapshot, matches_seal, found.has_suspect_row);
+    let length = found.check_end(evidence);
+    let continues_snapshot = found.skip_covered(covered);
+    found.tail = Tail::judge(continues_snapshot, found.has_suspect_row, length);
     let is_covered = |note: &String| parse_gap_report(note).is_some_and(|(_, last)| last <= covered.0);
     let (repaired, notes) = std::mem::take(&mut found.notes).into_iter().partition(is_covered);
     found.notes = notes;
@@ -257,7 +259,7 @@ pub(super) fn read(connection: &Connection, evidence: &Evidence<'_>) -> rusqlite
 impl LogScan {
     /// Whether the hash chain is broken. The entries before the break then cannot be verified against the later ones.
     pub(super) const fn is_unlinked(&self) -> bool {
-        self.has_missing_link || self.has_suspect_row
+        self.has_missing_link || matches!(self.tail, Tail::InDoubt(_))
     }
 
     /// The end of the rows read so far.
@@ -365,9 +367,8 @@ impl LogScan {
         self.truncate(slot);
     }
 
-    /// Compares the end of the rows with the ends that `log_epoch`, `log_lost` and the seal record. Returns whether the
-    /// seal confirms it.
-    fn check_end(&mut self, evidence: &Evidence<'_>) -> bool {
+    /// Compares the end of the rows with its lower bounds, and adds a gap for the entries that they show to be missing.
+    fn check_end(&mut self, evidence: &Evidence<'_>) -> Ordering {
         let floor = Some(evidence.epochs.floor).filter(|floor| floor.0 > 0 && evidence.is_epoch_intact);
         if let Some((slot, hash)) = floor
             && self.hash_at(slot).is_some_and(|found| found != hash)
@@ -377,9 +378,9 @@ impl LogScan {
             self.drop_after(evidence.committed.min(slot));
             self.has_suspect_row = true;
         }
-        let sealed = evidence.sealed.filter(|(end, _)| !self.has_lost_entries_after(*end, evidence.committed));
-        self.has_suspect_row |= sealed != evidence.sealed;
-        for (link, is_new_gap) in [(evidence.lost, false), (floor, true), (sealed, true)] {
+        // An earlier repair has replaced the last rows with `lost`.
+        let length = self.end().0.max(evidence.lost.map_or(0, |(slot, _)| slot));
+        for (link, is_new_gap) in [(evidence.lost, false), (floor, true), (evidence.sealed, true)] {
             let Some((through, hash)) = link else { continue };
             let (end, _) = self.end();
             if through > end {
@@ -391,13 +392,7 @@ impl LogScan {
             }
         }
         self.lost = self.gaps.back().filter(|gap| gap.rest.is_empty()).map(|gap| (gap.through, gap.hash));
-        sealed == Some(self.end())
-    }
-
-    /// Whether the log was longer than the seal's `end`, as after a power failure. The evidence is a corrupt row right
-    /// after that end or, if the last rows are missing, a commit index beyond it.
-    fn has_lost_entries_after(&self, end: u64, committed: u64) -> bool {
-        if self.end().0 < end { committed > end } else { self.bad.contains(&end.wrapping_add(1).cast_signed()) }
+        length.cmp(&self.end().0.max(evidence.committed))
     }
 
     /// Drops the gaps that the snapshot covers: their entries are no longer needed. Returns whether the log continues the

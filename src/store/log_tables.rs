@@ -268,7 +268,7 @@ fn splice(connection: &Connection, after: u64, entries: &[Entry], batch: u64) ->
 /// Stores entries after slot `after`, and deletes all existing entries beyond that slot. Returns the last slot and hash
 /// of the new entries.
 fn replace(writer: &mut Writer<'_>, after: u64, entries: &[Entry], batch: u64) -> rusqlite::Result<(u64, u64)> {
-    clear_gaps(writer)?;
+    clear_evidence(writer, after)?;
     let connection = writer.connection;
     connection.prepare_cached("DELETE FROM log WHERE first > ?1")?.execute([signed(after)])?;
     let before = truncate_row(connection, after)?;
@@ -282,7 +282,7 @@ fn install(
     entries: &[Entry],
     batch: u64,
 ) -> rusqlite::Result<(u64, u64)> {
-    clear_gaps(writer)?;
+    clear_evidence(writer, snapshot.slot)?;
     writer.connection.execute_batch("DELETE FROM log; DELETE FROM damage WHERE tbl = 'snapshot'")?;
     writer.clear(Table::Snapshot)?;
     write_snapshot(writer, snapshot, state)?;
@@ -290,8 +290,12 @@ fn install(
     Ok((snapshot.slot + entries.len() as u64, entries.last().map_or(snapshot.hash, |entry| entry.hash)))
 }
 
-/// Deletes the records of gaps, because another node's log replaces this one.
-fn clear_gaps(writer: &mut Writer<'_>) -> rusqlite::Result<()> {
+/// Deletes the records of gaps, because another log replaces this one after a slot. In a forced recovery that log may
+/// lack committed entries, so the commit index falls to that slot.
+fn clear_evidence(writer: &mut Writer<'_>, after: u64) -> rusqlite::Result<()> {
+    if read_committed(writer.connection)? > Some(after) {
+        write_committed(writer.connection, after)?;
+    }
     writer.clear(Table::LogLost)?;
     writer.connection.execute("DELETE FROM damage WHERE tbl = 'log'", []).map(|_| ())
 }

@@ -55,7 +55,7 @@ fn delete_reports(connection: &Connection, part: Part) -> rusqlite::Result<()> {
     if left == 0 {
         // Once the last lost part is recovered, also delete the corruption reports that affect all parts.
         let all = Table::all().filter(|table| table.parts() == Part::ALL);
-        for name in all.map(|table| table.name()).chain([DATABASE, super::cluster_file::FILE]) {
+        for name in all.map(|table| table.name()).chain([DATABASE, super::cluster_file::FILE, super::seal::FILE]) {
             drop.execute([name])?;
         }
     }

@@ -6,11 +6,12 @@
 //! batches, and after each one writes the count, the length of the replicated log and a hash of all
 //! [digests](super::digest) to the seal.
 //!
-//! - If the seal counts more batches than the database, the database has lost some. If the digests show that they held
-//!   only entries, these become a gap up to the seal's end of the log.
-//! - If the counts are equal, the log must have the length in the seal. The database must also match the seal's digest,
-//!   unless an unsynced batch has followed.
-//! - If the seal counts fewer, it is out of date and proves nothing.
+//! | the seal | consequence |
+//! |---|---|
+//! | counts more batches | The database has lost some. The node recovers the affected parts from its peers. |
+//! | counts as many | The log must reach the seal's end, and the digest must match unless an unsynced batch has followed. |
+//! | counts fewer | It is out of date, as is normal after a power failure. |
+//! | is missing or unreadable | Any batch may be lost. The node recovers everything. |
 //!
 //! The seal also has the node's incarnation, so that a node whose directory was rolled back never reuses one, and its
 //! generation, by which a restored directory distinguishes the seal of the former cluster from its own. The formats 1,
@@ -22,15 +23,10 @@
 //! The seal is synced only on loading and at idle checkpoints, so it costs one small write per batch and no sync. An
 //! unsynced write survives a process crash, and reaches the disk eventually.
 //!
-//! # Caveats
+//! So a seal is only a lower bound, and never clears a doubt about the [end of the log](super::log_scan::Tail).
 //!
-//! - After a power failure the seal may be a few seconds old. It then never reports corruption falsely, but the loss of
-//!   batches from those seconds can go undetected. It is detected if a corrupt row follows the seal's end of the log,
-//!   or if the rows end before that and the commit index lies beyond it.
-//! - An unreadable or missing seal proves nothing; the store reports and logs this.
-//! - The store cannot detect a rollback of the whole directory together with its seal. Peers can, because they persist
-//!   this node's progress; so can a seal kept in another directory. The same holds for a stale database that counts more
-//!   batches than a rolled-back seal.
+//! If the database and the seal both lose their last batches without a trace, the directory equals an earlier, valid one.
+//! No store can detect such a rollback. Peers can, because they persist this node's progress.
 
 use std::fmt::Write as _;
 use std::fs::{self, File};
@@ -38,12 +34,14 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use synod_base::warn;
 use synod_protocol::types::NodeId;
 
 use super::StoreError;
 use super::files::{io_error, sync_directory};
+use super::loading::Finding;
 use super::schema::{self, bits, int, text};
+
+pub(super) const FILE: &str = "seal";
 
 /// The content of the seal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -124,6 +122,16 @@ impl SealContent {
     pub(super) const fn record(&self) -> Option<SealRecord> {
         if let Self::Valid(line) = self { Some(*line) } else { None }
     }
+
+    /// The corruption, if any. `is_required` is whether the database shows that a seal was written.
+    pub(super) fn finding(&self, is_required: bool) -> Option<Finding> {
+        let what = match self {
+            Self::Unreadable => "the file is unreadable",
+            Self::Missing if is_required => "the file is missing; if it is in another directory, pass --seal",
+            Self::Missing | Self::Valid(_) => return None,
+        };
+        Some(Finding { table: FILE, what: what.to_owned(), needs_peer: is_required })
+    }
 }
 
 /// The open seal file.
@@ -150,7 +158,7 @@ impl Seal {
             if found == SealContent::Missing {
                 // Fall back to the seal in the node's own directory, where it was kept before a separate seal directory
                 // was configured.
-                found = read(&dir.join("seal"), dir, id)?;
+                found = read(&dir.join(FILE), dir, id)?;
             }
         }
         let open = || File::options().read(true).write(true).create(true).truncate(false).open(&path);
@@ -158,7 +166,6 @@ impl Seal {
         sync_directory(elsewhere.unwrap_or(dir))?;
         let seal = Self { file, path, id };
         if found == SealContent::Unreadable {
-            warn!("{} is unreadable, so a rollback of node.db cannot be detected", seal.path.display());
             seal.file.set_len(0).map_err(|source| seal.io_failure(source))?;
         }
         Ok((seal, found))
@@ -174,6 +181,14 @@ impl Seal {
 
     fn io_failure(&self, source: io::Error) -> StoreError {
         StoreError::Io { path: self.path.clone(), source }
+    }
+}
+
+/// Replaces a missing or unreadable seal with one that counts no batches, for a reader that accepts stale data.
+pub(super) fn waive(dir: &Path, id: NodeId, elsewhere: Option<&Path>) -> Result<(), StoreError> {
+    match Seal::open(dir, id, elsewhere)? {
+        (_, SealContent::Valid(_)) => Ok(()),
+        (seal, _) => seal.write(&SealRecord { log: 0, single: 0, state: None, origin: None }),
     }
 }
 
@@ -206,7 +221,7 @@ pub(super) fn path(dir: &Path, id: NodeId, elsewhere: Option<&Path>) -> PathBuf 
 }
 
 fn usual_path(dir: &Path, id: NodeId, elsewhere: Option<&Path>) -> PathBuf {
-    elsewhere.map_or_else(|| dir.join("seal"), |elsewhere| elsewhere.join(format!("seal-{id}")))
+    elsewhere.map_or_else(|| dir.join(FILE), |elsewhere| elsewhere.join(format!("seal-{id}")))
 }
 
 /// Reads a seal, and does not create a missing one.

@@ -52,7 +52,7 @@ use super::migration::{self, IfCorrupt};
 use super::opening::Opening;
 use super::reserve::{Reserve, is_out_of_space};
 use super::schema::{INHERITED, Table, text};
-use super::seal::{Seal, SealContent, SealRecord, SealState};
+use super::seal::{Seal, SealRecord, SealState};
 use super::snapshot_files::{Location, SnapshotFiles};
 use super::{Decision, StateWriter, Store, StoreError, cluster_file, log_tables, quarantine, recovery_tables};
 use super::{restarts, retirements};
@@ -155,19 +155,13 @@ impl Sqlite {
         let checkpointer = Checkpointer::open(&file).map_err(failed)?;
         let archive = OwnedReader::open(&file).map_err(failed)?;
         connection.set_prepared_statement_cache_capacity(STATEMENTS);
-        match found {
-            SealContent::Unreadable => notes.push(Finding::repaired("seal", "the file is unreadable".to_owned())),
-            SealContent::Valid(line) if is_new && line.has_batches() => {
+        match sealed {
+            Some(line) if is_new && line.has_batches() => {
                 let what = "the file is missing, but the seal shows that it had data".to_owned();
                 notes.push(Finding::unrepaired(recovery_tables::DATABASE, what));
             }
-            SealContent::Missing if !is_new && !was_old => {
-                if loading::has_synced_batches(&connection).map_err(failed)? {
-                    warn!("{}: the seal is missing, so a rollback of node.db cannot be detected", dir.display());
-                    notes.push(Finding::repaired("seal", "the file is missing".to_owned()));
-                }
-            }
-            SealContent::Valid(_) | SealContent::Missing => {}
+            Some(_) => {}
+            None => notes.extend(found.finding(!was_old && loading::has_synced_batches(&connection).map_err(failed)?)),
         }
         let identify = |path: &Path| FileId::of(path).map_err(io_error(path));
         // SQLite keeps the WAL beside the target of a symbolic link.

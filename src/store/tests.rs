@@ -410,7 +410,7 @@ fn rolled_back_database_is_detected() {
 }
 
 #[test]
-fn stale_or_missing_seal_marks_no_state_lost() {
+fn a_lost_seal_requires_recovery_but_an_outdated_one_does_not() {
     let dir = TempDir::new().unwrap();
     let mut store = Sqlite::open(dir.path(), id(8000)).unwrap();
     store.write(&[log_promise(1), single_promise(1)], "now", true).unwrap();
@@ -419,10 +419,16 @@ fn stale_or_missing_seal_marks_no_state_lost() {
     drop(store);
     for seal in [&old[..], b"", b"nonsense"] {
         std::fs::write(dir.path().join("seal"), seal).unwrap();
-        let durable = Sqlite::open(dir.path(), id(8000)).unwrap().load().unwrap();
-        assert!(durable.recovery.forgotten.is_empty() && durable.log.promised.unwrap().round == 2, "{durable:?}");
-        // A missing seal is reported, an outdated one is normal.
-        assert_eq!(durable.recovery.damages.is_empty(), seal == &old[..], "{durable:?}");
+        let lost = if seal == old { [].into() } else { Part::ALL.into() };
+        for _start in 0..2 {
+            let durable = load_dir(dir.path());
+            assert!(durable.recovery.forgotten == lost && durable.log.promised.unwrap().round == 2, "{durable:?}");
+            assert_eq!(durable.recovery.damages.is_empty(), seal == old, "{durable:?}");
+        }
+        let recovered =
+            Part::ALL.map(|part| Record::Recovery(synod_protocol::recovery::state::Record::Recover { part }));
+        Sqlite::open(dir.path(), id(8000)).unwrap().write(&recovered, "now", true).unwrap();
+        assert_eq!(load_dir(dir.path()).recovery.damages, []);
     }
 }
 

@@ -145,18 +145,11 @@ pub fn verify(dir: &Path, seal_dir: Option<&Path>) -> Result<Report, VerifyError
     report.id = owner.and_then(NodeId::new);
     let found = seal_of(&report, dir, seal_dir)?;
     report.seal = seal_in_words(&found);
-    if found == SealContent::Unreadable {
-        report.damages.push("seal: the file is unreadable".to_owned());
-    }
-    if found == SealContent::Missing
-        && report.older_format.is_none()
-        && loading::has_synced_batches(&connection).map_err(failed)?
-    {
-        report.damages.push("seal: the file is missing; if it is in another directory, pass --seal".to_owned());
-    }
+    let needs_seal = report.older_format.is_none() && loading::has_synced_batches(&connection).map_err(failed)?;
     // If the owner is unknown, inspect with a placeholder ID. The report then shows the `node` row as not matching.
     let id = report.id.or_else(|| NodeId::new(1)).ok_or_else(|| VerifyError::NotANode(dir.to_owned()))?;
-    let inspection = Inspection::of(&connection, dir, id, found.record().as_ref()).map_err(failed)?;
+    let mut inspection = Inspection::of(&connection, dir, id, found.record().as_ref()).map_err(failed)?;
+    inspection.add(Vec::from_iter(found.finding(needs_seal)));
     fill_report(&mut report, &inspection);
     if super::cluster_file::is_lost(dir, &inspection.durable) {
         report.damages.push("cluster: the file is missing".to_owned());

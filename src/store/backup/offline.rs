@@ -8,10 +8,10 @@ use synod_protocol::service::Services;
 use synod_protocol::strong::backup;
 
 use super::{BackupError, Head, Writer};
-use crate::Store;
 use crate::recover::copy_to_temp_dir;
 use crate::sqlite::Sqlite;
 use crate::verify::verify;
+use crate::{Store, seal};
 
 const CHUNK_BYTES: usize = 256 << 10;
 const CHUNK_ROWS: usize = 64;
@@ -27,6 +27,7 @@ pub fn from_directory(dir: &Path, seal_dir: Option<&Path>, path: &Path) -> Resul
     let incomplete = || corrupt("'synod verify' shows what is lost, and 'synod recover' accepts the loss");
     let id = report.id.ok_or_else(incomplete)?;
     let (copy, seals) = copy_to_temp_dir(dir, id, seal_dir)?;
+    seal::waive(copy.path(), id, seals.as_deref())?;
     let mut store = Sqlite::open_with(copy.path(), id, seals.as_deref())?;
     let mut durable = store.load()?;
     if !durable.losses().is_empty() && !durable.recovery.is_forced() {

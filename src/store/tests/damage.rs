@@ -463,6 +463,11 @@ fn assert_corrupt_entries_become_gaps(fixture: &Fixture) {
             let what = format!("{change_of} first IN ({})", keys.join(", "));
             assert_eq!(change(dir.path(), &what), keys.len());
             let found = fixture.load(dir.path(), &what);
+            // Only the last row's own header shows where the log ends.
+            if keys.contains(&last.to_string()) && !change_of.contains("SET entries") {
+                assert_eq!(found.recovery.forgotten, [Part::Log].into(), "{what}");
+                continue;
+            }
             assert!(found.recovery.forgotten.is_empty() && found.log.proven, "{what}: {:?}", found.recovery);
             let is_covered = keys == [first.to_string()] && change_of.starts_with("DELETE");
             assert_eq!(found.recovery.damages.is_empty(), is_covered, "{what}");
@@ -499,12 +504,16 @@ fn lost_entry_beyond_the_sealed_end_loses_the_log() {
         let (after, hash) = fixture.expected.log.end();
         let entries = vec![entry(hash, fixture.expected.log.accepted.unwrap(), "unsealed")];
         let records = [LogRecord::Append { after, entries }, LogRecord::Commit { slot: after + 1 }].map(Record::Log);
-        for what in [
-            format!("UPDATE log SET hash = 0, entries = x'' WHERE first > {after}"),
-            format!("DELETE FROM log WHERE last >= {after}"),
+        let (uncommitted, committed) = (&records[..1], &records[..]);
+        for (records, what) in [
+            (uncommitted, format!("UPDATE log SET hash = 0, entries = x'' WHERE first > {after}")),
+            (uncommitted, format!("UPDATE log SET first = first + 8, entries = x'' WHERE first > {after}")),
+            (uncommitted, format!("DELETE FROM log WHERE last >= {after}")),
+            (committed, format!("DELETE FROM log WHERE last >= {after}")),
+            (committed, format!("DELETE FROM log WHERE last > {after}")),
         ] {
             let dir = fixture.fresh_copy();
-            Sqlite::open(dir.path(), id(8000)).unwrap().write(&records, "now", true).unwrap();
+            Sqlite::open(dir.path(), id(8000)).unwrap().write(records, "now", true).unwrap();
             super::copy(fixture.last.path(), dir.path(), &["seal"]);
             assert!(change(dir.path(), &what) > 0, "{what}");
             for start in 1..=2 {
@@ -512,6 +521,22 @@ fn lost_entry_beyond_the_sealed_end_loses_the_log() {
             }
         }
     }
+}
+
+#[test]
+fn a_forced_recovery_that_drops_committed_entries_lowers_the_commit_index() {
+    let fixture = Fixture::new();
+    let (dir, log) = (fixture.fresh_copy(), &fixture.expected.log);
+    let (accepted, after) = (log.accepted.unwrap(), log.length() - 2);
+    let entries = vec![entry(log.entries.hash_at(after).unwrap(), accepted, "uncommitted")];
+    let records = [
+        LogRecord::Commit { slot: log.length() },
+        LogRecord::Restore { accepted, snapshot: None, after, entries: Vec::new() },
+        LogRecord::Append { after, entries },
+    ];
+    Sqlite::open(dir.path(), id(8000)).unwrap().write(&records.map(Record::Log), "now", true).unwrap();
+    let found = load_dir(dir.path());
+    assert_eq!((found.log.committed, found.log.votes()), (after, true), "{:?}", found.recovery);
 }
 
 /// The stale row also has a lower batch number, as if the last log row were missing. Only its digest reveals it.

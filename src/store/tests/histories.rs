@@ -157,6 +157,7 @@ fn any_wal_truncation_recovers_consistent_state() {
     let mut memory = MemoryStore::default();
     let mut store = Sqlite::open(dir.path(), id(8000)).unwrap();
     store.load().unwrap();
+    let first_seal = std::fs::read(dir.path().join("seal")).unwrap();
     let mut states = vec![memory.load().unwrap()];
     let all = (0..60_u8).map(|at| (at.wrapping_mul(7), at.wrapping_mul(11)));
     for (kind, size) in all {
@@ -178,14 +179,12 @@ fn any_wal_truncation_recovers_consistent_state() {
     assert!(ends.len() > 20, "{}", ends.len());
     for end in ends {
         std::fs::write(files.path().join("node.db-wal"), &wal[..end]).unwrap();
-        // Do not copy the seal: it counts later batches, whereas after a real power failure it would be no newer than
-        // the WAL.
         let cut = TempDir::new().unwrap();
         copy(files.path(), cut.path(), &["node.db", "node.db-wal"]);
-        let durable = load_dir(cut.path());
-        assert!(durable.recovery.damages.iter().all(|damage| damage.table == "seal"), "{:?}", durable.recovery.damages);
-        let mut found = durable;
-        found.recovery.damages.clear();
+        // After a power failure the seal is no newer than the WAL.
+        std::fs::write(cut.path().join("seal"), &first_seal).unwrap();
+        let found = load_dir(cut.path());
+        assert_eq!(found.recovery.damages, []);
         let is_known = states.iter().any(|state| {
             found.log.entries.base() <= state.log.entries.base() && normalize_log(found.clone(), state) == *state
         });

@@ -98,24 +98,19 @@ fn missing_database_or_seal_is_detected() {
     assert!(found.recovery.forgotten == Part::ALL.into() && found.recovery.is_founded);
     let dir = fixture.fresh_copy();
     fs::remove_file(dir.path().join("seal")).unwrap();
-    let mut found = load_dir(dir.path());
-    assert_eq!(found.recovery.damages[0].table, "seal");
-    found.recovery.damages.clear();
-    assert_eq!(found, fixture.expected);
-    // Without the seal the length of the log is unknown, so a corrupt last row marks the log as lost.
-    let dir = fixture.fresh_copy();
-    fs::remove_file(dir.path().join("seal")).unwrap();
-    change(dir.path(), "UPDATE log SET entries = x'', hash = 0 WHERE first = (SELECT max(first) FROM log)");
-    let found = fixture.load_unsealed(dir.path());
-    assert_eq!(found.recovery.forgotten, [Part::Log].into(), "{:?}", found.recovery);
+    // Without the seal, nothing else reveals this rollback.
+    fs::copy(fixture.earlier.path().join("node.db"), dir.path().join("node.db")).unwrap();
+    let found = fixture.load(dir.path(), "no seal");
+    assert_eq!((&*found.recovery.damages[0].table, found.recovery.forgotten), ("seal", Part::ALL.into()));
 }
 
-impl Fixture {
-    fn load_unsealed(&self, dir: &Path) -> Durable {
-        let found = load_dir(dir);
-        self.assert_intact_or_lost(&found, "without a seal");
-        found
-    }
+#[test]
+fn an_offline_backup_needs_no_seal() {
+    let (dir, elsewhere) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+    let records = [Record::Recovery(Recovery::Found), single_promise(1)];
+    Sqlite::open_with(dir.path(), id(8000), Some(elsewhere.path())).unwrap().write(&records, "now", true).unwrap();
+    crate::backup::from_directory(dir.path(), None, &elsewhere.path().join("backup")).unwrap();
+    assert!(!dir.path().join("seal").exists());
 }
 
 #[test]
