@@ -220,7 +220,7 @@ impl Host {
             disk: Default::default(),
             disagreements: Default::default(),
         };
-        host.listen_if_alone();
+        host.readmission = readmission::Readmission::at_start(&host);
         host.update_recovering();
         host.configure(&mut Out::default());
         host.update_routes();

@@ -15,6 +15,7 @@
 
 use std::collections::BTreeMap;
 
+use super::bootstrap::is_former_peer;
 use super::{Clock, Host, Message, Out, Replica, Sender, State};
 use crate::recovery::state::BootId;
 use crate::recovery::{Identity, Message as Recovery};
@@ -136,7 +137,7 @@ impl Host {
                 // sign of that cluster before the node would bootstrap a new one.
                 if self.state() == State::Empty
                     && sender.generation == Some(self.generation())
-                    && self.is_former_peer(from, &theirs.cluster, message)
+                    && is_former_peer(self, from, &theirs.cluster, message)
                 {
                     self.begin_recovery(from, out);
                 }

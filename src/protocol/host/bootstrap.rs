@@ -1,4 +1,12 @@
 //! Bootstrap: an empty node starts a new cluster only if there is no sign of an existing one. Otherwise it recovers.
+//!
+//! | transition | decided by |
+//! |---|---|
+//! | empty to voting | [`judge`], for each contact |
+//! | empty to recovering | [`judge`], [`is_former_peer`] or [`Bootstrap::gives_up`] |
+//! | recovering to voting, in an unused cluster | [`may_repeat`] |
+//!
+//! These only read the host, which carries out the transition.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,7 +14,7 @@ use std::sync::Arc;
 use super::{Host, Message, Out, Sender};
 use crate::cluster::Cluster;
 use crate::log::members::Membership;
-use crate::recovery::state::Part;
+use crate::recovery::state::{BootId, Part};
 use crate::registry::Recoverable;
 use crate::types::NodeId;
 
@@ -31,19 +39,74 @@ impl Bootstrap {
     }
 }
 
-impl Host {
-    /// Whether this empty node has received a message from an existing cluster whose members differ from the node's
-    /// contacts. Earlier releases send no cluster identity. Their election and log messages count as evidence, because
-    /// only members send those.
-    pub(super) fn is_former_peer(&self, from: NodeId, theirs: &Cluster, message: &Message) -> bool {
-        let listed = self.contacts.members();
-        let is_former = match &theirs.initial {
-            Some(initial) => initial != listed || !listed.contains(from),
-            None => !listed.contains(from) && matches!(message, Message::Bully(_) | Message::Log(_)),
-        };
-        is_former && self.strong.is_some()
-    }
+/// What a contact has reported to an empty node.
+pub(super) enum Report {
+    /// It is empty too, and has the same members. The node bootstraps once all contacts have reported this.
+    Empty,
+    /// The node must recover.
+    ClusterExists,
+}
 
+/// Judges the fields of a `Memory` message. The error is the reason for ignoring it.
+pub(super) fn judge(
+    host: &Host,
+    life: Option<BootId>,
+    is_empty: bool,
+    initial: Option<&Membership>,
+) -> Result<Report, &'static str> {
+    match life {
+        Some(life) if life != host.identity().life => Err("the response is for another start of this node"),
+        _ if !is_empty => Ok(Report::ClusterExists),
+        Some(_) if !agrees_on(host, initial) => Err("the sender would bootstrap with other members"),
+        // Earlier releases name neither the boot ID nor their members.
+        Some(_) | None => Ok(Report::Empty),
+    }
+}
+
+/// Whether this empty node has received a message from an existing cluster whose members differ from the node's
+/// contacts. Earlier releases send no cluster identity. Their election and log messages count as evidence, because
+/// only members send those.
+pub(super) fn is_former_peer(host: &Host, from: NodeId, theirs: &Cluster, message: &Message) -> bool {
+    let listed = host.contacts.members();
+    let is_former = match &theirs.initial {
+        Some(initial) => initial != listed || !listed.contains(from),
+        None => !listed.contains(from) && matches!(message, Message::Bully(_) | Message::Log(_)),
+    };
+    is_former && host.strong.is_some()
+}
+
+/// The cluster's initial members, if this node knows them. Otherwise the members with which this node would
+/// bootstrap.
+pub(super) fn proposed_members(host: &Host) -> Option<Arc<Membership>> {
+    (host.cluster().initial.is_some() || host.members().contains(host.id))
+        .then(|| Arc::new(host.cluster_identity.initial_members().clone()))
+}
+
+/// Whether another node reports the same initial members as this node has.
+pub(super) fn agrees_on(host: &Host, initial: Option<&Membership>) -> bool {
+    initial.is_some_and(|initial| initial.members() == host.members())
+}
+
+/// Whether the cluster looks unused to this node: the node has never held client data, and knows of no client data
+/// or membership change elsewhere.
+pub(super) fn is_unused(host: &Host) -> bool {
+    let durable = host.recovery.durable();
+    !durable.cluster.is_used
+        && durable.cluster.cluster.view.is_none()
+        && durable.damages.is_empty()
+        && host.log().is_none_or(|log| log.is_unused())
+        && !host.has_accepted()
+}
+
+/// Whether a recovering node may bootstrap after all, because every known node confirms that the cluster is unused.
+pub(super) fn may_repeat(host: &Host) -> bool {
+    host.recovery.durable().forgotten.contains(&Part::Log)
+        && proposed_members(host).is_some()
+        && host.recovery.are_all_unused(host.members(), host.contacts.members())
+        && is_unused(host)
+}
+
+impl Host {
     /// Completes the bootstrap: the cluster is new, so this node's empty disk has lost nothing.
     pub(super) fn complete_bootstrap(&mut self, out: &mut Out) {
         self.strong.iter_mut().for_each(|strong| strong.founded());
@@ -59,18 +122,6 @@ impl Host {
         }
     }
 
-    /// The cluster's initial members, if this node knows them. Otherwise the members with which this node would
-    /// bootstrap.
-    pub(super) fn proposed_members(&self) -> Option<Arc<Membership>> {
-        (self.cluster().initial.is_some() || self.members().contains(self.id))
-            .then(|| Arc::new(self.cluster_identity.initial_members().clone()))
-    }
-
-    /// Whether another node reports the same initial members as this node has.
-    pub(super) fn agrees_on(&self, initial: Option<&Membership>) -> bool {
-        initial.is_some_and(|initial| initial.members() == self.members())
-    }
-
     /// Whether this node has state of a Paxos instance or a quorum register.
     #[doc(hidden)]
     #[must_use]
@@ -80,31 +131,12 @@ impl Host {
             || self.registered.each().any(Recoverable::has_voted)
     }
 
-    /// Whether the cluster looks unused to this node: the node has never held client data, and knows of no client data
-    /// or membership change elsewhere.
-    pub(super) fn is_unused(&self) -> bool {
-        let durable = self.recovery.durable();
-        !durable.cluster.is_used
-            && durable.cluster.cluster.view.is_none()
-            && durable.damages.is_empty()
-            && self.log().is_none_or(|log| log.is_unused())
-            && !self.has_accepted()
-    }
-
-    /// Whether a recovering node may bootstrap after all, because every known node confirms that the cluster is unused.
-    pub(super) fn may_bootstrap_again(&self) -> bool {
-        self.recovery.durable().forgotten.contains(&Part::Log)
-            && self.proposed_members().is_some()
-            && self.recovery.are_all_unused(self.members(), self.contacts.members())
-            && self.is_unused()
-    }
-
     /// Records a caller that is not an initial member, even if its message is ignored. That caller may hold the last
     /// copy of the data, so it too must confirm that the cluster is unused before a bootstrap.
     pub(super) fn record_caller(&mut self, sender: &Sender, message: &Message, out: &mut Out) {
         let (from, Some(identity)) = (sender.from, &sender.identity) else { return };
         let is_outsider = from != self.id && !self.members().contains(from);
-        if is_outsider && sender.generation == Some(self.generation()) && self.strong.is_some() && self.is_unused() {
+        if is_outsider && sender.generation == Some(self.generation()) && self.strong.is_some() && is_unused(self) {
             if self.recovery.record_caller(from, identity.life, out) {
                 self.void_votes(from);
             }
@@ -115,16 +147,14 @@ impl Host {
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
-impl Host {
-    /// Whether this node may report to an empty peer that it is empty too: it has no votes, and has lost none.
-    ///
-    /// Only data written through a quorum count, because only then does the cluster have enough nodes to restore the
-    /// peer. A node of the eventual board recovers its lost operations through the board's own protocol.
-    pub(super) fn has_no_votes(&self) -> bool {
-        let durable = self.recovery.durable();
-        let has_log = self.log().is_some_and(|log| log.durable().accepted.is_some());
-        let is_intact = durable.forgotten.is_empty() && durable.damages.is_empty();
-        mutant!(DamageCountsAsBlank => let is_intact = true);
-        !self.has_accepted() && !has_log && is_intact
-    }
+/// Whether this node may report to an empty peer that it is empty too: it has no votes, and has lost none.
+///
+/// Only data written through a quorum count, because only then does the cluster have enough nodes to restore the
+/// peer. A node of the eventual board recovers its lost operations through the board's own protocol.
+pub(super) fn has_no_votes(host: &Host) -> bool {
+    let durable = host.recovery.durable();
+    let has_log = host.log().is_some_and(|log| log.durable().accepted.is_some());
+    let is_intact = durable.forgotten.is_empty() && durable.damages.is_empty();
+    mutant!(DamageCountsAsBlank => let is_intact = true);
+    !host.has_accepted() && !has_log && is_intact
 }

@@ -3,6 +3,8 @@
 
 use synod_base::info;
 
+use super::bootstrap::is_former_peer;
+use super::readmission::is_restoring;
 use super::{Host, Message, Out, Screening, Sender, State};
 use crate::cluster::{Cluster, ClusterId, Stored};
 use crate::log::members::Membership;
@@ -83,7 +85,7 @@ impl Host {
         }
         if self.state() == State::Empty {
             let (needed, now) = (self.members().blocking(), self.clock.now_ticks);
-            if !self.is_former_peer(from, theirs, message) && !self.bootstrap.gives_up(from, theirs, needed, now) {
+            if !is_former_peer(self, from, theirs, message) && !self.bootstrap.gives_up(from, theirs, needed, now) {
                 return Ok(());
             }
             self.begin_recovery(from, out);
@@ -115,7 +117,7 @@ impl Host {
             (Some(_), None) => reports_rollback && !self.recovery.is_current(from, theirs.life),
             // The members of a restored cluster all exchange messages before the cluster gets its ID. So an unknown
             // sender with an ID belongs to another cluster.
-            (None, Some(_)) if self.is_restoring() => !durable.heard.contains_key(&from),
+            (None, Some(_)) if is_restoring(self) => !durable.heard.contains_key(&from),
             (None, Some(_)) if !is_known && durable.is_founded && durable.forgotten.is_empty() => match message {
                 // A node in its first boot cannot have been rolled back, so the rollback notice comes from another
                 // cluster. In a later boot the notice may be true.

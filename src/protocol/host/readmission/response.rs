@@ -1,0 +1,95 @@
+//! The response to a recovering peer's inquiry. Responding changes no state.
+
+use std::ops::Bound::{Excluded, Unbounded};
+
+use crate::Out;
+use crate::durable::InstanceState;
+use crate::eventual::Eventual;
+use crate::host::{Host, bootstrap};
+use crate::paxos::learner;
+use crate::recovery::Message as Recovery;
+use crate::recovery::message::{Inquiry, InquiryResponse, Page, Referral};
+use crate::recovery::state::Part;
+use crate::types::{Instance, NodeId};
+
+pub(super) fn respond(host: &Host, from: NodeId, inquiry: Inquiry, out: &mut Out) {
+    let Inquiry { part, incarnation, after, learn, is_forced } = inquiry;
+    let known = host.recovery.durable().heard.get(&from).map(|known| known.life.incarnation);
+    if known != Some(incarnation) {
+        return out.ignore(from, "the request is not from the sender's current incarnation");
+    }
+    let (is_intact, log) = (is_intact(host, part), host.log().filter(|_| part == Part::Log));
+    let is_salvaged = is_forced && (!is_intact || log.is_some_and(|log| !log.durable().votes()));
+    let responds = is_intact || is_salvaged;
+    let learned = host.paxos.pending_page(learn.as_deref().filter(|_| responds)).map(Box::new);
+    let sends_page = responds && may_send_open_instances(learned.as_deref());
+    let page = match log {
+        Some(log) if is_salvaged => Some(Page::Log(Box::new(log.salvage()))),
+        _ => sends_page.then(|| page(host, part, after.as_deref(), learned.is_some())).flatten(),
+    };
+    // Responses about instances carry a referral too, because a new acceptor may lack the addresses of the initial
+    // members.
+    let referral = matches!(part, Part::Log | Part::Single).then(|| {
+        let members = host.log().and_then(|log| log.durable().members_at(u64::MAX).cloned());
+        Box::new(Referral {
+            members,
+            initial: bootstrap::proposed_members(host),
+            is_unused: bootstrap::is_unused(host),
+        })
+    });
+    let retired = retired_prefixes_for(host, page.as_ref());
+    let is_new_to_board = part == Part::Board && host.protocol::<Eventual>().is_some_and(|it| it.is_new(from));
+    let response =
+        InquiryResponse { part, incarnation, after, page, learned, referral, is_salvaged, retired, is_new_to_board };
+    out.send(from, Recovery::Told(response));
+}
+
+fn page(host: &Host, part: Part, after: Option<&str>, omits_learned: bool) -> Option<Page> {
+    match part {
+        Part::Single => Some(instance_page(host, after, omits_learned)),
+        Part::Log => host.log().map_or(Some(Page::Nothing), |log| log.report().map(|log| Page::Log(Box::new(log)))),
+        part => {
+            let owner = host.registered.each().find(|protocol| protocol.part() == Some(part));
+            Some(owner.map_or(Page::Nothing, |protocol| protocol.page(after)))
+        }
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
+
+/// Whether this part of the state is intact, so that the node may send it to a recovering peer. The eventual board
+/// always counts as intact: it has no votes, and its own protocol tracks which peers are complete.
+fn is_intact(host: &Host, part: Part) -> bool {
+    mutant!(ForgetfulTells => return true);
+    part == Part::Board || !host.recovery.is_lost(part)
+}
+
+/// Builds a page with the promises and acceptances of the instances. Decided instances are left out if their values
+/// are sent separately.
+fn instance_page(host: &Host, after: Option<&str>, omits_learned: bool) -> Page {
+    mutant!(AcceptancesUntold => return Page::Single { rows: Vec::new(), more: false });
+    let first = after.map_or(Unbounded, Excluded);
+    let weight = |_: &Instance, state: &InstanceState| state.weight();
+    let (rows, more) = if omits_learned {
+        let all = host.paxos.instances().range::<str, _>((first, Unbounded));
+        Page::of(all.filter(|(_, state)| state.decided.is_none()), weight)
+    } else {
+        Page::of(host.paxos.states_from(first), weight)
+    };
+    Page::Single { rows, more }
+}
+
+/// The retired prefixes to send with a page of instances. The receiver needs them, because this node may have
+/// deleted their instances.
+fn retired_prefixes_for(host: &Host, page: Option<&Page>) -> Vec<Instance> {
+    mutant!(RecoveryOmitsRetirements => return Vec::new());
+    let has_instances = matches!(page, Some(Page::Single { .. }));
+    if has_instances { host.paxos.retired().iter().cloned().collect() } else { Vec::new() }
+}
+
+/// The page of open instances marks a response as complete. So it may be sent only after all learned values have been
+/// sent.
+fn may_send_open_instances(learned: Option<&learner::Answer>) -> bool {
+    mutant!(RecoversWithoutArchive => return true);
+    learned.is_none_or(|learned| !learned.more)
+}
