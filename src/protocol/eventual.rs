@@ -275,7 +275,6 @@ impl Steps for Eventual {
 
 impl Protocol for Eventual {
     const NAME: &'static str = "eventual";
-    const IS_SEEDED_FIRST: bool = true;
     type Options = Options;
     type Message = Message;
     type Ask = Infallible;

@@ -190,15 +190,8 @@ impl Host {
         let strong = options.strong.map(|options| Replica::new(id, initial.clone(), options, log, fork_rng(&mut rng)));
         let members = strong.as_ref().map_or_else(|| initial.members(), |strong| strong.log().members());
         let start = Start { id, founders: initial.members(), members, recovery: &recovery };
-        // The order of the seeds is fixed: see `Protocol::IS_SEEDED_FIRST`.
-        let mut recovery_rng = None;
-        let registered = Protocols::new(start, &options.registry, saved, |is_seeded_first| {
-            if !is_seeded_first {
-                recovery_rng.get_or_insert_with(|| fork_rng(&mut rng));
-            }
-            fork_rng(&mut rng)
-        });
-        let mut recovery = Recovery::new(id, recovery, recovery_rng.unwrap_or_else(|| fork_rng(&mut rng)));
+        let registered = Protocols::new(start, &options.registry, saved, || fork_rng(&mut rng));
+        let mut recovery = Recovery::new(id, recovery, fork_rng(&mut rng));
         recovery.set_restart_count(restart_count);
         recovery.set_lacks_contacts(contacts.members().others(id).next().is_none());
         let mut host = Self {

@@ -453,7 +453,6 @@ impl Recoverable for Overlay {
 impl Protocol for Overlay {
     const NAME: &'static str = "overlay";
     const ENDED: &'static str = "Found";
-    const IS_SEEDED_FIRST: bool = true;
     type Options = Options;
     type Message = Message;
     type Ask = Ask;

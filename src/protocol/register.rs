@@ -519,7 +519,6 @@ impl Recoverable for Register {
 impl Protocol for Register {
     const NAME: &'static str = "register";
     const ENDED: &'static str = "Finished";
-    const IS_SEEDED_FIRST: bool = true;
     type Options = Options;
     type Message = Message;
     type Ask = Ask;

@@ -205,18 +205,16 @@ macro_rules! registry {
         }
 
         impl Protocols {
-            /// Starts the protocols that the node runs. `seeded` is called with each protocol's `IS_SEEDED_FIRST`, and
-            /// returns that protocol's random generator.
+            /// Starts the protocols that the node runs. `fork_rng` returns a random generator for each.
             pub(super) fn new(
                 start: Start<'_>,
                 options: &Options,
                 states: DurableStates,
-                mut seeded: impl FnMut(bool) -> Pcg64Mcg,
+                mut fork_rng: impl FnMut() -> Pcg64Mcg,
             ) -> Self {
                 $(
                     let $module = options.$module.map(|options| {
-                        let rng = seeded($Name::IS_SEEDED_FIRST);
-                        <$Name as Protocol>::new(start, options, states.$module, rng)
+                        <$Name as Protocol>::new(start, options, states.$module, fork_rng())
                     });
                 )*
                 Self { $($module,)* }

@@ -129,7 +129,7 @@ impl Host {
         self.registered.each_mut().for_each(|protocol| protocol.abandon(out));
         let members = self.cluster_identity.initial_members().members();
         let start = Start { id: self.id, founders: members, members, recovery: self.recovery.durable() };
-        let fresh = Protocols::new(start, &self.options.registry, Default::default(), |_| fork_rng(&mut self.rng));
+        let fresh = Protocols::new(start, &self.options.registry, Default::default(), || fork_rng(&mut self.rng));
         let earlier = std::mem::replace(&mut self.registered, fresh);
         self.update_recovering();
         self.configure(out);

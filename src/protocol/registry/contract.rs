@@ -124,8 +124,8 @@ pub trait Protocol: Recoverable + Sized {
     /// Has no effect: every node runs every protocol.
     #[deprecated(since = "0.2.0", note = "implement `Steps::set_acceptors`")]
     const IS_FOUNDERS: bool = false;
-    /// Whether its generator is seeded before the recovery protocol's. Set for the protocols that predate the registry,
-    /// so that existing simulation seeds still give the same runs.
+    /// Has no effect.
+    #[deprecated(since = "0.4.0", note = "generators are seeded in the order of the registry")]
     const IS_SEEDED_FIRST: bool = false;
     /// The protocol's options.
     type Options: fmt::Debug + Clone + Copy + Default + Eq;
