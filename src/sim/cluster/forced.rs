@@ -62,7 +62,7 @@ impl World {
         let (former, committed) = (host.cluster().id, replicated(host).applied());
         // Stop the survivors first, so that they miss some writes.
         survivors.iter().try_for_each(|at| self.crash(*at, Crash::Process))?;
-        (0..5).for_each(|_| self.visit(lost[0], vec![Task::ProbePut]));
+        (0..5).for_each(|_| _ = self.probe(lost[0], &[Task::ProbePut]));
         self.run_until(self.now + SECOND + 10 * self.setup.round())?;
         if self.memberships(&self.in_use()).iter().any(|now| now.len() != members.len()) {
             return Ok(());
