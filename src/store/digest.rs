@@ -6,7 +6,7 @@
 //! the new one's. Loading recomputes the sums and compares them.
 //!
 //! Log rows have no digest, so that appending an entry touches only one page. Their hash chain reveals corrupt and
-//! missing rows in the middle; the [seal](super::seal) and `log_epoch` record where the log ends.
+//! missing rows in the middle; the [seal](super::seal) and `log_epoch` reveal missing last rows.
 
 use rusqlite::types::{ToSqlOutput, ValueRef};
 use rusqlite::{Connection, OptionalExtension, ffi, params_from_iter};

@@ -17,7 +17,8 @@
 //! [`DurableState::damages`](synod_protocol::recovery::state::DurableState::damages) and in the table `damage` until it
 //! is repaired. The parts of the state that may be affected are durably marked as lost: the node takes no part in their
 //! protocols until it has recovered them. Corrupt log entries become gaps between known hashes, which any peer can
-//! fill. If SQLite cannot use the database, the store builds a new one from all readable rows, and keeps the old one as
+//! fill, unless the end of the log is in doubt (`store::log_scan`).
+//! If SQLite cannot use the database, the store builds a new one from all readable rows, and keeps the old one as
 //! `node.db.damaged-1`. Rows that a repair removes are quarantined in `quarantine-1.db`.
 //!
 //! **Local repair.** The batch counts, the commit index, the node's own row, a log row with intact entries,

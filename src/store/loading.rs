@@ -267,7 +267,12 @@ impl Inspection {
         };
         inspection.check_tables();
         inspection.check_counts(&expected);
-        inspection.check_log(connection, snapshot, expected.log_end)?;
+        // The log only grows within an epoch, so even an outdated seal of that epoch is a lower bound.
+        let of_epoch = line.filter(|line| {
+            line.origin.is_some_and(|(generation, _)| generation == own.0)
+                && (inspection.epochs.since..=log_batches).contains(&line.log)
+        });
+        inspection.check_log(connection, snapshot, expected.log_end.or_else(|| Some(of_epoch?.state?.end)))?;
         inspection.mark_lost();
         Ok(inspection)
     }

@@ -32,7 +32,7 @@ pub(super) struct Evidence<'a> {
     pub(super) committed: u64,
     /// The end of the gap at the log's end, if one was found earlier.
     pub(super) lost: Option<Link>,
-    /// The end of the log according to the seal, unless the batch counts show that the seal is out of date.
+    /// The end of the log according to the seal, unless the log may have been replaced since.
     pub(super) sealed: Option<Link>,
 }
 

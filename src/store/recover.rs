@@ -96,6 +96,7 @@ fn copy_state(dir: &Path, id: NodeId, seal_dir: Option<&Path>, copy: &Path) -> R
 }
 
 fn owner(dir: &Path, seal_dir: Option<&Path>) -> Result<NodeId, RecoverError> {
+    seal::check_location(dir, seal_dir)?;
     verify(dir, seal_dir)?.id.ok_or_else(|| RecoverError::Nobodys(dir.to_owned()))
 }
 

@@ -10,8 +10,8 @@
 //! |---|---|
 //! | counts more batches | The database has lost some. The node recovers the affected parts from its peers. |
 //! | counts as many | The log must reach the seal's end, and the digest must match unless an unsynced batch has followed. |
-//! | counts fewer | It is out of date, as is normal after a power failure. |
-//! | is missing or unreadable | Any batch may be lost. The node recovers everything. |
+//! | counts fewer | It is out of date, as is normal after a power failure. Within an epoch, the log must still reach its end. |
+//! | is missing or unreadable | Any batch may be lost. The node recovers everything, unless it migrates an older format. |
 //!
 //! The seal also has the node's incarnation, so that a node whose directory was rolled back never reuses one, and its
 //! generation, by which a restored directory distinguishes the seal of the former cluster from its own. The formats 1,
@@ -37,7 +37,7 @@ use std::path::{Path, PathBuf};
 use synod_protocol::types::NodeId;
 
 use super::StoreError;
-use super::files::{io_error, sync_directory};
+use super::files::{io_error, remove, sync_directory};
 use super::loading::Finding;
 use super::schema::{self, bits, int, text};
 
@@ -127,7 +127,7 @@ impl SealContent {
     pub(super) fn finding(&self, is_required: bool) -> Option<Finding> {
         let what = match self {
             Self::Unreadable => "the file is unreadable",
-            Self::Missing if is_required => "the file is missing; if it is in another directory, pass --seal",
+            Self::Missing if is_required => "the file is missing, or --seal does not name its directory",
             Self::Missing | Self::Valid(_) => return None,
         };
         Some(Finding { table: FILE, what: what.to_owned(), needs_peer: is_required })
@@ -145,21 +145,24 @@ pub(super) struct Seal {
 impl Seal {
     /// Opens or creates the seal, and returns its content.
     pub(super) fn open(dir: &Path, id: NodeId, elsewhere: Option<&Path>) -> Result<(Self, SealContent), StoreError> {
+        check_location(dir, elsewhere)?;
         let (stored, path) = (path(dir, id, elsewhere), usual_path(dir, id, elsewhere));
-        let mut found = read(&stored, dir, id)?;
+        let found = read(&stored, dir, id)?;
         if let Some(elsewhere) = elsewhere {
             let io = |source| StoreError::Io { path: elsewhere.to_owned(), source };
             super::create_directory(elsewhere).map_err(io)?;
             if stored != path {
                 fs::copy(&stored, &path).and_then(|_| File::open(&path)?.sync_all()).map_err(io)?;
-                fs::remove_file(&stored).map_err(io_error(&stored))?;
-                sync_directory(dir)?;
+                sync_directory(elsewhere)?;
+                remove(&stored)?;
             }
-            if found == SealContent::Missing {
-                // Fall back to the seal in the node's own directory, where it was kept before a separate seal directory
-                // was configured.
-                found = read(&dir.join(FILE), dir, id)?;
-            }
+            // An outdated seal in the data directory would hide the loss of the external one.
+            remove(&dir.join(FILE))?;
+            // The marker only guards against a mistake, so a full disk must not prevent the start.
+            _ = File::create(dir.join(EXTERNAL));
+            sync_directory(dir)?;
+        } else {
+            remove(&dir.join(EXTERNAL))?;
         }
         let open = || File::options().read(true).write(true).create(true).truncate(false).open(&path);
         let file = open().map_err(|source| StoreError::Io { path: path.clone(), source })?;
@@ -212,12 +215,25 @@ pub(super) fn copy_into(
     Ok(Some(to))
 }
 
-/// The path from which a node's seal is read.
+/// The path from which a node's seal is read. Until the first start with a seal directory, the seal is still in `dir`.
 pub(super) fn path(dir: &Path, id: NodeId, elsewhere: Option<&Path>) -> PathBuf {
-    elsewhere
-        .map(|_| dir.join(COPIED))
-        .filter(|copied| copied.exists())
-        .unwrap_or_else(|| usual_path(dir, id, elsewhere))
+    let usual = usual_path(dir, id, elsewhere);
+    let mut candidates = elsewhere.map(|_| dir.join(COPIED)).into_iter().chain([usual.clone(), dir.join(FILE)]);
+    candidates.find(|path| path.try_exists().unwrap_or(true)).unwrap_or(usual)
+}
+
+/// An empty file that marks a data directory whose seal is kept elsewhere.
+const EXTERNAL: &str = "seal.external";
+
+/// Refuses an omitted seal directory, which would make an intact node recover all its state.
+pub(super) fn check_location(dir: &Path, elsewhere: Option<&Path>) -> Result<(), StoreError> {
+    if elsewhere.is_some() || dir.join(FILE).exists() || !dir.join(EXTERNAL).exists() {
+        return Ok(());
+    }
+    Err(io_error(dir)(io::Error::other(format!(
+        "this node keeps its seal in another directory: pass --seal, or move that file here and name it '{FILE}'. If the \
+         seal is lost, delete '{EXTERNAL}'; the node then recovers from its peers"
+    ))))
 }
 
 fn usual_path(dir: &Path, id: NodeId, elsewhere: Option<&Path>) -> PathBuf {

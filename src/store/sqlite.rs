@@ -396,8 +396,8 @@ impl Sqlite {
     fn write_seal(&mut self) -> Result<(), StoreError> {
         let line = self.seal_record();
         match self.seal.write(&line) {
-            // Ignore a full disk. The seal then stays out of date, which never causes a false report of corruption.
-            Err(StoreError::Io { source, .. }) if is_out_of_space(&source) => Ok(()),
+            // On a full disk the seal may stay out of date, but not empty: the next start would take that for a loss.
+            Err(StoreError::Io { source, .. }) if is_out_of_space(&source) && self.sealed.is_some() => Ok(()),
             Err(error) => Err(error),
             Ok(()) => {
                 self.sealed = Some(line);

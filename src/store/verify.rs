@@ -159,10 +159,7 @@ pub fn verify(dir: &Path, seal_dir: Option<&Path>) -> Result<Report, VerifyError
 
 fn seal_of(report: &Report, dir: &Path, seal_dir: Option<&Path>) -> Result<SealContent, StoreError> {
     let Some(id) = report.id.or_else(|| NodeId::new(1)) else { return Ok(SealContent::Missing) };
-    match seal::read(&seal::path(dir, id, seal_dir), dir, id)? {
-        SealContent::Missing => seal::read(&dir.join("seal"), dir, id),
-        found => Ok(found),
-    }
+    seal::read(&seal::path(dir, id, seal_dir), dir, id)
 }
 
 fn seal_in_words(found: &SealContent) -> String {

@@ -311,8 +311,8 @@ impl World {
     fn inject_disk_fault(&mut self, mut action: Action, at: usize) -> Step {
         let is_survivable = self.survives_loss(at) || action == Action::CorruptEntry && self.oracle.members().len() > 2;
         let is_allowed = is_survivable || self.dice.per_thousand(self.faults.recklessness);
-        // Inject at most one fault per disk between starts, because one fault could hide another. For example, a lost
-        // seal hides a stale database.
+        // Inject at most one fault per disk between starts, because one fault could hide another. For example, a
+        // rolled-back seal hides a stale database.
         if self.oracle.nodes[at].is_faulty || !self.machines[at].dir.exists() || !is_allowed {
             return self.copy_directory(at);
         }

@@ -497,6 +497,22 @@ fn missing_last_row_with_an_outdated_seal_loses_the_log() {
     assert_eq!(fixture.load(dir.path(), "no last row").recovery.forgotten, [Part::Log].into());
 }
 
+/// The promise carries the highest batch number, so the batch counts do not reveal the loss.
+#[test]
+fn an_outdated_seal_reveals_a_missing_row_before_a_promise() {
+    let fixture = Fixture::new();
+    let (dir, (after, hash)) = (fixture.fresh_copy(), fixture.expected.log.end());
+    let entries = vec![entry(hash, fixture.expected.log.accepted.unwrap(), "uncommitted")];
+    let mut store = Sqlite::open(dir.path(), id(8000)).unwrap();
+    store.write(&[Record::Log(LogRecord::Append { after, entries })], "now", true).unwrap();
+    let seal = fs::read(dir.path().join("seal")).unwrap();
+    store.write(&[log_promise(9), single_promise(9)], "now", true).unwrap();
+    drop(store);
+    fs::write(dir.path().join("seal"), seal).unwrap();
+    assert_eq!(change(dir.path(), &format!("DELETE FROM log WHERE first > {after}")), 1);
+    assert_eq!(load_dir(dir.path()).recovery.forgotten, [Part::Log].into());
+}
+
 /// A power failure has lost the seal's write after the last entry. No intact row has that entry's batch number.
 #[test]
 fn lost_entry_beyond_the_sealed_end_loses_the_log() {
@@ -579,9 +595,9 @@ fn rolled_back_log_does_not_vote() {
     drop(connection);
     let found = fixture.load(dir.path(), "the log as it was");
     assert!(!found.log.votes() && !found.recovery.damages.is_empty());
-    // The rollback is also detected without the seal: `log_epoch` records the length of the log.
+    // The rollback is also detected with an outdated seal: `log_epoch` records the length of the log.
     let dir = fixture.fresh_copy();
-    fs::remove_file(dir.path().join("seal")).unwrap();
+    fs::copy(fixture.earlier.path().join("seal"), dir.path().join("seal")).unwrap();
     let connection = Connection::open(dir.path().join("node.db")).unwrap();
     connection.execute("ATTACH ?1 AS earlier", [earlier.to_str().unwrap()]).unwrap();
     connection.execute_batch("DELETE FROM log; INSERT INTO log SELECT * FROM earlier.log").unwrap();

@@ -109,7 +109,7 @@ fn an_offline_backup_needs_no_seal() {
     let (dir, elsewhere) = (TempDir::new().unwrap(), TempDir::new().unwrap());
     let records = [Record::Recovery(Recovery::Found), single_promise(1)];
     Sqlite::open_with(dir.path(), id(8000), Some(elsewhere.path())).unwrap().write(&records, "now", true).unwrap();
-    crate::backup::from_directory(dir.path(), None, &elsewhere.path().join("backup")).unwrap();
+    backup::from_directory(dir.path(), None, &elsewhere.path().join("backup")).unwrap();
     assert!(!dir.path().join("seal").exists());
 }
 
@@ -159,6 +159,24 @@ fn external_seal_detects_a_rollback_of_the_directory() {
     // The whole directory is rolled back, but the seal is not.
     copy(fixture.last.path(), dir.path());
     assert_eq!(open().load().unwrap().recovery.forgotten, Part::ALL.into());
+}
+
+#[test]
+fn a_lost_external_seal_requires_recovery_but_an_omitted_option_is_refused() {
+    let fixture = Fixture::new();
+    let (dir, elsewhere) = (fixture.fresh_copy(), TempDir::new().unwrap());
+    let load = || load_all(&mut Sqlite::open_with(dir.path(), id(8000), Some(elsewhere.path())).unwrap());
+    let external = elsewhere.path().join("seal-8000");
+    assert_eq!(load(), fixture.expected);
+    assert!(Sqlite::open(dir.path(), id(8000)).unwrap_err().to_string().contains("pass --seal"));
+    assert!(recover::discard(dir.path(), None).unwrap_err().to_string().contains("pass --seal"));
+    assert_eq!(load(), fixture.expected);
+
+    fs::rename(&external, dir.path().join("seal")).unwrap();
+    assert_eq!(load_dir(dir.path()), fixture.expected);
+    assert_eq!(load(), fixture.expected);
+    fs::remove_file(&external).unwrap();
+    assert_eq!(load().recovery.forgotten, Part::ALL.into());
 }
 
 #[test]
