@@ -207,6 +207,19 @@ fn a_fault_is_reported_as_the_cause_only_if_the_run_passes_without_it() {
 }
 
 #[test]
+fn a_proposer_that_takes_all_peers_for_dead_is_not_reported_to_skip_phase_1() {
+    Submission::new("styles", "http", "DEFECT=never-reconnects")
+        .has("instances", &["A server does not recover from a failed call"]);
+}
+
+#[test]
+fn a_proposer_that_times_out_and_retries_is_not_reported_to_lack_a_timeout() {
+    let mut submission = Submission::new("styles", "line", "DEFECT=needs-one-more");
+    submission.lab = submission.lab.replace("patience_ms = 2000", "patience_ms = 3000");
+    submission.has("silent-peer", &["One unreachable server stops a proposal"]);
+}
+
+#[test]
 fn servers_that_listen_before_they_are_ready_lose_no_points() {
     let mut submission = Submission::paxos("plain");
     submission.lab = submission.lab.replace("plain", "slow-start").replace("reset = 'restart()'", "");

@@ -436,9 +436,11 @@ impl<'a> Session<'a> {
         self.instance = run.instance;
         let (recorder, low_promise) = (run.recorder.clone(), run.violation_of(rules::PROMISE));
         let first_unsafe = run.checker.violations.iter().map(Violation::suspected_rule).find(|it| it.cause.is_safety);
-        let has_failed_calls = self.router.take_dropped_learning() || run.has_failed_calls;
         let is_challenged = run.is_challenged;
         let is_timeout = matches!(end, Err(Abort::TimedOut(_)));
+        // A call that still waits for a silent server has not failed.
+        let is_blocked = is_timeout && run.may_await_silent_server();
+        let has_failed_calls = (self.router.take_dropped_learning() || run.has_failed_calls) && !is_blocked;
         if matches!(run.drain(), Ok(true)) && matches!(end, Ok(()) | Err(Abort::Violated(_))) {
             self.state = State::Used;
         }

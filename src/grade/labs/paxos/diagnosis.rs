@@ -235,11 +235,11 @@ const fn is_restart(step: &Step) -> bool {
 }
 
 impl Counterexample {
-    /// Whether a proposal stalled after a failed call. A call that still waits for a silent server has not failed.
+    /// Whether a proposal stalled after a failed call.
     fn follows_failed_call(&self) -> bool {
         let rule = self.violation.rule;
-        let is_stall = rule == rules::PROGRESS || rule == rules::MAJORITY;
-        self.has_failed_calls && (is_stall || rule == rules::NO_TIMEOUT && !self.is_timeout)
+        let is_stall = [rules::PROGRESS, rules::MAJORITY, rules::PREPARE].contains(&rule);
+        self.has_failed_calls && (is_stall || rule == rules::NO_TIMEOUT)
     }
 
     fn into_failure(self) -> Failure {

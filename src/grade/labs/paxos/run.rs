@@ -492,6 +492,11 @@ impl<'a> Run<'a> {
         self.wait(DRAIN_TIMEOUT, |run| run.waiting().is_none())
     }
 
+    /// False if the proposer has called the silent server so often that its calls must have a timeout.
+    pub(super) fn may_await_silent_server(&self) -> bool {
+        self.requirement == Some(Requirement::Timeouts) && self.router.ignored_calls() < MAX_TIMEOUTS
+    }
+
     fn reconnect_all(&mut self) -> Result<(), Stop> {
         self.router.set_silent(false);
         (1..=self.lab.count).try_for_each(|node| self.cluster.set_down(node, false))
