@@ -113,7 +113,8 @@ class Paxos:
                 threading.Event().wait()
             if "never-reconnects" in DEFECTS:
                 self.dead.add(peer)
-            if "no-try" in DEFECTS:
+            # A resend loop that ended at its first error would be a second defect.
+            if "no-try" in DEFECTS and not (method == "commit" and isinstance(self, Repeating)):
                 raise
             return None
 
