@@ -67,6 +67,8 @@ struct Acceptor {
 struct Attempt {
     /// The promises that reached the proposer: each acceptor with its reported proposal.
     promises: BTreeSet<(usize, Option<Proposal>)>,
+    /// Whether an acceptor has promised this ballot more than once.
+    is_promised_twice: bool,
     value: Option<String>,
     accepted_by: BTreeSet<usize>,
     /// Whether the proposer had moved on to a higher ballot before it restarted.
@@ -132,14 +134,16 @@ impl Checker {
         acceptor: usize,
         reported: Option<Proposal>,
     ) {
-        self.attempt(node, ballot).promises.insert((acceptor, reported));
+        let attempt = self.attempt(node, ballot);
+        attempt.is_promised_twice |= attempt.promises.iter().any(|(known, _)| *known == acceptor);
+        attempt.promises.insert((acceptor, reported));
     }
 
     pub(super) fn sends_accept(&mut self, node: usize, (ballot, value): &Proposal) {
         let sent = format!("Server {node} sent Accept for {value} in ballot {ballot}");
         let attempt = self.attempt(node, ballot);
         let (earlier, promisers) = (attempt.value.replace(value.clone()), attempt.promisers());
-        let is_after_restart = attempt.value_predates_restart;
+        let (is_after_restart, is_promised_twice) = (attempt.value_predates_restart, attempt.is_promised_twice);
         if earlier.as_ref() == Some(value) || self.is_decided(value) {
             return;
         }
@@ -150,6 +154,12 @@ impl Checker {
             // every run.
             let (one, other) = (value.min(&earlier), value.max(&earlier));
             let evidence = format!("Server {node} sent Accept for both {one} and {other} in ballot {ballot}.");
+            // One thread has used another's ballot. Had it been faster, that ballot would still have lacked its promises,
+            // and the verdict must not depend on this race.
+            if let Some(own) = self.unused_ballot(node, ballot).filter(|_| !is_promised_twice && !is_after_restart) {
+                let evidence = format!("{evidence} It ran phase 1 only once for that ballot, and once for {own}.");
+                return self.report(rules::QUORUM, evidence);
+            }
             self.report_contradiction(rules::TWO_VALUES_IN_BALLOT, is_after_restart, |_| evidence.clone());
         } else if promisers + 1 < self.majority {
             let needed = self.majority - 1;
@@ -168,6 +178,12 @@ impl Checker {
                 format!("{sent}, although it {accepted}{when}.")
             });
         }
+    }
+
+    /// The proposer's previous ballot, if a majority promised it and no Accept followed.
+    fn unused_ballot(&self, node: usize, ballot: &Ballot) -> Option<&Ballot> {
+        let ((proposer, previous), attempt) = self.attempts.range(..(node, ballot.clone())).next_back()?;
+        (*proposer == node && attempt.value.is_none() && attempt.promisers() + 1 >= self.majority).then_some(previous)
     }
 
     /// Returns the previously accepted proposal that the proposer should have adopted instead of `value`. Returns
@@ -356,6 +372,18 @@ mod tests {
                 allowed,
                 "{own:?} {reports:?}"
             );
+        }
+    }
+
+    #[test]
+    fn two_values_in_a_ballot_are_blamed_on_the_ballot_unless_a_thread_left_its_own() {
+        for (promised, rule) in [(&[1, 2][..], "quorum"), (&[1, 2, 2], "ballots"), (&[2], "ballots")] {
+            let mut checker = checker();
+            for &ballot in promised {
+                (2..=3).for_each(|from| checker.receives_promise(1, &proposal(ballot, "").0, from, None));
+            }
+            ["a", "b"].into_iter().for_each(|value| checker.sends_accept(1, &proposal(2, value)));
+            assert_eq!(Vec::from_iter(checker.violations.iter().map(|it| it.rule.name)), [rule], "{promised:?}");
         }
     }
 
