@@ -295,6 +295,13 @@ fn an_election_that_never_starts_is_not_expected_to_restart() {
 }
 
 #[test]
+fn a_constant_ballot_that_chooses_two_values_is_named_once() {
+    let report = Submission::new("styles", "line", "DEFECT=keeps-own-value,constant-ballot").report("file");
+    let defects = report["defects"].to_string();
+    assert!(defects.contains("Constant ballot") && !defects.contains("Ballots are not unique"), "{report:#}");
+}
+
+#[test]
 fn a_constant_ballot_does_not_hide_a_deadlock() {
     Submission::new("styles", "http", "DEFECT=constant-ballot,one-thread,no-timeout")
         .has("preempted,no-deadlock", &["Constant ballot", "Concurrent proposers block each other"]);

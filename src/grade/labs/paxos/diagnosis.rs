@@ -115,9 +115,8 @@ impl Session<'_> {
     /// The violated rule, with the cause and hints of the defect behind it.
     fn find_cause(&mut self, found: &Counterexample) -> Result<Rule, Stop> {
         let rule = found.violation.suspected_rule();
-        let (constant, outbid) = (rules::CONSTANT_BALLOT, cases::outbid(self.lab, &self.lab.except(&[])));
-        if found.violation.rule == rules::TWO_VALUES_IN_BALLOT && self.search(&outbid, constant)?.is_some() {
-            return Ok(Rule { cause: Cause::safety(constant.cause.title), ..*constant });
+        if let Some(constant) = self.constant_ballot_behind(found.violation.rule)? {
+            return Ok(constant);
         }
         let is_untried = self.findings.single_faults_tried_on != Some(self.lab.count);
         if found.follows_failed_call() && is_untried && self.findings.after_failed_call.is_none() {
@@ -134,6 +133,13 @@ impl Session<'_> {
             None if rule == rules::MAJORITY => *rules::PROGRESS,
             None => *rule,
         })
+    }
+
+    /// The defect to report for two values in one ballot, if a run shows that the ballot is constant.
+    fn constant_ballot_behind(&mut self, violated: &Rule) -> Result<Option<Rule>, Stop> {
+        let (constant, outbid) = (rules::CONSTANT_BALLOT, cases::outbid(self.lab, &self.lab.except(&[])));
+        let is_constant = violated == rules::TWO_VALUES_IN_BALLOT && self.search(&outbid, constant)?.is_some();
+        Ok(is_constant.then_some(Rule { cause: Cause::safety(constant.cause.title), ..*constant }))
     }
 
     /// The known defect in handling failed calls that explains this failure, if any.
@@ -158,7 +164,8 @@ impl Session<'_> {
     /// A run that chooses two values with one client at a time and every call delivered.
     fn find_disagreement_without_faults(&mut self) -> Result<Option<Failure>, Stop> {
         let Some(found) = self.search(&cases::undisturbed(self.lab), rules::AGREEMENT)? else { return Ok(None) };
-        let cause = found.first_unsafe.unwrap_or(rules::AGREEMENT).cause;
+        let violated = found.first_unsafe.unwrap_or(rules::AGREEMENT);
+        let cause = self.constant_ballot_behind(violated)?.unwrap_or(*violated).cause;
         Ok(Some(Failure { cause, needs_no_fault: true, ..found.into_failure() }))
     }
 
