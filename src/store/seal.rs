@@ -218,8 +218,11 @@ pub(super) fn copy_into(
 /// The path from which a node's seal is read. Until the first start with a seal directory, the seal is still in `dir`.
 pub(super) fn path(dir: &Path, id: NodeId, elsewhere: Option<&Path>) -> PathBuf {
     let usual = usual_path(dir, id, elsewhere);
-    let mut candidates = elsewhere.map(|_| dir.join(COPIED)).into_iter().chain([usual.clone(), dir.join(FILE)]);
-    candidates.find(|path| path.try_exists().unwrap_or(true)).unwrap_or(usual)
+    // A first start that was interrupted leaves an empty file.
+    let is_unwritten =
+        fs::metadata(&usual).map_or_else(|error| error.kind() == ErrorKind::NotFound, |it| it.len() == 0);
+    let others = [elsewhere.map(|_| dir.join(COPIED)), is_unwritten.then(|| dir.join(FILE))];
+    others.into_iter().flatten().find(|path| path.exists()).unwrap_or(usual)
 }
 
 /// An empty file that marks a data directory whose seal is kept elsewhere.

@@ -174,7 +174,8 @@ fn a_lost_external_seal_requires_recovery_but_an_omitted_option_is_refused() {
 
     fs::rename(&external, dir.path().join("seal")).unwrap();
     assert_eq!(load_dir(dir.path()), fixture.expected);
-    assert_eq!(load(), fixture.expected);
+    fs::write(&external, "").unwrap();
+    assert_eq!(load(), fixture.expected, "after an interrupted move");
     fs::remove_file(&external).unwrap();
     assert_eq!(load().recovery.forgotten, Part::ALL.into());
 }
