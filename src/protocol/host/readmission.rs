@@ -2,7 +2,7 @@
 //! applies their responses. [`crate::recovery`] describes the protocol.
 
 mod response;
-mod transitions;
+pub(super) mod transitions;
 
 use synod_base::warn;
 

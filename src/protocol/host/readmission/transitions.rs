@@ -12,7 +12,7 @@ use crate::types::NodeId;
 
 /// How long a cluster's only member waits for former peers after it starts, in ticks. Its directory may have been
 /// rolled back to a time when it was alone. In that case the current members call it within a few heartbeats.
-const LISTEN_TICKS: u64 = 30;
+pub(in crate::host) const LISTEN_TICKS: u64 = 30;
 /// How long a node listens for former peers before a forced recovery, in ticks.
 const FORCED_LISTEN_TICKS: u64 = 100;
 
@@ -20,7 +20,7 @@ const FORCED_LISTEN_TICKS: u64 = 100;
 #[derive(Debug, Clone, Default)]
 pub(in crate::host) struct Readmission {
     /// The remaining ticks for which a sole member listens for former peers before it votes.
-    listening_ticks: u64,
+    pub(in crate::host) listening_ticks: u64,
     /// If this process has changed the cluster's ID in a forced recovery, the members that had responded by then.
     forced_members: Option<Members>,
 }

@@ -7,7 +7,6 @@ use rand::RngExt;
 use super::adapter::HostCluster;
 use super::*;
 use crate::log::members::Change;
-use crate::recovery::state::Part;
 use crate::register::Register;
 
 const THREE: [u32; 3] = [1, 2, 3];
@@ -124,7 +123,7 @@ fn sole_acceptor_listens_for_former_peers_regardless_of_its_log() {
             (durable.log.promised, durable.log.accepted) = (Some(ballot(1, 1)), Some(ballot(1, 1)));
         }
         let host = host_with_log(1, 1, durable);
-        assert!(host.readmission.is_listening(Part::Log) && host.readmission.is_listening(Part::Single));
+        assert_eq!(host.readmission.listening_ticks, readmission::transitions::LISTEN_TICKS);
     }
 }
 
