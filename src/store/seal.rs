@@ -143,35 +143,39 @@ pub(super) struct Seal {
 }
 
 impl Seal {
-    /// Opens or creates the seal, and returns its content.
+    /// Opens or creates the seal, and returns its content. No existing file changes until [`Self::consolidate`].
     pub(super) fn open(dir: &Path, id: NodeId, elsewhere: Option<&Path>) -> Result<(Self, SealContent), StoreError> {
         check_location(dir, elsewhere)?;
-        let (stored, path) = (path(dir, id, elsewhere), usual_path(dir, id, elsewhere));
-        let found = read(&stored, dir, id)?;
+        let (found, path) = (read(&path(dir, id, elsewhere), dir, id)?, usual_path(dir, id, elsewhere));
         if let Some(elsewhere) = elsewhere {
-            let io = |source| StoreError::Io { path: elsewhere.to_owned(), source };
-            super::create_directory(elsewhere).map_err(io)?;
-            if stored != path {
-                fs::copy(&stored, &path).and_then(|_| File::open(&path)?.sync_all()).map_err(io)?;
-                sync_directory(elsewhere)?;
-                remove(&stored)?;
-            }
-            // An outdated seal in the data directory would hide the loss of the external one.
-            remove(&dir.join(FILE))?;
+            super::create_directory(elsewhere).map_err(io_error(elsewhere))?;
+        }
+        let file = File::options().write(true).create(true).truncate(false).open(&path).map_err(io_error(&path))?;
+        sync_directory(elsewhere.unwrap_or(dir))?;
+        Ok((Self { file, path, id }, found))
+    }
+
+    /// Makes this file the only seal of `dir`. Call it once the directory is known to belong to this node.
+    pub(super) fn consolidate(
+        &self,
+        dir: &Path,
+        elsewhere: Option<&Path>,
+        found: SealContent,
+    ) -> Result<(), StoreError> {
+        let stored = path(dir, self.id, elsewhere);
+        if stored != self.path || found == SealContent::Unreadable {
+            self.file.set_len(0).map_err(|source| self.io_failure(source))?;
+            found.record().iter().try_for_each(|record| self.write(record))?;
+            self.sync()?;
+        }
+        if elsewhere.is_some() {
             // The marker only guards against a mistake, so a full disk must not prevent the start.
             _ = File::create(dir.join(EXTERNAL));
-            sync_directory(dir)?;
-        } else {
-            remove(&dir.join(EXTERNAL))?;
         }
-        let open = || File::options().read(true).write(true).create(true).truncate(false).open(&path);
-        let file = open().map_err(|source| StoreError::Io { path: path.clone(), source })?;
-        sync_directory(elsewhere.unwrap_or(dir))?;
-        let seal = Self { file, path, id };
-        if found == SealContent::Unreadable {
-            seal.file.set_len(0).map_err(|source| seal.io_failure(source))?;
-        }
-        Ok((seal, found))
+        // An outdated seal in the data directory would hide the loss of the external one.
+        remove(&dir.join(if elsewhere.is_some() { FILE } else { EXTERNAL }))?;
+        remove(&dir.join(COPIED))?;
+        sync_directory(dir)
     }
 
     pub(super) fn write(&self, line: &SealRecord) -> Result<(), StoreError> {
@@ -189,10 +193,9 @@ impl Seal {
 
 /// Replaces a missing or unreadable seal with one that counts no batches, for a reader that accepts stale data.
 pub(super) fn waive(dir: &Path, id: NodeId, elsewhere: Option<&Path>) -> Result<(), StoreError> {
-    match Seal::open(dir, id, elsewhere)? {
-        (_, SealContent::Valid(_)) => Ok(()),
-        (seal, _) => seal.write(&SealRecord { log: 0, single: 0, state: None, origin: None }),
-    }
+    let (seal, found) = Seal::open(dir, id, elsewhere)?;
+    seal.consolidate(dir, elsewhere, found)?;
+    seal.write(&found.record().unwrap_or(SealRecord { log: 0, single: 0, state: None, origin: None }))
 }
 
 /// The file in a copy of a data directory that holds the seal from another disk. If the copy is put back, for example
@@ -218,9 +221,8 @@ pub(super) fn copy_into(
 /// The path from which a node's seal is read. Until the first start with a seal directory, the seal is still in `dir`.
 pub(super) fn path(dir: &Path, id: NodeId, elsewhere: Option<&Path>) -> PathBuf {
     let usual = usual_path(dir, id, elsewhere);
-    // A first start that was interrupted leaves an empty file.
-    let is_unwritten =
-        fs::metadata(&usual).map_or_else(|error| error.kind() == ErrorKind::NotFound, |it| it.len() == 0);
+    // An interrupted first start leaves an empty or partly written file.
+    let is_unwritten = matches!(read(&usual, dir, id), Ok(SealContent::Missing | SealContent::Unreadable));
     let others = [elsewhere.map(|_| dir.join(COPIED)), is_unwritten.then(|| dir.join(FILE))];
     others.into_iter().flatten().find(|path| path.exists()).unwrap_or(usual)
 }
@@ -228,15 +230,23 @@ pub(super) fn path(dir: &Path, id: NodeId, elsewhere: Option<&Path>) -> PathBuf 
 /// An empty file that marks a data directory whose seal is kept elsewhere.
 const EXTERNAL: &str = "seal.external";
 
-/// Refuses an omitted seal directory, which would make an intact node recover all its state.
+/// Refuses an omitted or mistyped seal directory, which would make an intact node recover all its state.
 pub(super) fn check_location(dir: &Path, elsewhere: Option<&Path>) -> Result<(), StoreError> {
-    if elsewhere.is_some() || dir.join(FILE).exists() || !dir.join(EXTERNAL).exists() {
-        return Ok(());
-    }
-    Err(io_error(dir)(io::Error::other(format!(
-        "this node keeps its seal in another directory: pass --seal, or move that file here and name it '{FILE}'. If the \
-         seal is lost, delete '{EXTERNAL}'; the node then recovers from its peers"
-    ))))
+    let present = [FILE, COPIED, EXTERNAL].into_iter().find(|name| dir.join(name).exists());
+    let (marker, problem) = match (present, elsewhere) {
+        (Some(marker @ (COPIED | EXTERNAL)), None) => (
+            marker,
+            format!(
+                "this node keeps its seal in another directory: pass --seal, or move that file here and name it '{FILE}'"
+            ),
+        ),
+        (Some(EXTERNAL), Some(elsewhere)) if matches!(elsewhere.try_exists(), Ok(false)) => {
+            (EXTERNAL, format!("{} does not exist: correct --seal, or mount its disk", elsewhere.display()))
+        }
+        _ => return Ok(()),
+    };
+    let advice = format!("If the seal is lost, delete '{marker}'; the node then recovers from its peers");
+    Err(io_error(dir)(io::Error::other(format!("{problem}. {advice}"))))
 }
 
 fn usual_path(dir: &Path, id: NodeId, elsewhere: Option<&Path>) -> PathBuf {

@@ -150,6 +150,7 @@ impl Sqlite {
         let (seal, found) = Seal::open(dir, id, seal_dir)?;
         let sealed = found.record();
         let Opening { connection, mut notes, was_old, is_new } = Opening::of(dir, id, sealed.as_ref(), if_corrupt)?;
+        seal.consolidate(dir, seal_dir, found)?;
         let file = dir.join("node.db");
         let failed = |source| StoreError::Sqlite { file: file.clone(), source };
         let checkpointer = Checkpointer::open(&file).map_err(failed)?;

@@ -172,12 +172,33 @@ fn a_lost_external_seal_requires_recovery_but_an_omitted_option_is_refused() {
     assert!(recover::discard(dir.path(), None).unwrap_err().to_string().contains("pass --seal"));
     assert_eq!(load(), fixture.expected);
 
-    fs::rename(&external, dir.path().join("seal")).unwrap();
-    assert_eq!(load_dir(dir.path()), fixture.expected);
-    fs::write(&external, "").unwrap();
-    assert_eq!(load(), fixture.expected, "after an interrupted move");
+    let mistyped = Sqlite::open_with(dir.path(), id(8000), Some(&elsewhere.path().join("typo")));
+    assert!(mistyped.unwrap_err().to_string().contains("typo does not exist"));
+
+    fs::rename(&external, dir.path().join("seal.copy")).unwrap();
+    fs::remove_file(dir.path().join("seal.external")).unwrap();
+    assert!(Sqlite::open(dir.path(), id(8000)).unwrap_err().to_string().contains("pass --seal"));
+    assert_eq!(load(), fixture.expected, "after a directory that was set aside is put back");
+
+    for written in [0, 300] {
+        fs::rename(&external, dir.path().join("seal")).unwrap();
+        assert_eq!(load_dir(dir.path()), fixture.expected);
+        fs::write(&external, vec![0; written]).unwrap();
+        assert_eq!(load(), fixture.expected, "after an interrupted move");
+        assert_eq!(load(), fixture.expected);
+    }
     fs::remove_file(&external).unwrap();
     assert_eq!(load().recovery.forgotten, Part::ALL.into());
+}
+
+#[test]
+fn a_start_on_another_nodes_directory_leaves_its_seal() {
+    let fixture = Fixture::new();
+    let (foreign, own, elsewhere) = (fixture.fresh_copy(), TempDir::new().unwrap(), TempDir::new().unwrap());
+    let open = |dir: &TempDir| Sqlite::open_with(dir.path(), id(8001), Some(elsewhere.path()));
+    open(&own).unwrap().load().unwrap();
+    assert!(matches!(open(&foreign), Err(crate::StoreError::Foreign { .. })));
+    assert_eq!(load_dir(foreign.path()), fixture.expected);
 }
 
 #[test]
