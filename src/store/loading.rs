@@ -86,6 +86,8 @@ pub(super) struct Inspection {
     corrupt_reports: Vec<i64>,
     known_lost: Option<(u64, u64)>,
     is_committed_bad: bool,
+    /// The value to which the stored commit index must fall. Up to 0.3.0, a forced recovery left it beyond the log.
+    pub(super) lowered_commit_index: Option<u64>,
     pub(super) is_snapshot_bad: bool,
     /// The intact rows of the archive.
     pub(super) catalog: Catalog,
@@ -262,6 +264,7 @@ impl Inspection {
             corrupt_reports,
             known_lost,
             is_committed_bad: false,
+            lowered_commit_index: None,
             is_snapshot_bad: false,
             catalog,
         };
@@ -335,6 +338,15 @@ impl Inspection {
         if self.is_committed_bad {
             self.notes.push(Finding::repaired("log_committed", "the commit index".to_owned()));
         }
+        let was_forced = self.durable.recovery.damages.iter().any(|report| report.table == Corruption::BY_HAND);
+        if was_forced
+            && let Some(end @ (length, _)) = sealed
+            && committed > Some(length)
+            && log_tables::end(connection).is_ok_and(|stored| stored == end)
+        {
+            self.lowered_commit_index = Some(length);
+        }
+        let committed = self.lowered_commit_index.or(committed);
         let known = Evidence {
             snapshot: snapshot.as_ref(),
             epochs: self.epochs,

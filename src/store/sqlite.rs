@@ -421,6 +421,9 @@ impl Sqlite {
         (self.log, self.counts) = (inspection.batches, inspection.counts);
         self.incarnation = inspection.durable.recovery.life.incarnation;
         let at = crate::local_time();
+        if let Some(slot) = inspection.lowered_commit_index {
+            self.with_reserve(|store| log_tables::write_committed(&store.connection, slot))?;
+        }
         if !inspection.is_intact() {
             for Finding { table, what, .. } in &inspection.notes {
                 warn!("{}: corruption in {table}: {what}", self.file.display());

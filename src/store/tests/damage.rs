@@ -555,6 +555,21 @@ fn a_forced_recovery_that_drops_committed_entries_lowers_the_commit_index() {
     assert_eq!((found.log.committed, found.log.votes()), (after, true), "{:?}", found.recovery);
 }
 
+#[test]
+fn a_commit_index_left_by_an_older_forced_recovery_is_no_corruption() {
+    let fixture = Fixture::new();
+    let (dir, (after, hash)) = (fixture.fresh_copy(), fixture.expected.log.end());
+    let write = |record| Sqlite::open(dir.path(), id(8000)).unwrap().write(&[record], "now", true).unwrap();
+    write(Record::Recovery(Recovery::Mark { what: "entries were lost".to_owned(), at: "now".to_owned() }));
+    crate::log_tables::write_committed(&Connection::open(dir.path().join("node.db")).unwrap(), after + 9).unwrap();
+    assert!(verify::verify(dir.path(), None).unwrap().is_whole());
+
+    let entries = vec![entry(hash, fixture.expected.log.accepted.unwrap(), "uncommitted")];
+    write(Record::Log(LogRecord::Append { after, entries }));
+    let found = load_dir(dir.path());
+    assert_eq!((found.log.committed, found.log.votes()), (after, true), "{:?}", found.recovery);
+}
+
 /// The stale row also has a lower batch number, as if the last log row were missing. Only its digest reveals it.
 #[test]
 fn stale_promise_before_an_unsynced_batch_loses_the_log() {
