@@ -45,6 +45,8 @@ pub(super) struct Checker {
     /// Whether the grader has seen every acceptance that could complete a majority.
     pub(super) observes_all_votes: bool,
     pub(super) proposed: BTreeSet<String>,
+    /// The servers that have had two clients at once.
+    pub(super) concurrent: BTreeSet<usize>,
     /// The first value that a server treated as chosen, and the evidence.
     pub(super) decision: Option<(String, String)>,
     pub(super) violations: Vec<Violation>,
@@ -92,6 +94,7 @@ impl Checker {
             has_rejections: true,
             observes_all_votes: true,
             proposed: BTreeSet::new(),
+            concurrent: BTreeSet::new(),
             decision: None,
             violations: Vec::new(),
             acceptors: BTreeMap::new(),
@@ -156,7 +159,8 @@ impl Checker {
             let evidence = format!("Server {node} sent Accept for both {one} and {other} in ballot {ballot}.");
             // One thread has used another's ballot. Had it been faster, that ballot would still have lacked its promises,
             // and the verdict must not depend on this race.
-            if let Some(own) = self.unused_ballot(node, ballot).filter(|_| !is_promised_twice && !is_after_restart) {
+            let is_race = self.concurrent.contains(&node) && !is_promised_twice && !is_after_restart;
+            if is_race && let Some(own) = self.unused_ballot(node, ballot) {
                 let evidence = format!("{evidence} It ran phase 1 only once for that ballot, and once for {own}.");
                 return self.report(rules::QUORUM, evidence);
             }
@@ -377,8 +381,11 @@ mod tests {
 
     #[test]
     fn two_values_in_a_ballot_are_blamed_on_the_ballot_unless_a_thread_left_its_own() {
-        for (promised, rule) in [(&[1, 2][..], "quorum"), (&[1, 2, 2], "ballots"), (&[2], "ballots")] {
+        for (clients, promised, rule) in
+            [(2, &[1, 2][..], "quorum"), (1, &[1, 2], "ballots"), (2, &[1, 2, 2], "ballots"), (2, &[2], "ballots")]
+        {
             let mut checker = checker();
+            checker.concurrent.extend((clients > 1).then_some(1));
             for &ballot in promised {
                 (2..=3).for_each(|from| checker.receives_promise(1, &proposal(ballot, "").0, from, None));
             }

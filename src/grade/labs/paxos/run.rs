@@ -602,6 +602,9 @@ impl<'a> Run<'a> {
         let shown = show(&value);
         self.record(node, Kind::Call, "propose", Some(&shown));
         self.checker.proposed.insert(shown);
+        if self.is_proposing(node) {
+            self.checker.concurrent.insert(node);
+        }
         self.send_call(node, &self.lab.dialect.propose.call, Some(value))
     }
 
