@@ -561,7 +561,7 @@ fn a_commit_index_left_by_an_older_forced_recovery_is_no_corruption() {
     let (dir, (after, hash)) = (fixture.fresh_copy(), fixture.expected.log.end());
     let write = |record| Sqlite::open(dir.path(), id(8000)).unwrap().write(&[record], "now", true).unwrap();
     write(Record::Recovery(Recovery::Mark { what: "entries were lost".to_owned(), at: "now".to_owned() }));
-    crate::log_tables::write_committed(&Connection::open(dir.path().join("node.db")).unwrap(), after + 9).unwrap();
+    log_tables::write_committed(&Connection::open(dir.path().join("node.db")).unwrap(), after + 9).unwrap();
     assert!(verify::verify(dir.path(), None).unwrap().is_whole());
 
     let entries = vec![entry(hash, fixture.expected.log.accepted.unwrap(), "uncommitted")];

@@ -197,7 +197,7 @@ fn a_start_on_another_nodes_directory_leaves_its_seal() {
     let (foreign, own, elsewhere) = (fixture.fresh_copy(), TempDir::new().unwrap(), TempDir::new().unwrap());
     let open = |dir: &TempDir| Sqlite::open_with(dir.path(), id(8001), Some(elsewhere.path()));
     open(&own).unwrap().load().unwrap();
-    assert!(matches!(open(&foreign), Err(crate::StoreError::Foreign { .. })));
+    assert!(matches!(open(&foreign), Err(StoreError::Foreign { .. })));
     assert_eq!(load_dir(foreign.path()), fixture.expected);
 }
 
