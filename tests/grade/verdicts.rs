@@ -213,6 +213,14 @@ fn a_proposer_that_takes_all_peers_for_dead_is_not_reported_to_skip_phase_1() {
 }
 
 #[test]
+fn a_server_that_cannot_resend_a_commit_to_a_peer_it_takes_for_dead_has_one_defect() {
+    let mut submission = Submission::new("styles", "connection", "DEFECT=never-reconnects");
+    // These servers can bind their ports again only with the grader's adapter, which -S disables.
+    submission.lab = submission.lab.replace(" -S ", " ");
+    submission.has("commit-missed", &["A server does not recover from a failed call"]);
+}
+
+#[test]
 fn a_proposer_that_times_out_and_retries_is_not_reported_to_lack_a_timeout() {
     let mut submission = Submission::new("styles", "line", "DEFECT=needs-one-more");
     submission.lab = submission.lab.replace("patience_ms = 2000", "patience_ms = 3000");

@@ -144,7 +144,9 @@ impl Session<'_> {
 
     /// The known defect in handling failed calls that explains this failure, if any.
     pub(super) fn explanation(&self, found: &Counterexample) -> Option<&'static Rule> {
-        self.findings.after_failed_call.filter(|_| found.follows_failed_call())
+        // A server that never calls a peer again cannot resend a Commit. A stopped proposal does not prevent that.
+        let explains = |defect: &&Rule| found.violation.rule != rules::LEARNING || *defect == rules::RECONNECTION;
+        self.findings.after_failed_call.filter(|_| found.follows_failed_call()).filter(explains)
     }
 
     fn try_single_faults(&mut self) -> Result<Option<&'static Rule>, Stop> {
@@ -242,10 +244,10 @@ const fn is_restart(step: &Step) -> bool {
 }
 
 impl Counterexample {
-    /// Whether a proposal stalled after a failed call.
+    /// Whether a proposer or a learner stalled after a failed call.
     fn follows_failed_call(&self) -> bool {
         let rule = self.violation.rule;
-        let is_stall = [rules::PROGRESS, rules::MAJORITY, rules::PREPARE].contains(&rule);
+        let is_stall = [rules::PROGRESS, rules::MAJORITY, rules::PREPARE, rules::LEARNING].contains(&rule);
         self.has_failed_calls && (is_stall || rule == rules::NO_TIMEOUT)
     }
 
