@@ -157,6 +157,12 @@ fn a_safety_defect_is_reported_with_a_run_that_chooses_two_values() {
 }
 
 #[test]
+fn two_values_chosen_by_free_running_servers_are_traced_to_the_defect() {
+    let report = report(&with_defect("length", "keeps-own-value"), "no-deadlock");
+    assert_eq!(titles(&report), ["A proposer ignores the highest accepted value"], "{report:#}");
+}
+
+#[test]
 fn a_participant_that_never_learns_the_decision_is_still_tested_for_safety() {
     let report = report(&with_defect("signed", "never-asks,forgets-vote"), "decision-lost,participant-restart");
     let expected = ["A vote or decision is lost in a restart", "A transaction never finishes after a lost message"];

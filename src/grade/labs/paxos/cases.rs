@@ -208,7 +208,7 @@ fn b_wins_unseen(lab: &Paxos) -> Schedules {
 
 /// One server has accepted an old value and another a new value. A proposer reaches a bare majority that includes both,
 /// so it must adopt the new value. The schedules cover both response orders, and each of these servers as the proposer.
-fn highest(lab: &Paxos) -> Schedules {
+pub(super) fn highest(lab: &Paxos) -> Schedules {
     let mut schedules = Vec::new();
     for (old, new) in [(1, 3), (3, 1)] {
         let others = lab.except(&[old, 2]);

@@ -47,11 +47,13 @@ impl Session<'_> {
         requirement: Option<Requirement>,
     ) -> Result<Vec<Failure>, Stop> {
         self.check_patience(&found)?;
+        if let Some(control) = self.unsafe_step_behind(&found)? {
+            return self.diagnose(control, None, Some(Requirement::SafetyOnly));
+        }
         if found.violation.spans_restart {
             // A crash ends the server's proposal too, so the same schedule without it may not reach the violating step.
             let same = found.steps.iter().filter(|step| !is_restart(step)).cloned().collect();
-            let races = cases::lossless_races(self.lab).into_iter().filter(|steps| !steps.iter().any(is_restart));
-            let controls: Vec<_> = [same].into_iter().chain(races).collect();
+            let controls: Vec<_> = [same].into_iter().chain(self.races_without_faults()).collect();
             found = self.search(&controls, found.violation.rule)?.unwrap_or(found);
             if found.violation.spans_restart && found.violation.rule == rules::ADOPTION {
                 // The promise of the proposer's own acceptor is invisible, and may omit the value without a restart too.
@@ -94,6 +96,30 @@ impl Session<'_> {
             (ATTEMPTS * usual).as_millis()
         );
         Err(Mismatch::new("patience_ms", problem).into())
+    }
+
+    /// While servers run freely, the checker sees only the outcome. If they chose two values, this searches scheduled
+    /// races for an unsafe step, which is reported instead.
+    fn unsafe_step_behind(&mut self, found: &Counterexample) -> Result<Option<Counterexample>, Stop> {
+        if found.violation.rule != rules::AGREEMENT || !found.steps.iter().any(|step| matches!(step, Step::Release)) {
+            return Ok(None);
+        }
+        let mut timeouts = 0;
+        for steps in self.races_without_faults().into_iter().chain(cases::highest(self.lab).unwrap_or_default()) {
+            if self.would_stall(&steps) || self.must_give_up(timeouts) {
+                continue;
+            }
+            let Some(control) = self.confirmed_experiment(&steps, Some(Requirement::SafetyOnly))? else { continue };
+            if control.violation.rule.cause.is_safety && control.violation.rule != rules::AGREEMENT {
+                return Ok(Some(control));
+            }
+            timeouts += usize::from(control.is_timeout);
+        }
+        Ok(None)
+    }
+
+    fn races_without_faults(&self) -> Vec<Vec<Step>> {
+        cases::lossless_races(self.lab).into_iter().filter(|steps| !steps.iter().any(is_restart)).collect()
     }
 
     /// The first run of these schedules that violates `rule`, whatever it has violated before.
@@ -175,8 +201,7 @@ impl Session<'_> {
     fn find_disagreement(&mut self, rule: &Rule, shown: &[Step]) -> Result<Option<Counterexample>, Stop> {
         let (requirement, mut timeouts) = (Some(Requirement::Only(rules::AGREEMENT)), 0);
         for steps in cases::disagreements(self.lab, shown) {
-            let would_stop = self.findings.after_failed_call.is_some() && steps.iter().any(Step::fails_calls);
-            if would_stop || self.must_give_up(timeouts) {
+            if self.would_stall(&steps) || self.must_give_up(timeouts) {
                 continue;
             }
             let Some(found) = self.experiment(&steps, requirement)? else { continue };
@@ -204,6 +229,11 @@ impl Session<'_> {
         } else {
             ignoring_mismatch(self.find(steps, requirement, false))
         }
+    }
+
+    /// Whether the schedule has failed calls, which these servers are known not to handle.
+    fn would_stall(&self, steps: &[Step]) -> bool {
+        self.findings.after_failed_call.is_some() && steps.iter().any(Step::fails_calls)
     }
 
     /// Whether to stop refining the explanation, to stay within the time limit.
