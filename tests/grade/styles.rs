@@ -157,9 +157,14 @@ fn a_safety_defect_is_reported_with_a_run_that_chooses_two_values() {
 }
 
 #[test]
-fn two_values_chosen_by_free_running_servers_are_traced_to_the_defect() {
-    let report = report(&with_defect("length", "keeps-own-value"), "no-deadlock");
-    assert_eq!(titles(&report), ["A proposer ignores the highest accepted value"], "{report:#}");
+fn two_values_chosen_by_unobserved_steps_are_traced_to_the_defect() {
+    for (defect, case, title) in [
+        ("keeps-own-value", "no-deadlock", "A proposer ignores the highest accepted value"),
+        ("accepts-all", "counts-once", "An acceptor breaks its promise"),
+    ] {
+        let report = report(&with_defect("length", defect), case);
+        assert_eq!(titles(&report), [title], "{report:#}");
+    }
 }
 
 #[test]

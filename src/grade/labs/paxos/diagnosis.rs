@@ -98,10 +98,10 @@ impl Session<'_> {
         Err(Mismatch::new("patience_ms", problem).into())
     }
 
-    /// While servers run freely, the checker sees only the outcome. If they chose two values, this searches scheduled
-    /// races for an unsafe step, which is reported instead.
+    /// The checker sees no step of a proposer's own acceptor, nor of servers that run freely. If it saw only that two
+    /// values were chosen, this searches other races for an unsafe step, which is reported instead.
     fn unsafe_step_behind(&mut self, found: &Counterexample) -> Result<Option<Counterexample>, Stop> {
-        if found.violation.rule != rules::AGREEMENT || !found.steps.iter().any(|step| matches!(step, Step::Release)) {
+        if found.violation.rule != rules::AGREEMENT {
             return Ok(None);
         }
         let mut timeouts = 0;
