@@ -167,7 +167,7 @@ fn the_first_failing_seed_is_reported_regardless_of_parallelism() {
 #[test]
 fn a_proposers_own_acceptor_must_keep_its_promise() {
     let cases = grade(&python(TEXTBOOK, 3, "wrong.py AcceptsBelowPromise"), &["counts-once"]);
-    assert_eq!(failed(&cases), [("counts-once", "agreement")].into());
+    assert_eq!(failed(&cases), [("counts-once", "acceptance")].into());
 }
 
 #[test]
