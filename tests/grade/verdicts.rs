@@ -48,8 +48,10 @@ impl Submission {
     fn new(from: &str, name: &str, variables: &str) -> Self {
         let this = Self::with_files(from);
         let lab = fs::read_to_string(this.dir.path().join(format!("{name}.toml"))).unwrap();
+        // These servers can bind their ports again only with the grader's adapter, which -S disables.
+        let python = PYTHON.trim_end_matches(" -S");
         Self {
-            lab: format!("patience_ms = 2000\n{}", lab.replace("python3", &format!("{variables} {}", *PYTHON))),
+            lab: format!("patience_ms = 2000\n{}", lab.replace("python3", &format!("{variables} {python}"))),
             ..this
         }
     }
@@ -214,10 +216,8 @@ fn a_proposer_that_takes_all_peers_for_dead_is_not_reported_to_skip_phase_1() {
 
 #[test]
 fn a_server_that_cannot_resend_a_commit_to_a_peer_it_takes_for_dead_has_one_defect() {
-    let mut submission = Submission::new("styles", "connection", "DEFECT=never-reconnects");
-    // These servers can bind their ports again only with the grader's adapter, which -S disables.
-    submission.lab = submission.lab.replace(" -S ", " ");
-    submission.has("commit-missed", &["A server does not recover from a failed call"]);
+    Submission::new("styles", "connection", "DEFECT=never-reconnects")
+        .has("commit-missed", &["A server does not recover from a failed call"]);
 }
 
 #[test]
