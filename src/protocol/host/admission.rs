@@ -15,8 +15,8 @@
 
 use std::collections::BTreeMap;
 
-use super::bootstrap::is_former_peer;
-use super::{Clock, Host, Message, Out, Replica, Sender, State};
+use super::bootstrap::Bootstrap;
+use super::{Clock, Host, Message, Out, Replica, Sender};
 use crate::recovery::state::BootId;
 use crate::recovery::{Identity, Message as Recovery};
 use crate::types::NodeId;
@@ -133,14 +133,7 @@ impl Host {
         }
         match *admission {
             Recovery::Probe { life, is_listed } => {
-                // An empty node starts recovery if the probe comes from its former cluster. The probe may be the only
-                // sign of that cluster before the node would bootstrap a new one.
-                if self.state() == State::Empty
-                    && sender.generation == Some(self.generation())
-                    && is_former_peer(self, from, &theirs.cluster, message)
-                {
-                    self.begin_recovery(from, out);
-                }
+                self.advance_bootstrap(from, Bootstrap::on_probe(self, sender, &theirs.cluster, message), out);
                 out.send(from, Recovery::Present { life, serves: self.has_quorum(), is_listed })
             }
             // The member has two addresses. Ignores a response from the address that this node is not using at present.

@@ -2,16 +2,16 @@
 //!
 //! | transition | decided by |
 //! |---|---|
-//! | empty to voting | [`judge`], for each contact |
-//! | empty to recovering | [`judge`], [`is_former_peer`] or [`Bootstrap::gives_up`] |
-//! | recovering to voting, in an unused cluster | [`may_repeat`] |
+//! | empty to voting | [`Bootstrap::on_report`], for each contact |
+//! | empty to recovering | [`Bootstrap::on_report`], [`Bootstrap::on_probe`] or [`Bootstrap::on_message`] |
+//! | recovering to voting, in an unused cluster | [`Bootstrap::may_repeat`] |
 //!
 //! These only read the host, which carries out the transition.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{Host, Message, Out, Sender};
+use super::{Host, Message, Out, Sender, State};
 use crate::cluster::Cluster;
 use crate::log::members::Membership;
 use crate::recovery::state::{BootId, Part};
@@ -27,46 +27,79 @@ pub(super) struct Bootstrap {
     peers_ahead: BTreeMap<NodeId, u64>,
 }
 
+/// What happens next to an empty node.
+#[derive(PartialEq, Eq)]
+pub(super) enum Transition {
+    /// It stays empty.
+    Wait,
+    /// The sender is empty too, and has the same members. The node bootstraps once all contacts have confirmed this.
+    Confirm,
+    /// The cluster exists, so the node must recover.
+    Recover,
+}
+
 impl Bootstrap {
+    /// The transition for the fields of a `Memory` message. The error is the reason for ignoring it.
+    pub(super) fn on_report(
+        host: &Host,
+        life: Option<BootId>,
+        is_empty: bool,
+        initial: Option<&Membership>,
+    ) -> Result<Transition, &'static str> {
+        match life {
+            Some(life) if life != host.identity().life => Err("the response is for another start of this node"),
+            _ if !is_empty => Ok(Transition::Recover),
+            Some(_) if !agrees_on(host, initial) => Err("the sender would bootstrap with other members"),
+            // Earlier releases name neither the boot ID nor their members.
+            Some(_) | None => Ok(Transition::Confirm),
+        }
+    }
+
+    /// An empty node starts recovery if a probe comes from its former cluster. The probe may be the only sign of that
+    /// cluster before the node would bootstrap a new one.
+    pub(super) fn on_probe(host: &Host, sender: &Sender, theirs: &Cluster, probe: &Message) -> Transition {
+        let is_relevant = host.state() == State::Empty && sender.generation == Some(host.generation());
+        let must_recover = is_relevant && is_former_peer(host, sender.from, theirs, probe);
+        if must_recover { Transition::Recover } else { Transition::Wait }
+    }
+
+    /// The transition of an empty node for any other message, and the state after it.
+    pub(super) fn on_message(
+        &self,
+        host: &Host,
+        from: NodeId,
+        theirs: &Cluster,
+        message: &Message,
+    ) -> (Transition, Self) {
+        let mut next = self.clone();
+        let must_recover = is_former_peer(host, from, theirs, message) || next.gives_up(host, from, theirs);
+        (if must_recover { Transition::Recover } else { Transition::Wait }, next)
+    }
+
     /// Records whether the sender has bootstrapped, and returns whether this empty node must recover instead. A bootstrap
-    /// needs all contacts, but a recovery needs only some. So the node switches once the `needed` peers bootstrapped more
+    /// needs all contacts, but a recovery needs only some. So the node switches once the needed peers bootstrapped more
     /// than `BOOTSTRAP_TICKS` ago.
-    pub(super) fn gives_up(&mut self, from: NodeId, theirs: &Cluster, needed: usize, now_ticks: u64) -> bool {
+    fn gives_up(&mut self, host: &Host, from: NodeId, theirs: &Cluster) -> bool {
+        let (needed, now_ticks) = (host.members().blocking(), host.clock.now_ticks);
         if theirs.initial.is_some() {
             self.peers_ahead.entry(from).or_insert(now_ticks);
         }
         self.peers_ahead.values().filter(|since| **since + BOOTSTRAP_TICKS < now_ticks).count() >= needed
     }
-}
 
-/// What a contact has reported to an empty node.
-pub(super) enum Report {
-    /// It is empty too, and has the same members. The node bootstraps once all contacts have reported this.
-    Empty,
-    /// The node must recover.
-    ClusterExists,
-}
-
-/// Judges the fields of a `Memory` message. The error is the reason for ignoring it.
-pub(super) fn judge(
-    host: &Host,
-    life: Option<BootId>,
-    is_empty: bool,
-    initial: Option<&Membership>,
-) -> Result<Report, &'static str> {
-    match life {
-        Some(life) if life != host.identity().life => Err("the response is for another start of this node"),
-        _ if !is_empty => Ok(Report::ClusterExists),
-        Some(_) if !agrees_on(host, initial) => Err("the sender would bootstrap with other members"),
-        // Earlier releases name neither the boot ID nor their members.
-        Some(_) | None => Ok(Report::Empty),
+    /// Whether a recovering node may bootstrap after all, because every known node confirms that the cluster is unused.
+    pub(super) fn may_repeat(host: &Host) -> bool {
+        host.recovery.durable().forgotten.contains(&Part::Log)
+            && proposed_members(host).is_some()
+            && host.recovery.are_all_unused(host.members(), host.contacts.members())
+            && is_unused(host)
     }
 }
 
 /// Whether this empty node has received a message from an existing cluster whose members differ from the node's
 /// contacts. Earlier releases send no cluster identity. Their election and log messages count as evidence, because
 /// only members send those.
-pub(super) fn is_former_peer(host: &Host, from: NodeId, theirs: &Cluster, message: &Message) -> bool {
+fn is_former_peer(host: &Host, from: NodeId, theirs: &Cluster, message: &Message) -> bool {
     let listed = host.contacts.members();
     let is_former = match &theirs.initial {
         Some(initial) => initial != listed || !listed.contains(from),
@@ -98,15 +131,20 @@ pub(super) fn is_unused(host: &Host) -> bool {
         && !host.has_accepted()
 }
 
-/// Whether a recovering node may bootstrap after all, because every known node confirms that the cluster is unused.
-pub(super) fn may_repeat(host: &Host) -> bool {
-    host.recovery.durable().forgotten.contains(&Part::Log)
-        && proposed_members(host).is_some()
-        && host.recovery.are_all_unused(host.members(), host.contacts.members())
-        && is_unused(host)
-}
-
 impl Host {
+    /// Carries out the transition that a message from this sender has caused.
+    pub(super) fn advance_bootstrap(&mut self, from: NodeId, transition: Transition, out: &mut Out) {
+        match transition {
+            Transition::Wait => {}
+            Transition::Confirm => _ = self.recovery.on_memory(from, true, out),
+            Transition::Recover => {
+                if self.recovery.on_memory(from, false, out) {
+                    self.on_state_loss(out);
+                }
+            }
+        }
+    }
+
     /// Completes the bootstrap: the cluster is new, so this node's empty disk has lost nothing.
     pub(super) fn complete_bootstrap(&mut self, out: &mut Out) {
         self.strong.iter_mut().for_each(|strong| strong.founded());

@@ -3,7 +3,7 @@
 
 use synod_base::info;
 
-use super::bootstrap::is_former_peer;
+use super::bootstrap::Transition;
 use super::readmission::is_restoring;
 use super::{Host, Message, Out, Screening, Sender, State};
 use crate::cluster::{Cluster, ClusterId, Stored};
@@ -84,11 +84,12 @@ impl Host {
             self.check_unidentified(sender, message, out)?;
         }
         if self.state() == State::Empty {
-            let (needed, now) = (self.members().blocking(), self.clock.now_ticks);
-            if !is_former_peer(self, from, theirs, message) && !self.bootstrap.gives_up(from, theirs, needed, now) {
+            let transition;
+            (transition, self.bootstrap) = self.bootstrap.on_message(self, from, theirs, message);
+            if transition == Transition::Wait {
                 return Ok(());
             }
-            self.begin_recovery(from, out);
+            self.advance_bootstrap(from, transition, out);
         }
         if self.is_replaced_by(theirs) {
             if theirs.succeeds(self.cluster()) {

@@ -8,7 +8,7 @@ use synod_base::warn;
 
 pub(super) use self::transitions::{Readmission, is_restoring};
 use self::transitions::{Transition, best_log, configuration_of, has_enough_responses, is_forced, salvaged_logs};
-use super::bootstrap::{self, Report};
+use super::bootstrap::{self, Bootstrap};
 use super::{Host, Message, Out, Screening, Sender, State};
 use crate::cluster::{Cluster, Stored};
 use crate::durable::InstanceState;
@@ -29,9 +29,8 @@ impl Host {
                 self.recovery.respond_to_blank(from, blank, bootstrap::proposed_members(self), out);
             }
             Recovery::Memory { life, blank, initial } => {
-                match bootstrap::judge(self, life, blank, initial.as_deref()) {
-                    Ok(Report::Empty) => _ = self.recovery.on_memory(from, true, out),
-                    Ok(Report::ClusterExists) => self.begin_recovery(from, out),
+                match Bootstrap::on_report(self, life, blank, initial.as_deref()) {
+                    Ok(transition) => self.advance_bootstrap(from, transition, out),
                     Err(reason) => out.ignore(from, reason),
                 }
             }
@@ -125,15 +124,8 @@ impl Host {
         }
     }
 
-    /// Starts the recovery of an empty node that has found out that its cluster already exists.
-    pub(super) fn begin_recovery(&mut self, from: NodeId, out: &mut Out) {
-        if self.recovery.on_memory(from, false, out) {
-            self.on_state_loss(out);
-        }
-    }
-
     /// Handles the discovery that this node has lost all its state.
-    fn on_state_loss(&mut self, out: &mut Out) {
+    pub(super) fn on_state_loss(&mut self, out: &mut Out) {
         self.update_recovering();
         let losses = self.losses();
         self.registered.each_mut().for_each(|protocol| protocol.on_state_loss(losses, out));
@@ -243,7 +235,7 @@ impl Host {
     /// Readmits this node for each lost part of its state for which enough peers have responded.
     fn recover(&mut self, out: &mut Out) {
         let mut lost = self.recovery.durable().forgotten.clone();
-        let is_bootstrap = bootstrap::may_repeat(self);
+        let is_bootstrap = Bootstrap::may_repeat(self);
         if is_bootstrap {
             self.adopt_contacts(out);
             self.registered.each_mut().for_each(|protocol| protocol.founded());
