@@ -33,6 +33,9 @@
 //! | learner | [`Paxos::check_commit`], [`Paxos::is_retired`] | refuse nothing |
 //! | | [`Paxos::store_decision`], [`Paxos::learned`], [`Paxos::is_learned`] | access the learned value |
 //! | | [`Paxos::resume_reads`] | does nothing |
+//!
+//! [`Proposer::enter`]: super::proposer::Proposer::enter
+//! [`Proposer::reset_timeouts`]: super::proposer::Proposer::reset_timeouts
 
 pub mod archive;
 pub mod batch;
@@ -45,13 +48,12 @@ mod recovery;
 pub mod retirement;
 mod timing;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::mem;
 
 use rand_pcg::Pcg64Mcg;
 pub(super) use timing::Timer;
 
-use super::proposer::Proposer;
 use super::{InstanceState, MAX_ROUND_LEAP, Message, Options, Outcome, Paxos};
 use crate::Out;
 use crate::durable::Durable;
@@ -71,8 +73,7 @@ pub(super) struct Extensions {
     recovering: bool,
     limits: limit::Limits,
     latency: timing::Latency,
-    /// The proposers of large values that have not started yet, in arrival order.
-    queued: VecDeque<Instance>,
+    queued: timing::Queue,
     readers: BTreeMap<(Instance, RequestId), reads::Reader>,
     retirement: retirement::Retirement,
 }
@@ -173,17 +174,6 @@ impl Paxos {
     /// The outcome of a proposal that needs no ballot: the instance is decided or retired, or a limit is reached.
     pub(super) fn immediate_outcome(&mut self, instance: &Instance, value: &Value, out: &mut Out) -> Option<Outcome> {
         self.final_outcome(instance, Some(value), out).or_else(|| self.exceeded_limit(instance, value))
-    }
-
-    /// Starts a new proposer with the fast or a classic ballot, or queues it if its value is large.
-    pub(super) fn start_proposer(&mut self, instance: Instance, proposer: Proposer, out: &mut Out) {
-        let is_large = proposer.bytes() > timing::BYTES_PER_TICK && self.options.resolves_instances();
-        self.proposers.insert(instance.clone(), proposer);
-        if is_large {
-            self.ext.queued.push_back(instance);
-        } else {
-            self.batched(out, |paxos, out| paxos.start_first_ballot(&instance, out));
-        }
     }
 
     /// Whether this node is an acceptor with intact state.

@@ -5,6 +5,8 @@
 //! - The fast ballot ends if an acceptor takes more than twice as long as a majority, plus 50 ms. Later proposals skip it
 //!   until that acceptor responds again, and for as long as its round trip is more than twice the majority's, plus 20 ms.
 
+use std::collections::VecDeque;
+
 use rand::RngExt;
 
 use crate::Out;
@@ -38,6 +40,10 @@ impl Latency {
         self.slowest <= 2 * self.majority + JITTER_TICKS
     }
 }
+
+/// The proposers of large values that have not started yet, in arrival order.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Queue(VecDeque<Instance>);
 
 /// The timer of a proposer's phase.
 #[derive(Debug, Clone, Default)]
@@ -105,9 +111,20 @@ impl Paxos {
         proposer.phase = Phase::BackingOff;
     }
 
+    /// Starts a new proposer with the fast or a classic ballot, or queues it if its value is large.
+    pub(in crate::paxos) fn start_proposer(&mut self, instance: Instance, proposer: Proposer, out: &mut Out) {
+        let is_large = proposer.bytes() > BYTES_PER_TICK && self.options.resolves_instances();
+        self.proposers.insert(instance.clone(), proposer);
+        if is_large {
+            self.ext.queued.0.push_back(instance);
+        } else {
+            self.batched(out, |paxos, out| paxos.start_first_ballot(&instance, out));
+        }
+    }
+
     /// Starts the queued proposers of large values while the window allows.
     pub(super) fn start_queued(&mut self, out: &mut Out) {
-        while let Some(instance) = self.ext.queued.front().cloned() {
+        while let Some(instance) = self.ext.queued.0.front().cloned() {
             if self.proposers.get(&instance).is_some_and(|proposer| matches!(proposer.phase, Phase::Queued)) {
                 let sizes = self.started().map(|(_, proposer)| proposer.bytes());
                 if sizes.filter(|bytes| *bytes > BYTES_PER_TICK).sum::<usize>() >= WINDOW_BYTES {
@@ -115,7 +132,7 @@ impl Paxos {
                 }
                 self.start_first_ballot(&instance, out);
             }
-            self.ext.queued.pop_front();
+            self.ext.queued.0.pop_front();
         }
     }
 
