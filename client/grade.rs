@@ -1,4 +1,4 @@
-//! `synod grade` and `synod lab`: connects the grader, a crate in `grade/`, to the terminal and the exit code.
+//! `synod grade` and `synod lab`: connects the grader, a crate in `src/grade/`, to the terminal and the exit code.
 
 use std::io::Write;
 
