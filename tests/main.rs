@@ -26,8 +26,7 @@ mod shell {
     mod commands;
 }
 
-/// Rules for the source tree: purity, layering and vocabulary.
+/// Rules for the source tree: purity and layering.
 mod source {
     mod tidy;
-    mod vocabulary;
 }

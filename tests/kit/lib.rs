@@ -17,8 +17,7 @@ pub fn root() -> &'static Path {
 }
 
 /// The files below a directory of the repository, as sorted paths from its root. Symbolic links are not followed.
-#[must_use]
-pub fn files_below(directory: &str) -> Vec<String> {
+fn files_below(directory: &str) -> Vec<String> {
     let mut files = Vec::new();
     for entry in fs::read_dir(root().join(directory)).unwrap().map(Result::unwrap) {
         let path = format!("{directory}/{}", entry.file_name().to_string_lossy());
