@@ -1,14 +1,15 @@
 #!/usr/bin/env python3
-"""Write tests/compat/paths_COMMIT.rs, which names every public Rust path of a commit.
+"""Append to tests/compat/released_paths.rs the public Rust paths of a commit that it does not name yet.
 
 Usage: tests/compat/generate_paths.py COMMIT
 
-The paths come from rustdoc's JSON output (tested with Rust 1.95). Those listed in paths_COMMIT_omitted.txt, if that
-file exists, are left out with all their members. Set CARGO_TARGET_DIR to reuse compiled dependencies.
+The paths come from rustdoc's JSON output (tested with Rust 1.95). Set CARGO_TARGET_DIR to reuse compiled
+dependencies.
 """
 
 import json
 import os
+import re
 import subprocess
 import sys
 import tempfile
@@ -18,6 +19,10 @@ from pathlib import Path
 from typing import Any
 
 HERE = Path(__file__).resolve().parent
+LIST = HERE / "released_paths.rs"
+# A statement, and a field of a pattern, as `Api.functions` writes them.
+STATEMENT = re.compile(r"\{ use \S+ \}|if let .*? = any\(\) \{\}|(?:let |_ = ).*?;")
+FIELD = re.compile(r"\w+: _, ")
 Json = dict[str, Any]
 
 
@@ -27,14 +32,12 @@ def rustdoc(commit: str) -> Json:
         archive = subprocess.check_output(["git", "archive", commit], cwd=HERE.parent.parent)
         subprocess.run(["tar", "-xm", "-C", source], input=archive, check=True)
         target = Path(os.environ.get("CARGO_TARGET_DIR", f"{source}/target")).resolve()
-        env = os.environ | {"RUSTC_BOOTSTRAP": "1", "CARGO_TARGET_DIR": str(target)}
+        # Hidden items are left out: they are public only for sibling crates, or are aliases that the list already names.
+        flags = "-Zunstable-options --output-format=json"
+        env = os.environ | {"RUSTC_BOOTSTRAP": "1", "RUSTDOCFLAGS": flags, "CARGO_TARGET_DIR": str(target)}
+        subprocess.run(["cargo", "doc", "--locked", "--no-deps", "--lib"], cwd=source, env=env, check=True)
         manifest = tomllib.loads(Path(source, "Cargo.toml").read_text())
-        crates = ["synod", *(name for name in manifest.get("workspace", {}).get("dependencies", {}) if is_library(name))]
-        # In a workspace, hidden items are public only for sibling crates, or are aliases that an earlier file names.
-        flags = ["-Zunstable-options", "--output-format=json"] + ["--document-hidden-items"] * (len(crates) == 1)
-        for crate in crates:
-            command = ["cargo", "rustdoc", "--locked", "--lib", "-p", crate, "--", *flags]
-            subprocess.run(command, cwd=source, env=env, check=True)
+        crates = ["synod", *filter(is_library, manifest["workspace"]["dependencies"])]
         return merge([json.loads((target / "doc" / f"{crate.replace('-', '_')}.json").read_text()) for crate in crates])
 
 
@@ -79,15 +82,13 @@ def angled(parts: list[str], prefix: str = "") -> str:
 class Api:
     """The public paths of a crate, and the Rust code that names them."""
 
-    def __init__(self, crate: Json, omitted: set[str]) -> None:
+    def __init__(self, crate: Json) -> None:
         self.index = crate["index"]
-        self.omitted = omitted
-        self.seen: set[str] = set()
         self.items = sorted(self.walk("synod", self.index[str(crate["root"])]), key=lambda pair: pair[0])
         self.paths = {item["id"]: path for path, item in self.items}
 
     def children(self, parent: str, ids: list[int | None]) -> Iterator[tuple[str, Json]]:
-        """Yield the path and item of each child that is not omitted, following re-exports."""
+        """Yield the path and item of each child, following re-exports."""
         for item in (self.index[str(id_)] for id_ in ids if id_ is not None):
             use = item["inner"].get("use")
             if use and use["id"] not in self.index:
@@ -95,11 +96,7 @@ class Api:
             if use and use["is_glob"]:
                 yield from self.children(parent, self.index[str(use["id"])]["inner"]["module"]["items"])
                 continue
-            path = f"{parent}::{(use or item)['name']}"
-            if path in self.omitted:
-                self.seen.add(path)
-            else:
-                yield path, self.index[str(use["id"])] if use else item
+            yield f"{parent}::{(use or item)['name']}", self.index[str(use["id"])] if use else item
 
     def walk(self, path: str, item: Json) -> Iterator[tuple[str, Json]]:
         """Yield everything that `use` can import from a module, recursively."""
@@ -217,19 +214,39 @@ class Api:
         yield f"fn {name}{angled(generics)}() {{ use {path} as It; {' '.join(statements)} }}"
 
 
-def generate(commit: str, crate: Json) -> None:
-    """Write the file for a commit."""
-    listing = HERE / f"paths_{commit}_omitted.txt"
-    lines = listing.read_text().splitlines() if listing.exists() else []
-    api = Api(crate, {line for line in lines if line and not line.startswith("#")})
-    code = [line for path, item in api.items for line in api.functions(path, item)]
-    if unknown := api.omitted - api.seen:
-        sys.exit(f"{listing.name}: not public at {commit}: {', '.join(sorted(unknown))}")
-    header = f"// Generated by `tests/compat/generate_paths.py {commit}`. Do not edit."
-    (HERE / f"paths_{commit}.rs").write_text("\n".join([header, *code, ""]))
+def only_new(line: str, known: set[tuple[str, ...]]) -> str | None:
+    """Remove from a line the statements and fields that are in `known`, and add the others to it."""
+
+    def is_new(*key: str) -> bool:
+        was_known = key in known
+        known.add(key)
+        return not was_known
+
+    head, separator, body = line.partition(" as It; ")
+    statements = []
+    for statement in STATEMENT.findall(body):
+        bare, fields = FIELD.sub("", statement), FIELD.findall(statement)
+        new_fields = [field for field in fields if is_new(head, bare, field)]
+        if is_new(head, bare) or new_fields:
+            statements.append(bare.replace("{ .. }", f"{{ {''.join(new_fields)}.. }}"))
+    if not is_new(head) and not statements:
+        return None
+    return f"{head}{separator}{' '.join(statements)} }}" if separator else line
+
+
+def append(commit: str, lines: list[str]) -> None:
+    """Append a module with what is new in these lines. Earlier modules are never rewritten."""
+    listed = LIST.read_text()
+    known: set[tuple[str, ...]] = set()
+    for line in listed.splitlines():
+        only_new(line, known)
+    if new := [kept for line in lines if (kept := only_new(line, known))]:
+        LIST.write_text("\n".join([listed, f"mod release_{commit} {{", "use super::*;", *new, "}", ""]))
+    print(f"{LIST.name}: {len(new)} items are new, or have new members")
 
 
 if __name__ == "__main__":
     if len(sys.argv) != 2:
         sys.exit(__doc__)
-    generate(sys.argv[1], rustdoc(sys.argv[1]))
+    api = Api(rustdoc(sys.argv[1]))
+    append(sys.argv[1], [line for path, item in api.items for line in api.functions(path, item)])

@@ -1,8 +1,7 @@
 //! Every public Rust path of a release still resolves: modules, items, variants, public fields and associated items.
 //! The frozen programs in `programs_COMMIT` also check signatures and struct literals. The test passes if it compiles.
 //!
-//! `generate_paths.py COMMIT` writes the file of a release. `paths_2ffe049_omitted.txt` lists the paths that fa7ad32
-//! removed without an equivalent.
+//! `generate_paths.py COMMIT` adds the new paths of a release to `released_paths.rs`.
 
 #![allow(dead_code, deprecated, non_snake_case, unused_imports, clippy::all, reason = "code that never runs")]
 
@@ -23,34 +22,9 @@ fn any<T>() -> T {
     unreachable!()
 }
 
-mod release_2ffe049 {
-    // Some inherent methods of this release are now methods of these traits.
-    use synod::protocol::registry::memory::Memory as _;
-    use synod::protocol::registry::{Protocol as _, Steps as _};
+include!("released_paths.rs");
 
-    use super::*;
-
-    include!("paths_2ffe049.rs");
-
-    fn open_http_server(listener: std::net::TcpListener) {
-        _ = synod::rpc::door::Door::open(listener, any(), any());
-    }
-}
-
-mod release_fa7ad32 {
-    use super::*;
-
-    include!("paths_fa7ad32.rs");
-}
-
-mod release_eff641d {
-    use super::*;
-
-    include!("paths_eff641d.rs");
-}
-
-mod release_d66019c {
-    use super::*;
-
-    include!("paths_d66019c.rs");
+/// A function of 2ffe049 whose argument has become generic.
+fn open_http_server(listener: std::net::TcpListener) {
+    _ = synod::rpc::door::Door::open(listener, any(), any());
 }
