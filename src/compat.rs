@@ -2,7 +2,7 @@
 //!
 //! # Porting from late 0.1.0
 //!
-//! Every public path of late 0.1.0, 0.2.0 and 0.3.0 still resolves. `guide::upgrading` defines the two builds of 0.1.0.
+//! Every public path of late 0.1.0 and later releases still resolves. `guide::upgrading` defines the two builds of 0.1.0.
 //! All paths below are relative to `synod::`. Since 0.3.0, `protocol::paxos::Options::thrifty` has no effect.
 //! Some protocol items have new names, such as `Replica` for `Strong`; `src/protocol/compat.rs` lists them.
 //!

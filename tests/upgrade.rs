@@ -41,6 +41,11 @@ fn directories_of_d66019c_open_intact() {
     directories_open_intact("d66019c", 8);
 }
 
+#[test]
+fn directories_of_5aef14b_open_intact() {
+    directories_open_intact("5aef14b", 8);
+}
+
 /// No release writes version 6 of the log commands, or the snapshot of that version.
 #[test]
 #[ignore = "slow"]
@@ -90,7 +95,16 @@ fn fixture_opens_intact(commit: &str, name: &str, format: i64) {
 
 #[test]
 fn the_journal_of_d66019c_is_continued() {
-    let fixture = Fixture::unpack("d66019c", "snapshot");
+    journal_is_continued("d66019c");
+}
+
+#[test]
+fn the_journal_of_5aef14b_is_continued() {
+    journal_is_continued("5aef14b");
+}
+
+fn journal_is_continued(release: &str) {
+    let fixture = Fixture::unpack(release, "snapshot");
     let node = fixture.recorded.nodes.last().unwrap();
     let journal = || fs::read_to_string(fixture.data(node).join("decided/journal.log")).unwrap();
     let recorded = journal();
@@ -176,6 +190,11 @@ fn a_backup_of_d66019c_restores_intact() {
     backup_restores_intact("d66019c", &["decided", "decisions", "register.read", "board.eventual.list"]);
 }
 
+#[test]
+fn a_backup_of_5aef14b_restores_intact() {
+    backup_restores_intact("5aef14b", &["decided", "decisions", "register.read", "board.eventual.list"]);
+}
+
 /// Asserts that a release's backup restores intact. `leaderless` lists the methods that read any state that the backup
 /// holds outside the log.
 fn backup_restores_intact(release: &str, leaderless: &[&str]) {
@@ -208,6 +227,11 @@ fn an_export_of_eff641d_imports_intact() {
 #[test]
 fn an_export_of_d66019c_imports_intact() {
     export_imports_intact("d66019c");
+}
+
+#[test]
+fn an_export_of_5aef14b_imports_intact() {
+    export_imports_intact("5aef14b");
 }
 
 fn export_imports_intact(release: &str) {

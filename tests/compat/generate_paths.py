@@ -114,6 +114,8 @@ class Api:
             return ("&mut " if inner["is_mutable"] else "&") + self.type(inner["type"])
         if tag == "resolved_path":
             return self.path(inner)
+        if tag == "tuple":
+            return f"({''.join(self.type(element) + ', ' for element in inner)})"
         if tag in ("generic", "primitive"):
             return inner
         raise NotImplementedError(f"cannot format the type {value}")

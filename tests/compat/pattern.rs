@@ -28,11 +28,11 @@ const TYPES: [&str; 7] = ["<int>", "<double>", "<string>", "<bool>", "<array>", 
 /// or in another version.
 const VOLATILE: [&str; 6] = [
     // Prose.
-    "message error detail lines meaning fault_string why",
+    "message error detail lines meaning fault_string why narration notices explanation broken_rule",
     // Log indexes, and values derived from them.
-    "epoch counter token id next position revision oldest session applied committed behind behind_ms first last hash",
+    "epoch counter token id next position revision oldest session applied committed behind behind_ms first last hash holds",
     // Election results and logical clocks.
-    "leader ballot promised_ballot accepted_ballot attempts clock timestamp digest hears",
+    "leader ballot promised_ballot accepted_ballot attempts clock timestamp digest hears progress",
     // Time.
     "uptime_ms expires_in_ms held_for_ms led_for_ms waiting_ms now_us ms",
     // Routes in an overlay depend on the node ids, which are ports.

@@ -1654,3 +1654,29 @@ fn service__reply__Standing() { use synod::service::reply::Standing as It; { use
 use synod::service::sessions as _;
 fn sim__trace__Header() { use synod::sim::trace::Header as It; _ = It::options; }
 }
+
+mod release_5aef14b {
+use super::*;
+fn client__Bytes() { use synod::client::Bytes as It; let It { 0: _, .. } = any(); }
+fn client__Client__call<P: Serialize + 'static, T: DeserializeOwned + 'static>() { use synod::client::Client as It; _ = It::call::<P, T>(any(), any(), any()); }
+fn client__Client__put_many<K: AsRef<str> + 'static, T: Serialize + 'static, I1: IntoIterator<Item = (K, T, )> + 'static>() { use synod::client::Client as It; _ = It::put_many::<K, T>(any(), any::<I1>()); }
+fn client__Client__propose_many<K: AsRef<str> + 'static, T: Serialize + DeserializeOwned + 'static, I1: IntoIterator<Item = (K, T, )> + 'static>() { use synod::client::Client as It; _ = It::propose_many::<K, T>(any(), any::<I1>()); }
+fn client__Client() { use synod::client::Client as It; _ = It::cancel_on; }
+fn client__ErrorKind() { use synod::client::ErrorKind as It; if let It::Cancelled { .. } = any() {} }
+fn client__Lock() { use synod::client::Lock as It; _ = It::wait_until_lost; }
+fn client__Session() { use synod::client::Session as It; _ = It::wait_until_lost; }
+fn client__Watch<E: 'static>() { use synod::client::Watch as It; _ = It::<E>::next_timeout; }
+use synod::compat as _;
+fn node__status__RecoveryStatus() { use synod::node::status::RecoveryStatus as It; let It { has_state: _, holds: _, fetching: _, previous_acceptors: _, .. } = any(); }
+fn protocol__ask__ClientRequest() { use synod::protocol::ask::ClientRequest as It; { use synod::protocol::ask::ClientRequest::*; } if let It::Propose { 0: _, .. } = any() {} if let It::Command { command: _, keyed: _, .. } = any() {} if let It::Change { 0: _, .. } = any() {} if let It::Read { .. } = any() {} if let It::ReadWithin { 0: _, .. } = any() {} if let It::Renew { sessions: _, caller: _, .. } = any() {} if let It::Registered { 0: _, .. } = any() {} _ = It::disk_full_result; }
+fn protocol__ask__ClientResult() { use synod::protocol::ask::ClientResult as It; { use synod::protocol::ask::ClientResult::*; } if let It::Chosen { 0: _, .. } = any() {} if let It::Applied { result: _, entry: _, .. } = any() {} if let It::Readable { 0: _, .. } = any() {} if let It::Registered { 0: _, .. } = any() {} _ = It::withheld; }
+fn protocol__bully__Heartbeat() { use synod::protocol::bully::Heartbeat as It; let It { quiet: _, .. } = any(); }
+fn protocol__host__Host() { use synod::protocol::host::Host as It; _ = It::report_instance; }
+fn protocol__log__EpochStart() { use synod::protocol::log::EpochStart as It; let It { accepted: _, length: _, start: _, .. } = any(); }
+fn protocol__log__LogSummary() { use synod::protocol::log::LogSummary as It; let It { accepted: _, length: _, committed: _, .. } = any(); }
+fn protocol__paxos__Paxos() { use synod::protocol::paxos::Paxos as It; _ = It::report_instance; }
+fn protocol__recovery__Survivor() { use synod::protocol::recovery::Survivor as It; let It { intact_acceptor: _, epoch: _, entry: _, instances: _, registers: _, .. } = any(); _ = It::RANKING; _ = It::rank; _ = It::running; _ = It::stopped; }
+fn protocol__recovery__message__InquiryResponse() { use synod::protocol::recovery::message::InquiryResponse as It; let It { is_new_to_board: _, .. } = any(); }
+fn protocol__strong__Replica__new<I1: Into<synod::protocol::log::members::Membership> + 'static>() { use synod::protocol::strong::Replica as It; _ = It::new(any(), any::<I1>(), any(), any(), any()); }
+fn protocol__strong__Replica() { use synod::protocol::strong::Replica as It; let It { .. } = any(); _ = It::command; _ = It::change; _ = It::read; _ = It::read_within; _ = It::forget; _ = It::waiting; _ = It::returned_commands; _ = It::is_learner; _ = It::on_message; _ = It::on_tick; _ = It::set_clock; _ = It::flush; _ = It::disconnected; _ = It::elect; _ = It::is_member; _ = It::take_due; _ = It::snapshot_written; _ = It::give_snapshot_up; _ = It::transfer; _ = It::retire; _ = It::take_changes; _ = It::leader; _ = It::bully; _ = It::log; _ = It::services; _ = It::behind_ms; _ = It::applied; _ = It::check_invariants; }
+}
