@@ -6,8 +6,9 @@
 # Tests fail instead of skipping, and never rewrite what they compare with.
 export CI=true
 unset UPDATE_GOLDENFILES SYNOD SYNOD_TEST_EARLIER SYNOD_TEST_FULL
-# On a clean checkout nothing is built twice, so incremental compilation only costs time.
-export CARGO_INCREMENTAL=0
+# After a change, only what it affects is compiled again. CARGO_INCREMENTAL would apply to the packages' profile too.
+unset CARGO_INCREMENTAL
+export CARGO_PROFILE_DEV_INCREMENTAL=true
 # As in tests/slow, so that all lanes share one build.
 export CARGO_PROFILE_DEV_OPT_LEVEL=1
 nextest=0.9.132
@@ -85,15 +86,15 @@ finish() {
   for name in "${selected[@]}"; do
     ! grep -qs ^FAILED "$logs/$name.result" || tail --verbose --lines 90 "$logs/$name.log"
   done
-  printf '\n%-12s %-8s %8s %8s\n' lane result 'wall s' 'CPU s'
+  printf '\n%-14s %-8s %8s %8s\n' lane result 'wall s' 'CPU s'
   for name in "${all[@]}"; do
     wants "$name" || continue
     result='NOT RUN' wall=0 user=0 system=0
     [ ! -e "$logs/$name.result" ] || read -r result wall user system <"$logs/$name.result"
     [ "$result" = passed ] || failed=$((failed + 1))
-    printf '%-12s %-8s %8d %8d\n' "$name" "$result" "$wall" $((user + system))
+    printf '%-14s %-8s %8d %8d\n' "$name" "$result" "$wall" $((user + system))
   done
-  printf '%-12s %-8s %8d\n' total "$failed failed" "$SECONDS"
+  printf '%-14s %-8s %8d\n' total "$failed failed" "$SECONDS"
   [ "$failed" = 0 ]
 }
 
@@ -105,6 +106,12 @@ bounded() { timeout --foreground --verbose 30m "$@"; }
 
 # Runs a command with a loopback interface of its own, so that lanes cannot take each other's ports.
 isolated() { bounded unshare --net sh -ec 'ip link set lo up; exec "$@"' - "$@"; }
+
+# Builds the debug binary. A failed build must not leave an older one for the other lanes to test.
+build_debug() {
+  rm -f "$cache/debug/synod"
+  cargo build --locked
+}
 
 # Installs those of these Debian packages that are missing.
 install_debian() {

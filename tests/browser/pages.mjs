@@ -30,10 +30,7 @@ export const SIZES = {
   desktop: { width: 1920, height: 1080 },
 };
 
-/**
- * The colour schemes in which to test the nth size: one in turn, or both with SYNOD_TEST_FULL. End the test's name with
- * the scheme, because .ci/release selects by it.
- */
+/** The colour schemes in which to test the nth size: one in turn, or both with SYNOD_TEST_FULL. */
 export const schemesFor = (nth) =>
   ['dark', 'light'].filter((_, at) => 'SYNOD_TEST_FULL' in process.env || at === nth % 2);
 
