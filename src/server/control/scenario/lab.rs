@@ -12,6 +12,8 @@ use synod_lab::topics::NodeState;
 use synod_lab::trace::Name;
 use synod_protocol::faults::{FaultKind, UNAVAILABLE};
 use synod_protocol::types::NodeId;
+// A JSON value would not do: a number beyond 32 bits arrives as a double, which only the codec reads as an integer.
+use synod_xmlrpc::Value as Response;
 
 use crate::control::{self, Error, Nodes};
 use crate::rpc::client::CallError;
@@ -30,11 +32,11 @@ pub(super) type Cluster = BTreeMap<NodeId, NodeState>;
 
 /// [`Nodes`] as a trait object, so that the scripts need no type parameter.
 trait AnyNodes: Sync {
-    fn call_any(&self, node: NodeId, method: &str, params: &Value) -> Result<Value, CallError>;
+    fn call_any(&self, node: NodeId, method: &str, params: &Value) -> Result<Response, CallError>;
 }
 
 impl<N: Nodes> AnyNodes for N {
-    fn call_any(&self, node: NodeId, method: &str, params: &Value) -> Result<Value, CallError> {
+    fn call_any(&self, node: NodeId, method: &str, params: &Value) -> Result<Response, CallError> {
         if params.is_null() { self.call(node, method, &()) } else { self.call(node, method, params) }
     }
 }
@@ -83,7 +85,7 @@ impl<'a> Lab<'a> {
     }
 
     pub(super) fn rpc(&self, node: NodeId, method: &str, params: Value) -> Result<Value, Error> {
-        self.nodes.call_any(node, method, &params).map_err(|error| Error::Call(node, error))
+        self.call(node, method, &params).map_err(|error| Error::Call(node, error))
     }
 
     pub(super) fn send_once(&self, node: NodeId, write: &Write) -> Result<Value, Error> {
