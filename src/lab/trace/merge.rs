@@ -27,9 +27,13 @@ pub fn merge(nodes: Vec<u32>, parts: Vec<Part>) -> Trace {
     let known: BTreeSet<String> = sends.filter_map(|row| row.message.clone()).collect();
     let mut sent: BTreeSet<String> = BTreeSet::new();
     let mut queues: Vec<VecDeque<Event>> = nodes.iter().map(|_| VecDeque::new()).collect();
+    // A node may have recorded events before the origin of the time base. The origin then moves to the first of them.
+    let first_us = |part: &Part| Some(part.offset_us.saturating_add_unsigned(part.rows.first()?.us));
+    let origin_us = parts.iter().filter_map(first_us).fold(0, i64::min);
     for part in parts {
         let Some(at) = nodes.iter().position(|&node| node == part.node) else { continue };
-        queues[at].extend(part.rows.into_iter().map(|row| event(&nodes, part.node, part.offset_us, row)));
+        let offset_us = part.offset_us.saturating_sub(origin_us);
+        queues[at].extend(part.rows.into_iter().map(|row| event(&nodes, part.node, offset_us, row)));
     }
     let mut events = Vec::with_capacity(queues.iter().map(VecDeque::len).sum());
     loop {
@@ -115,6 +119,14 @@ mod tests {
         );
         assert_eq!(trace.events.iter().map(|event| event.us.unwrap()).collect::<Vec<_>>(), [150, 500, 500, 500, 600]);
         assert_eq!(trace.events[2].clock, [1, 2]);
+    }
+
+    #[test]
+    fn events_before_the_origin_keep_their_order() {
+        let part = |node, offset_us, us| Part { node, offset_us, rows: vec![row(us, "", Kind::Save, None)] };
+        let trace = merge(vec![1, 2], vec![part(1, -900, 700), part(2, -800, 100)]);
+        assert_eq!(texts(&trace), [(2, "Save at 100"), (1, "Save at 700")]);
+        assert_eq!(trace.events.iter().map(|event| event.us.unwrap()).collect::<Vec<_>>(), [0, 500]);
     }
 
     #[test]
