@@ -396,6 +396,10 @@ impl Bully {
     /// steps down and looks for a coordinator again. It sends no Resign, because the coordinator of the higher epoch
     /// will soon contact the nodes that promised that epoch.
     pub fn deposed(&mut self, epoch: Ballot, out: &mut Out) {
+        // A coordinator that stands again has given up its epoch itself, so it has no rival to wait for.
+        if epoch.node == self.id && matches!(self.phase, Phase::Electing { forced: true, .. }) {
+            return;
+        }
         if self.own_epoch().is_some_and(|own| own > epoch) || matches!(self.phase, Phase::Following { .. }) {
             return;
         }
