@@ -63,7 +63,7 @@ class Bench:
     def many(self, method: str, rows: list[list[Any]]) -> None:
         """Calls a method once for each row, without parsing the results."""
         for first in range(0, len(rows), BATCH):
-            calls = [{"methodName": method, "params": row} for row in rows[first : first + BATCH]]
+            calls = [{"methodName": method, "params": row, "independent": True} for row in rows[first : first + BATCH]]
             with self.send("system.multicall", calls) as connection:
                 drain(connection)
 

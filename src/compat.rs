@@ -1,5 +1,8 @@
 //! Deprecated paths of earlier releases, forwarded to their present equivalents.
 //!
+//! Results may gain fields in any release, so match them with `..`. In 0.5.0 these are `api::Restarted`, `api::TracePage`
+//! and `lab::explain::story::Ballot`.
+//!
 //! # Porting from late 0.1.0
 //!
 //! Every public path of late 0.1.0 and later releases still resolves. `guide::upgrading` defines the two builds of 0.1.0.

@@ -4,6 +4,7 @@ use std::ffi::OsStr;
 use std::path::Path;
 use std::process::Command;
 
+use synod_testkit::sample_or_full;
 use tempfile::TempDir;
 
 use crate::support::nodes::Nodes;
@@ -21,6 +22,23 @@ fn example_proposer_from_the_manual_gets_a_value_chosen() {
     let mut nodes = Nodes::lab(5);
     nodes.kill(4);
     run("proposer.py", nodes.ports.all().iter().map(ToString::to_string));
+}
+
+#[test]
+fn a_lab_behaves_like_a_sequential_model() {
+    for seed in 0..sample_or_full(2, 20) {
+        let nodes = Nodes::lab([5, 3][usize::from(seed % 2)]);
+        run("lab_model.py", [seed, 500].iter().chain(&nodes.ports.all()).map(u16::to_string));
+    }
+}
+
+#[test]
+fn the_manuals_test_suite_passes_again_and_again() {
+    let nodes = Nodes::lab(5);
+    // In parts, because a program has a time limit.
+    for _ in 0..sample_or_full(1, 10) {
+        run("lab_suite.py", [100].iter().chain(&nodes.ports.all()).map(u16::to_string));
+    }
 }
 
 #[test]

@@ -63,6 +63,7 @@ mod api {
     #[cfg(target_os = "linux")]
     mod http_server;
     mod json;
+    mod multicalls;
     mod rust_client;
     mod values;
     mod web;

@@ -91,6 +91,9 @@ struct OneCall<'a, P> {
     #[serde(rename = "methodName")]
     method: &'static str,
     params: &'a P,
+    /// Set in the first call, as the client libraries do.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    independent: bool,
 }
 
 /// A filler string of `bytes` letters.
@@ -105,7 +108,7 @@ fn key() -> String {
 /// A single call, or a multicall with this many copies of it.
 fn request<P: Serialize>(multicall: Option<usize>, method: &'static str, params: &P) -> Result<Template, EncodeError> {
     let Some(count) = multicall else { return Template::new(method, params) };
-    let calls: Vec<_> = (0..count).map(|_| OneCall { method, params }).collect();
+    let calls: Vec<_> = (0..count).map(|at| OneCall { method, params, independent: at == 0 }).collect();
     Template::new("system.multicall", &(calls,))
 }
 

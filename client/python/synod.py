@@ -371,10 +371,11 @@ def _encode(method: str, args: Sequence[Any]) -> bytes:
     return f"<?xml version='1.0'?>\n{call}".encode()
 
 
-def _encode_element(method: str, args: Sequence[Any]) -> bytes:
-    """One call of a multicall."""
+def _encode_element(method: str, args: Sequence[Any], is_first: bool) -> bytes:
+    """One call of a multicall. The first declares all of them independent, so that none waits for another."""
     parts: list[str] = []
-    _Marshaller("utf-8", False)._struct({"methodName": method, "params": args}, parts.append)
+    order = {"independent": True} if is_first else {}
+    _Marshaller("utf-8", False)._struct({"methodName": method, "params": args, **order}, parts.append)
     return "".join(parts).encode()
 
 
@@ -897,7 +898,7 @@ class _Group:
         elements: dict[_Call, bytes] = {}
         for call in calls:
             try:
-                element = _encode_element(call.method, call.params(self._span))
+                element = _encode_element(call.method, call.params(self._span), not elements)
             except (TypeError, ValueError, OverflowError, RecursionError) as error:
                 call.answer = DefiniteError(f"{error}; nothing was sent")
                 continue

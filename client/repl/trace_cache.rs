@@ -210,12 +210,11 @@ impl Lab {
     fn fetch(&self, port: Port, lookback: u64) -> Option<(Part, Marks)> {
         let client = &self.cluster.member(port).filter(|member| !member.is_paused())?.quick;
         let page = |since: u64, limit: u32| client.call::<_, TracePage>("lab.trace", &(since, limit)).ok();
-        let asked_us = self.now_us();
+        let (asked_us, asked) = (self.now_us(), Instant::now());
         // Stop at the last event that this response reports, because a busy node records events as fast as they are
         // fetched.
         let first = page(0, 0)?;
-        let TracePage { last, now_us, .. } = first;
-        let offset_us = self.now_us() - signed(now_us);
+        let (last, offset_us) = (first.last, first.start_after(self.trace_cache.started, asked));
         let marks = self.marks(port, asked_us, &first);
         let mut next = marks.begin.saturating_sub(lookback).max(last.saturating_sub(MAX_FETCHED));
         let mut rows = Vec::new();

@@ -34,6 +34,19 @@ pub fn wall() -> SystemTime {
     VIRTUAL.get().map_or_else(SystemTime::now, |time| SystemTime::UNIX_EPOCH + VIRTUAL_EPOCH + time)
 }
 
+/// The Unix time of an earlier instant, in microseconds, by the system's present wall clock. Processes on one machine
+/// agree on it within a few microseconds.
+#[must_use]
+pub fn unix_us_at(earlier: Instant) -> u64 {
+    let read = |_| {
+        let (before, wall, after) = (Instant::now(), SystemTime::now(), Instant::now());
+        let since_epoch = wall.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        (after - before, since_epoch.saturating_sub(after - earlier))
+    };
+    // The thread may be preempted between the clocks, so take the fastest reading.
+    (0..3).map(read).min().map_or(0, |(_, time)| u64::try_from(time.as_micros()).unwrap_or(u64::MAX))
+}
+
 /// This thread's virtual time; `None` outside a simulation.
 #[must_use]
 pub fn virtual_time() -> Option<Duration> {

@@ -19,6 +19,13 @@ pub struct ExpectedCluster {
 }
 
 impl ExpectedCluster {
+    /// Expects the cluster with this ID; with `None`, that of the first response.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of(id: Option<&str>) -> Self {
+        Self { id: id.map(|id| OnceLock::from(id.to_owned())).unwrap_or_default(), ..Self::default() }
+    }
+
     /// The cluster's ID, once a node has sent one.
     pub fn id(&self) -> Option<&str> {
         self.id.get().map(String::as_str)

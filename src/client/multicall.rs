@@ -38,6 +38,8 @@ pub(crate) const METHODS: [&str; 10] = [
     "queue.put",
     "queue.ack",
 ];
+/// The member that lets a node run the calls of a multicall in any order. Earlier releases ignore it.
+const INDEPENDENT: &str = "<member><name>independent</name><value><boolean>1</boolean></value></member>";
 /// XML-RPC's code for an internal error. The call may have been executed, as when a multicall omits its result.
 pub(crate) const INTERNAL_ERROR: i32 = -32603;
 /// The longest that a request in flight makes other calls queue.
@@ -227,7 +229,10 @@ impl Ticket {
 /// Makes one multicall, and delivers the outcome of each call.
 fn send(client: &Client, mut tickets: Vec<Arc<Ticket>>) {
     tickets.retain(|ticket| ticket.is_awaited());
-    let calls: Vec<_> = tickets.iter().map(|ticket| Fragment(&ticket.call)).collect();
+    let first = tickets.first().and_then(|ticket| ticket.call.strip_suffix("</struct>"));
+    let first = first.map(|members| format!("{members}{INDEPENDENT}</struct>"));
+    let calls = first.iter().chain(tickets.iter().skip(1).map(|ticket| &ticket.call));
+    let calls: Vec<_> = calls.map(|call| Fragment(call)).collect();
     let mut check = || tickets.iter().any(|ticket| ticket.is_awaited()).then_some(Duration::ZERO);
     let call = || client.call::<_, Vec<Value>>("system.multicall", &(calls,));
     match interrupt::within(Duration::MAX, &mut check, || transport::gated(&|| mark_sent(&tickets), call)) {

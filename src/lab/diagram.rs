@@ -5,6 +5,9 @@
 //! broadcast shares one row, as do the responses to it, unless an intervening event prevents that. The rows preserve
 //! causal order. No timestamps are drawn, so the same events always produce the same diagram.
 //!
+//! A client that acts as the proposer gets the first lane. Its calls to different nodes have no causal order, so they
+//! keep their order in time, and no row moves past them.
+//!
 //! [`Picture`] holds this layout, and [`terminal`], [`svg`] and [`html`] render it; [`mermaid`] and [`shiviz`] export
 //! the input formats of those tools.
 
@@ -21,7 +24,7 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use super::names::Names;
-use super::trace::Trace;
+use super::trace::{CLIENT, Event, Trace};
 pub use crate::compat::in_diagram::*;
 
 /// The part of a trace to draw.
@@ -37,7 +40,7 @@ pub enum Scope {
 /// The layout of a trace, which all formats render.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Picture {
-    /// The nodes, one lane each.
+    /// The nodes, one lane each. The first is 0 if a client acts as the proposer.
     pub nodes: Vec<u32>,
     /// The rows from top to bottom.
     pub rows: Vec<Row>,
@@ -177,10 +180,12 @@ impl Picture {
     /// Like [`Picture::of`], with custom node names, which also appear in ballots.
     #[must_use]
     pub fn named(trace: &Trace, scope: Scope, max_rows: usize, names: Names) -> Self {
-        let mut rows = layout::rows(trace, scope, &names);
+        let client = trace.events.iter().any(Event::is_manual_call).then_some(CLIENT);
+        let nodes = Vec::from_iter(client.into_iter().chain(trace.header.nodes.iter().copied()));
+        let mut rows = layout::rows(trace, &nodes, scope, &names);
         let cut = rows.len() > max_rows;
         let earlier = rows.drain(..rows.len().saturating_sub(max_rows)).flat_map(|row| row.events).collect();
-        Self { nodes: trace.header.nodes.clone(), rows, cut, later: 0, names, earlier }
+        Self { nodes, rows, cut, later: 0, names, earlier }
     }
 
     /// Removes the rows after the last response to a client, provided that those rows show only late messages of
@@ -188,7 +193,9 @@ impl Picture {
     #[must_use]
     pub fn until_answered(mut self) -> Self {
         let is_late = |row: &&Row| match &row.shape {
-            Shape::Arrows(arrows) => arrows.iter().all(|arrow| arrow.is_single_decree),
+            Shape::Arrows(arrows) => {
+                arrows.iter().all(|arrow| arrow.is_single_decree && !arrow.touches_client(&self.nodes))
+            }
             Shape::Marks(mark, _) => (*mark, row.tone) == (Mark::Knows, Tone::Commit),
         };
         let late = self.rows.iter().rev().take_while(is_late).count();
@@ -205,7 +212,12 @@ impl Picture {
     /// The size of a majority.
     #[must_use]
     pub fn majority(&self) -> usize {
-        self.nodes.len() / 2 + 1
+        self.acceptors() / 2 + 1
+    }
+
+    /// The number of lanes that belong to nodes.
+    pub(super) fn acceptors(&self) -> usize {
+        self.nodes.iter().filter(|node| **node != CLIENT).count()
     }
 
     /// The name above a lane.
@@ -269,6 +281,11 @@ impl Row {
 }
 
 impl Arrow {
+    /// Whether a client that acts as the proposer is at either end. `nodes` are the lanes.
+    fn touches_client(&self, nodes: &[u32]) -> bool {
+        [self.from, self.to].iter().any(|&lane| nodes[lane] == CLIENT)
+    }
+
     fn delivery_note(&self) -> Option<String> {
         let word = match self.fate {
             Delivery::Arrives => return None,

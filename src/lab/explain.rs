@@ -14,7 +14,7 @@ pub mod call;
 pub mod counterfactual;
 pub mod entry;
 pub mod leader;
-mod manual;
+pub(crate) mod manual;
 #[doc(hidden)]
 pub mod operation;
 pub mod outcome;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::trace::parse_ballot;
+use super::trace::{CLIENT, parse_ballot};
 
 /// The maximum length of a node name, in characters. In a diagram, a longer name would touch the name of the next lane.
 const MAX_CHARS: usize = 12;
@@ -34,13 +34,17 @@ impl Names {
     /// The name of a node.
     #[must_use]
     pub fn node(&self, node: u32) -> String {
+        if node == CLIENT { "Client".to_owned() } else { self.owner(node) }
+    }
+
+    fn owner(&self, node: u32) -> String {
         self.0.get(&node).cloned().unwrap_or_else(|| node.to_string())
     }
 
     /// A ballot with the name of its node: `3.S1`.
     #[must_use]
     pub fn ballot(&self, (round, node): (u64, u32)) -> String {
-        format!("{round}.{}", self.node(node))
+        format!("{round}.{}", self.owner(node))
     }
 
     /// Like [`Names::ballot`], for a ballot string from a trace.
@@ -50,7 +54,7 @@ impl Names {
 
     /// Replaces the node IDs among the words of a clause.
     pub(super) fn rename(&self, clause: &str) -> String {
-        let rename = |word: &str| word.parse().map_or_else(|_| word.to_owned(), |node| self.node(node));
+        let rename = |word: &str| word.parse().map_or_else(|_| word.to_owned(), |node| self.owner(node));
         Vec::from_iter(clause.split(' ').map(rename)).join(" ")
     }
 

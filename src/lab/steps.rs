@@ -11,9 +11,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use super::diagram::{Arrow, Delivery, Picture, Row, Shape, Tone};
+use super::explain::manual;
 use super::explain::story::{Acceptor, Ballot, Replay, Story, has_production_rules};
 use super::names::Names;
-use super::trace::{Event, Kind, Name, Trace};
+use super::trace::{CLIENT, Event, Kind, Name, Trace};
 
 /// The seven steps of Paxos, as a lecture numbers them from 1, and as [`synod_protocol::paxos`] does.
 pub const LECTURE: [&str; 7] = [
@@ -56,7 +57,7 @@ pub struct Step {
 /// A message between two nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Message {
-    /// The sender.
+    /// The sender. Here and in `to`, 0 is a client that acts as the proposer.
     pub from: u32,
     /// The receiver.
     pub to: u32,
@@ -116,6 +117,7 @@ pub fn of(trace: &Trace, picture: &Picture) -> Vec<Step> {
         held: BTreeMap::new(),
         offered: BTreeSet::new(),
         asked: BTreeSet::new(),
+        polled: if picture.nodes.contains(&CLIENT) { manual::polled(&trace.events) } else { BTreeSet::new() },
     };
     picture.earlier.iter().for_each(|&at| builder.replay.event(at));
     picture.rows.iter().map(|row| builder.step(row)).collect()
@@ -137,6 +139,8 @@ struct StepBuilder<'a> {
     /// The quiz questions already asked, by topic and node. Each is asked only once, because a livelock would otherwise
     /// repeat them in every round.
     asked: BTreeSet<(quiz::Topic, u32)>,
+    /// See [`manual::polled`]. Empty unless a client acts as the proposer.
+    polled: BTreeSet<usize>,
 }
 
 /// The inputs for a row's sentences and quiz question.
@@ -198,6 +202,7 @@ impl<'a> StepBuilder<'a> {
             chooses: was_open && story.chosen.is_some(),
         };
         let (what, why, lecture) = context.sentences();
+        let why = if self.polled.contains(&row.first) { manual::POLLING.to_owned() } else { why };
         let question = context.question().filter(|(key, _)| self.asked.insert(*key)).map(|(_, question)| question);
         // The explanations apply only to textbook Paxos.
         let is_textbook = !self.has_production_rules || event.about.instance.is_none();
@@ -214,7 +219,10 @@ impl<'a> StepBuilder<'a> {
                 .map(|arrow| self.message(row, arrow))
                 .collect(),
             held: self.held.values().cloned().collect(),
-            nodes: (0..picture.nodes.len()).map(|lane| self.cells(story, row, lane)).collect(),
+            nodes: (0..picture.nodes.len())
+                .filter(|&lane| picture.nodes[lane] != CLIENT)
+                .map(|lane| self.cells(story, row, lane))
+                .collect(),
             chosen: story.chosen.as_ref().map(|chosen| chosen.value.clone()),
             question,
             events: if row.events.is_empty() { vec![row.first] } else { row.events.clone() },

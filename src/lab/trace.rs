@@ -69,6 +69,10 @@ impl fmt::Display for MessageId {
 /// The version that this program writes.
 pub const VERSION: u32 = 2;
 
+/// The peer in the messages of a client that acts as the proposer. Only the nodes record these messages.
+#[doc(hidden)]
+pub const CLIENT: u32 = NodeId::GUEST.number();
+
 /// The kind of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

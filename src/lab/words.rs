@@ -125,7 +125,7 @@ fn local(event: &Event, names: &Names) -> Option<Words> {
         (Kind::Tell, Name::Proposing, _) => label(format!("starts ballot {ballot}"))
             .why("A proposer's own acceptor promises first: that is the first vote.")
             .mark(Mark::Begins),
-        (Kind::Save | Kind::Note | Kind::Tell, Name::Promise, _) => label(format!("promises {ballot}")),
+        (Kind::Save | Kind::Note, Name::Promise, _) => label(format!("promises {ballot}")),
         // A proposer's own acceptance shares the row of its Accept messages.
         (Kind::Save | Kind::Note, Name::Accept, _) if event.ballot().map(|(_, owner)| owner) == event.node => {
             message(event, names)
@@ -133,9 +133,8 @@ fn local(event: &Event, names: &Names) -> Option<Words> {
         (Kind::Save | Kind::Note, Name::Accept, _) => {
             label(format!("accepts {value} in {ballot}")).does("accept", format!("{in_full} in {ballot}"))
         }
-        (Kind::Tell, Name::Reject, _) => {
-            let higher = names.ballot(event.promised()?);
-            message(event, names).does("reject", format!("{ballot}, having promised {higher}"))
+        (Kind::Tell, _, Detail::Ignored(reason)) if event.ends_manual_call() => {
+            label("ignores the call").does("ignore", format!("the call, because {}", printable(reason)))
         }
         (Kind::Tell, Name::Decided, _) => label(format!("learns {value} is chosen"))
             .does("learn", format!("that {in_full} is chosen"))

@@ -15,6 +15,12 @@ pub use crate::compat::in_ask::*;
 use crate::service::reply::Reply;
 use crate::service::sessions::SessionIds;
 
+/// Identifies requests that a client has sent together, and that must take effect in the order of their request numbers.
+/// A run has either commands or linearizable reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[doc(hidden)]
+pub struct Run(pub u64);
+
 /// A client request.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum ClientRequest {

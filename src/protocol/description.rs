@@ -29,6 +29,10 @@ pub mod notes {
     pub const DELETES: &str = " deletes ";
     /// Precedes a participant's reason in two-phase commit.
     pub const VOTES_NO: &str = "no, ";
+    /// Precedes the sender of an ignored message.
+    pub const FROM: &str = "from ";
+    /// Precedes the one instance that a reset has deleted.
+    pub const RESET: &str = "has reset the instance ";
 }
 
 /// The description of a trace event. Fields that do not apply are `None`.

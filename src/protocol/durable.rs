@@ -23,7 +23,7 @@ pub use crate::compat::in_durable::*;
 pub struct Durable {
     /// The generation, from 1. A lab's wipe or a restore raises it.
     pub generation: u64,
-    /// Whether the node adopted its generation from a peer, and has had no restart request since.
+    /// Part of the stored format, but not used.
     pub followed: bool,
     /// The restarts and resets in this generation, as in [`Record::Restart`].
     pub restarts: u64,

@@ -27,8 +27,8 @@
 //! - A node that receives a higher generation adopts it and discards its state too. So the whole lab advances together,
 //!   including a node that was down during the restart, and an acceptor that has lost its state never votes alongside
 //!   acceptors that kept theirs.
-//! - A node that has adopted a generation and has no state yet counts as restarted: a restart request leaves its
-//!   generation unchanged. So restarting all nodes, in any order, leaves them in the same generation.
+//! - The server names the new generation when it restarts a whole lab, so a node that has already adopted it keeps its
+//!   state.
 //!
 //! Only lab nodes do this. A production node stays in one generation permanently and ignores messages from any other. A
 //! cluster restored from a backup therefore gets its own generation (`store::backup`), and nodes of the old cluster
@@ -37,8 +37,8 @@
 //! Like a ballot, a generation is accepted only within a bound ([`MAX_GENERATION_LEAP`]), so that no single message can
 //! exhaust the range.
 //!
-//! *Caveat*: if the lab is partitioned and only one side is restarted, each side counts generations independently. When
-//! the partition heals, the side with the lower generation loses its state.
+//! *Caveat*: two restarts that reach no node in common count generations independently. When their nodes meet, those
+//! with the lower generation lose their state.
 //!
 //! # Restarts of single-decree Paxos
 //!
@@ -50,9 +50,8 @@
 //!
 //! A reset deletes only the instance `default`, so that a race can run again. Resets are counted from 0 after each
 //! restart, and nodes compare the pair (restarts, resets) as they compare restarts. A node that is behind only in resets
-//! deletes `default`; one that has also missed a restart deletes all instances. So it is enough to reset one node: the
-//! others follow at its next message, and a node that was down follows before any of its Paxos messages counts. For the
-//! other instances a reset is at most the loss of some messages.
+//! deletes `default`; one that has also missed a restart deletes all instances. A node that was down follows before
+//! any of its Paxos messages counts. For the other instances a reset is at most the loss of some messages.
 
 mod admission;
 mod bootstrap;
@@ -73,8 +72,10 @@ use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 
 pub use self::problems::Problem;
+#[doc(hidden)]
+pub use self::restarts::{Era, Extent};
 use self::state::State;
-use super::ask::{ClientRequest, ClientResult};
+use super::ask::{ClientRequest, ClientResult, Run};
 use super::durable::{Durable, InstanceState};
 use super::log::{Log, members::Membership};
 use super::paxos::{self, Outcome, Paxos};
@@ -300,12 +301,32 @@ impl Host {
     /// the result, by the deadline or slightly later. Returns `false`, and reports no result, if this node does not run
     /// the protocol.
     pub fn ask(&mut self, request: RequestId, ask: ClientRequest, deadline_ticks: u64, out: &mut Out) -> bool {
-        let started = self.start(request, ask, deadline_ticks, out);
+        self.ask_in(None, request, ask, deadline_ticks, out)
+    }
+
+    /// Like [`Host::ask`], for a call that may belong to a run.
+    #[doc(hidden)]
+    pub fn ask_in(
+        &mut self,
+        run: Option<Run>,
+        request: RequestId,
+        ask: ClientRequest,
+        deadline_ticks: u64,
+        out: &mut Out,
+    ) -> bool {
+        let started = self.start(run, request, ask, deadline_ticks, out);
         self.check_invariants();
         started.is_some()
     }
 
-    fn start(&mut self, request: RequestId, ask: ClientRequest, deadline_ticks: u64, out: &mut Out) -> Option<()> {
+    fn start(
+        &mut self,
+        run: Option<Run>,
+        request: RequestId,
+        ask: ClientRequest,
+        deadline_ticks: u64,
+        out: &mut Out,
+    ) -> Option<()> {
         match ask {
             ClientRequest::Propose(_) | ClientRequest::ReadInstance(_) | ClientRequest::AnnounceRetirement(_)
                 if !self.may_decide() =>
@@ -319,10 +340,10 @@ impl Host {
             ClientRequest::ReadInstance(instance) => self.paxos.read(request, instance, deadline_ticks, out),
             ClientRequest::AnnounceRetirement(prefix) => self.paxos.send_retired(request, prefix, deadline_ticks, out),
             ClientRequest::Command { command, keyed } => {
-                self.strong.as_mut()?.command(request, command, keyed, deadline_ticks, out)
+                self.strong.as_mut()?.command_in(run, request, (command, keyed), deadline_ticks, out)
             }
             ClientRequest::Change(change) => self.strong.as_mut()?.change(request, change, deadline_ticks, out),
-            ClientRequest::Read => self.strong.as_mut()?.read(request, None, deadline_ticks, out),
+            ClientRequest::Read => self.strong.as_mut()?.read_in(run, request, deadline_ticks, out),
             ClientRequest::ReadWithin(ms) => self.strong.as_mut()?.read_within(request, ms, deadline_ticks, out),
             ClientRequest::Renew { sessions, caller } => {
                 self.strong.as_mut()?.read(request, Some((sessions, caller)), deadline_ticks, out)

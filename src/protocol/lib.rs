@@ -346,12 +346,11 @@ pub enum Record {
         /// last restart. The record is a reset if the upper bits are not 0.
         restarts: u64,
     },
-    /// Begins a new generation, and discards all earlier records. If the node has already adopted this generation from
-    /// a peer and now gets the restart request, the record only marks the generation as the node's own (see [`host`]).
+    /// Begins a new generation, and discards all earlier records: see [`host`].
     Generation {
         /// The number of the generation.
         generation: u64,
-        /// Whether the node adopted the generation from a peer, rather than on a restart request.
+        /// Part of the stored format, but not used.
         followed: bool,
     },
     /// This acceptor never votes again in the instances with this prefix: see [`paxos::retirement`].

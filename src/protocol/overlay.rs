@@ -419,7 +419,7 @@ impl Steps for Overlay {
     }
 
     fn is_blank(&self) -> bool {
-        self.has_no_durable_state()
+        self.chord.is_blank() && self.flood.is_blank() && self.index.is_blank()
     }
 }
 
@@ -574,14 +574,4 @@ impl Overlay {
 /// Ends a call with its result.
 fn done(request: RequestId, result: Result<Answer, Failure>, out: &mut Out) {
     out.done(request, result.into());
-}
-
-// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
-
-impl Overlay {
-    /// A node is blank only if no overlay has a key or a reserved sequence number.
-    fn has_no_durable_state(&self) -> bool {
-        mutant!(RestartForgetsKeys => return true);
-        self.chord.is_blank() && self.flood.is_blank() && self.index.is_blank()
-    }
 }

@@ -1,17 +1,19 @@
 //! The number of restarts and resets of a lab's single-decree Paxos. [`super::host`] has the rules.
 
+use serde::{Deserialize, Serialize};
+
 /// How often a lab has deleted Paxos state in one generation. A later count compares as greater.
 ///
 /// Messages and the store carry the count as one `u64`, with the resets in the upper half. Resets therefore need no new
 /// message or database format. A release that does not know resets sees such a number as an implausibly high restart
 /// count. Its nodes do not adopt the number, and exchange no Paxos messages with the nodes that were reset.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[doc(hidden)]
 pub struct RestartCount {
     /// Restarts, each of which deletes all instances.
     pub(crate) restarts: u32,
     /// Resets since the last restart, each of which deletes the instance `default`.
-    pub(crate) resets: u32,
+    pub resets: u32,
 }
 
 impl RestartCount {

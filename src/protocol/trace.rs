@@ -1,7 +1,7 @@
 //! Describes messages, records and events for traces. Each protocol's own `trace` describes its part.
 
 use super::ask::ClientResult;
-use super::description::notes::{CLIENT, OVERRULED};
+use super::description::notes::{CLIENT, FROM, OVERRULED, RESET};
 use super::description::{Description, shortened};
 use super::paxos::proposal::Outcome;
 use super::restart_count::RestartCount;
@@ -107,9 +107,9 @@ impl Event {
             }
             // A reset is traced under the name `Restarted`, because programs that read a trace start a new run at that
             // name.
-            Self::Reset { instance } => Description::named("Restarted", format!("has reset the instance {instance}")),
+            Self::Reset { instance } => Description::named("Restarted", format!("{RESET}{instance}")),
             Self::Election(transition) => transition.about(),
-            Self::Ignored { from, reason } => Description::named("Ignored", format!("from {from}: {reason}")),
+            Self::Ignored { from, reason } => Description::named("Ignored", format!("{FROM}{from}: {reason}")),
         }
     }
 }

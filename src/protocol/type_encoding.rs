@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use serde::de::{self, Deserializer, MapAccess, Visitor};
+use serde::de::{self, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde::ser::Serializer;
 use serde::{Deserialize, Serialize};
 use synod_xmlrpc::{self as xmlrpc, Fragment, to_fragment};
@@ -11,7 +11,7 @@ use super::clock::{Stamp, VectorClock};
 use super::cluster::Cluster;
 use super::recovery::Identity;
 use super::recovery::state::{BootId, Part};
-use super::types::{Ballot, Instance, NodeId, Value};
+use super::types::{Ballot, Instance, NodeId, Value, digits};
 use super::wire::as_text;
 
 impl Serialize for NodeId {
@@ -59,8 +59,14 @@ impl Serialize for Ballot {
     }
 }
 
-/// A ballot is accepted in three forms: the string `"3.8000"`, a struct with `round` and `node`, or a bare number. A
-/// bare number is the round of a guest (a caller that is not a member).
+/// The doubles that are Unix times, in seconds or milliseconds. A smaller one is a ballot that has lost its quotes.
+const TIMES: std::ops::Range<f64> = 1e9..9e15;
+
+/// A ballot is accepted as the string `"3.8000"`, a pair `[round, node]`, a struct with `round` and `node`, or a round
+/// alone, which belongs to a guest (a caller that is not a member).
+///
+/// Many clients cannot send a Unix time as an integer, so a round may also be a string of digits, or a double in
+/// [`TIMES`]. The double's fraction, in millionths, takes the place of the node, which keeps the order of times.
 impl<'de> Deserialize<'de> for Ballot {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct BallotVisitor;
@@ -68,11 +74,25 @@ impl<'de> Deserialize<'de> for Ballot {
             type Value = Ballot;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a ballot: a string such as 3.8000, a struct of round and node, or a number")
+                f.write_str("a ballot: a string such as \"3.8000\", a pair [round, node], or an integer")
             }
 
             fn visit_str<E: de::Error>(self, text: &str) -> Result<Ballot, E> {
-                text.parse().map_err(E::custom)
+                digits(text).map_or_else(|| text.parse().map_err(E::custom), |round| self.visit_u64(round))
+            }
+
+            fn visit_f64<E: de::Error>(self, time: f64) -> Result<Ballot, E> {
+                if !TIMES.contains(&time) {
+                    return Err(E::invalid_type(de::Unexpected::Float(time), &self));
+                }
+                ballot_of(time as u64, (time.fract() * 1e6).round() as u32)
+            }
+
+            fn visit_seq<A: SeqAccess<'de>>(self, mut pair: A) -> Result<Ballot, A::Error> {
+                match (pair.next_element()?, pair.next_element()?, pair.next_element::<de::IgnoredAny>()?) {
+                    (Some(round), Some(node), None) => ballot_of(round, node),
+                    _ => Err(de::Error::custom("an array that is a ballot has two elements: [round, node]")),
+                }
             }
 
             fn visit_i64<E: de::Error>(self, round: i64) -> Result<Ballot, E> {
@@ -91,15 +111,16 @@ impl<'de> Deserialize<'de> for Ballot {
                     node: u32,
                 }
                 let Parts { round, node } = Parts::deserialize(de::value::MapAccessDeserializer::new(members))?;
-                let node = match node {
-                    0 => NodeId::GUEST,
-                    node => NodeId::new(node).ok_or_else(|| de::Error::custom(format!("{node} is not a node ID")))?,
-                };
-                Ok(Ballot { round, node })
+                ballot_of(round, node)
             }
         }
         deserializer.deserialize_any(BallotVisitor)
     }
+}
+
+fn ballot_of<E: de::Error>(round: u64, node: u32) -> Result<Ballot, E> {
+    let owner = if node == 0 { Some(NodeId::GUEST) } else { NodeId::new(node) };
+    owner.map(|node| Ballot { round, node }).ok_or_else(|| E::custom(format!("{node} is not a node ID")))
 }
 
 impl Serialize for Value {

@@ -19,6 +19,7 @@ use synod_protocol::types::{Instance, NodeId};
 
 use crate::api::{ProcessState, RestartOptions, Restarted, Status};
 use crate::rpc::client::CallError;
+use crate::rpc::restart::{confirmation, has_elected};
 use crate::rpc::xray::acceptors;
 
 /// The timeout of one step.
@@ -76,23 +77,39 @@ pub enum Scope {
 /// No node is up, or one refuses or does not respond; the others are still restarted.
 pub fn restart(nodes: &impl Nodes, scope: Scope) -> Result<Vec<String>, Error> {
     let options = RestartOptions { all: scope == Scope::All };
-    let restarted: BTreeMap<NodeId, Restarted> = call_all(nodes, "restart", &(options,))?;
+    let (mut restarted, mut failure) = (BTreeSet::new(), None);
+    // A node that hangs must not get the call, because it would restart the lab whenever it continues.
+    for (node, version) in call_each::<IgnoredAny>(nodes, "synod.version", &()) {
+        // One call restarts all nodes, except those of earlier releases and those that the called node does not know.
+        if restarted.contains(&node) {
+            continue;
+        }
+        let call = |_| nodes.call(node, "restart", &(options,)).map_err(|error| Error::Call(node, error));
+        match version.and_then(call) {
+            Ok(Restarted { restarted: reached, .. }) => restarted.extend(reached.into_iter().chain([node])),
+            Err(Error::Call(_, CallError::Unreachable(_))) => {}
+            Err(error) => failure = failure.or(Some(error)),
+        }
+    }
+    failure.map_or(Ok(()), Err)?;
     if restarted.is_empty() {
         return Err(Error::Unavailable("unavailable: no node is reachable; nothing was reset".to_owned()));
     }
-    // The nodes that are down did not get the call, and still have their link faults.
+    // Nodes of earlier releases neither heal the links of those that are down, nor wait for each other.
     network::heal(nodes)?;
     agreed_statuses(nodes)?;
     if scope == Scope::Agreement {
         // Wait briefly for a leader. Ignore the result, because the restart has succeeded even if no leader is elected.
-        poll(BRIEF_TIMEOUT, || Ok(has_elected(&statuses(nodes)?).then_some(())))?;
+        poll(BRIEF_TIMEOUT, || {
+            Ok(has_elected(statuses(nodes)?.values().filter_map(|it| it.log.as_ref())).then_some(()))
+        })?;
     }
-    let line = |node: NodeId| match restarted.get(&node) {
-        Some(answer) => answer.message.clone(),
-        None => format!("Node on port {node} is down; it will be reset when it is started."),
+    let line = |node: NodeId| match restarted.contains(&node) {
+        true => confirmation(node),
+        false => format!("Node on port {node} is down; it will be reset when it is started."),
     };
     let mut lines: Vec<String> = nodes.all().into_iter().map(line).collect();
-    let which = if restarted.len() == lines.len() { "" } else { " that are up" };
+    let which = if nodes.all().iter().all(|node| restarted.contains(node)) { "" } else { " that are up" };
     lines.push(format!("All nodes{which} are restarted and their states reset."));
     Ok(lines)
 }
@@ -154,16 +171,25 @@ fn call_all<T: DeserializeOwned + Send>(
     method: &str,
     params: &(impl Serialize + Sync),
 ) -> Result<BTreeMap<NodeId, T>, Error> {
+    let results = call_each(nodes, method, params).into_iter();
+    let results = results.filter(|(_, result)| !matches!(result, Err(Error::Call(_, CallError::Unreachable(_)))));
+    results.map(|(node, result)| Ok((node, result?))).collect()
+}
+
+/// Calls all nodes concurrently, and returns each one's result.
+fn call_each<T: DeserializeOwned + Send>(
+    nodes: &impl Nodes,
+    method: &str,
+    params: &(impl Serialize + Sync),
+) -> BTreeMap<NodeId, Result<T, Error>> {
     thread::scope(|scope| {
         let start = |node| (node, thread::Builder::new().spawn_scoped(scope, move || nodes.call(node, method, params)));
         let calls: Vec<_> = nodes.all().into_iter().map(start).collect();
-        let answers = calls.into_iter().filter_map(|(node, call)| match call.ok().and_then(|call| call.join().ok()) {
-            Some(Ok(answer)) => Some(Ok((node, answer))),
-            Some(Err(CallError::Unreachable(_))) => None,
-            Some(Err(error)) => Some(Err(Error::Call(node, error))),
-            None => Some(Err(Error::Unknown(format!("cannot start a thread to call node {node}; try again")))),
+        let results = calls.into_iter().map(|(node, call)| match call.ok().and_then(|call| call.join().ok()) {
+            Some(result) => (node, result.map_err(|error| Error::Call(node, error))),
+            None => (node, Err(Error::Unknown(format!("cannot start a thread to call node {node}; try again")))),
         });
-        answers.collect()
+        results.collect()
     })
 }
 
@@ -184,13 +210,6 @@ fn have_same_restart(statuses: &BTreeMap<NodeId, Status>) -> bool {
     let acceptors = acceptors(statuses.values()).iter().filter_map(|node| statuses.get(node));
     let counts = acceptors.map(|status| (status.generation, status.restarts, status.resets.unwrap_or(0)));
     counts.collect::<BTreeSet<_>>().len() <= 1
-}
-
-/// Whether all nodes that reach a majority report the same leader.
-fn has_elected(statuses: &BTreeMap<NodeId, Status>) -> bool {
-    let voters = statuses.values().filter_map(|status| status.log.as_ref()).filter(|log| log.eligible);
-    let leaders: BTreeSet<_> = voters.map(|log| log.leader.zip(log.epoch)).collect();
-    leaders.len() <= 1 && !leaders.contains(&None)
 }
 
 /// Polls until there is a result; `None` on timeout.

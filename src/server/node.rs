@@ -19,6 +19,7 @@
 //! | `http-N` | a pool per listener | parses requests and starts calls; grows by one per blocking call or event stream |
 //! | `encoder-N` | 2 per process | encodes and sends large responses; started by the first one |
 //! | `page-poll`, `page-call` | 0 or 1; 1 per call | fetch the nodes' state while a web page is open |
+//! | `restart` | 1 per peer | calls the other nodes during a lab's restart |
 //!
 //! Lab operations from the web page also start an unnamed thread per call.
 

@@ -24,6 +24,7 @@ pub(crate) mod problem;
 #[doc(hidden)]
 pub mod raw_connection;
 pub mod reply_head;
+pub(crate) mod restart;
 mod run;
 pub(crate) mod service;
 mod size;

@@ -380,8 +380,7 @@ impl World {
             && let Some(mut fault_rng) = self.strikes(Fault::Restart, None)
         {
             self.tally.count(Fault::Restart);
-            // Imitates the shell's restart command: restarts the running nodes one after the other, and sometimes
-            // misses some.
+            // Restarts the running nodes one after the other, and sometimes misses some.
             for at in 0..self.nodes.len() {
                 if !fault_rng.is_one_of(7) {
                     self.input(at, Input::Restart)?;

@@ -38,7 +38,10 @@ fn call(nodes: &Nodes, method: &str, params: &Value) -> Value {
 
 #[track_caller]
 fn multicall(nodes: &Nodes, method: &str, params: impl IntoIterator<Item = Value>) -> Vec<Value> {
-    let calls: Vec<Value> = params.into_iter().map(|params| json!({"methodName": method, "params": params})).collect();
+    let mut calls: Vec<Value> =
+        params.into_iter().map(|params| json!({"methodName": method, "params": params})).collect();
+    // All calls at once cost a node the most.
+    calls[0]["independent"] = json!(true);
     serde_json::from_value(call(nodes, "system.multicall", &json!([calls]))).unwrap()
 }
 

@@ -164,7 +164,16 @@ fn synod_clients_decode_large_numbers_in_every_field() {
                   "committed":3000000000}"#;
     let events = vec![serde_json::from_str(row).unwrap()];
     let node = NodeId::new(8000).unwrap();
-    assert_round_trip(&TracePage { node, on: true, next: LONG, last: LONG, lost: 0, now_us: LONG, events });
+    assert_round_trip(&TracePage {
+        node,
+        on: true,
+        next: LONG,
+        last: LONG,
+        lost: 0,
+        now_us: LONG,
+        started_us: Some(LONG),
+        events,
+    });
 }
 
 #[test]

@@ -432,8 +432,7 @@ fn a_multicall_mixes_good_and_bad_calls() {
         [1, 2, 5, 7].map(code),
         [METHOD_NOT_FOUND, INVALID_PARAMS, INTERNAL_ERROR, IGNORED.code].map(|code| Value::Int(code.into()))
     );
-    // The two proposals for one instance run concurrently, and agree.
-    assert_eq!(good(0)["value"], good(6)["value"]);
+    assert_eq!([&good(0)["value"], &good(6)["value"]], [&"a".into(); 2]);
     assert_eq!((&good(3)["value"], &good(3)["outcome"]), (&Value::Int(0), &"yours".into()));
     assert_eq!(good(4), BTreeMap::from([("decided".to_owned(), false.into())]));
     assert!(good(8).contains_key("protocol"));

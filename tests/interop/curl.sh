@@ -226,6 +226,7 @@ echo 'introspection, version, faults, status'
 
 # --- multicall ---
 one() { struct methodName "$(s "$1")" params "$2"; }
+independent() { struct methodName "$(s "$1")" params "$2" independent "$(b 1)"; }
 call system.multicall "$(array "$(one decided "$(array "$hand")")" "$(one nothing "$(array)")" "$(i 5)" "$(struct)" \
   "$(one system.multicall "$(array "$(array)")")" "$(one decided "$(i 5)")" "$(one propose "$(array)")" \
   "$(struct methodName "$(s decided)")")"
@@ -417,11 +418,11 @@ gives "$(struct applied "$(b 1)" answer "$answer")" synod.outcome "$(s curl/2)"
 gives "$(struct applied "$(b 0)" last "$(i 2)")" synod.outcome "$(s curl/3)"
 echo 'request ids: applied once'
 
-# --- watches: calls of a batch are all begun before any is waited for ---
+# --- watches: independent calls are all begun before any is waited for ---
 prefix=$(s curl\ w/) key=$(s 'curl w/1')
 writes kv.put "$(s 'curl w/other')" "$(i 0)"
 since=$counter
-call system.multicall "$(array "$(one kv.watch "$(array "$prefix" "$since" "$(i 60000)")")" \
+call system.multicall "$(array "$(independent kv.watch "$(array "$prefix" "$since" "$(i 60000)")")" \
   "$(one kv.put "$(array "$key" "$(d 0.5)")")")"
 epoch=$(member epoch) counter=$(member counter)
 event=$(struct what "$(s put)" epoch "$epoch" counter "$counter" key "$key" value "$(d 0.5)" version "$(member version)")
@@ -486,7 +487,7 @@ times="held_for_ms $(member held_for_ms) expires_in_ms $(member expires_in_ms)"
 has "$result" "$(struct name "$name" owner "$ann" token "$token" $times queue "$(array)")" lock.list
 fence=$(struct token "$token" lock "$name") key=$(s 'curl fenced')
 writes kv.put "$key" "$(i 1)" "$fence"
-call system.multicall "$(array "$(one lock.acquire "$(array "$name" "$bob" "$ttl" "$ttl")")" \
+call system.multicall "$(array "$(independent lock.acquire "$(array "$name" "$bob" "$ttl" "$ttl")")" \
   "$(one lock.release "$(array "$name" "$ann" "$token")")")"
 newer=$(member token)
 [ "$(whole "$newer")" -gt "$(whole "$token")" ] || fail "a token that did not grow: $newer after $token"
@@ -695,6 +696,8 @@ fault 114 'of the trace' lab.replay "$(s x)"
 gives "$(b 1)" lab.trace.mark "$(s here)"
 gives "$(b 1)" lab.propose "$(i 1)"
 gives "$(i 1)" lab.reset
+call lab.restart_local
+has "$result" "<name>resets</name><value>$(i 1)</value>" lab.restart_local
 for port in "$first" "$second" "$third"; do
   call_on "$port" restart
   has "$result" "<name>message</name><value>$(s "Node on port $port has been restarted.")</value>" restart

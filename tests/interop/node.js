@@ -601,10 +601,11 @@ async function restarting() {
   same(await call("lab.trace.mark", "here"), true);
   same(await call("lab.propose", 1), true);
   same(await call("lab.reset") > 0, true);
+  same((await call("lab.restart_local")).era.count.resets > 0, true);
   const before = (await call("status")).generation;
   for (const [node, port] of PORTS.entries()) {
     const answer = await callOn(node, "restart", { all: true });
-    same(types(answer), { generation: "number", message: "string" });
+    same([answer.restarted, answer.unreached], [PORTS, []]);
     assert.ok(answer.generation > before);
     same(answer.message, `Node on port ${port} has been restarted.`);
   }

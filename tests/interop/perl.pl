@@ -343,9 +343,9 @@ sub put {
     return wrote($answer, version => int_($answer->{version}->value));
 }
 
-# Calls of a batch are all begun before any is waited for.
+# Independent calls are all begun before any is waited for.
 sub batch {
-    my @calls = map { my ($name, @params) = @$_; record(methodName => text($name), params => array(@params)) } @_;
+    my @calls = map { my ($name, @params) = @$_; record(methodName => text($name), params => array(@params), independent => boolean(1)) } @_;
     $called{ $_->[0] } = 1 for @_;
     return map { $_->type eq 'array' ? $_->[0] : $_ } @{ call('system.multicall', array(@calls)) };
 }
@@ -661,10 +661,11 @@ sub restarting {
     same(call('lab.trace.mark', text('here')), boolean(1));
     same(call('lab.propose', int_(1)), boolean(1));
     call('lab.reset')->value > 0 or die 'lab.reset counts no reset';
+    call('lab.restart_local')->{era}{count}{resets}->value > 0 or die 'lab.restart_local counts no reset';
     my $before = call('status')->{generation}->value;
     for my $node (0 .. 2) {
         my $answer = call_on($node, 'restart', record(all => boolean(1)));
-        same(types($answer), 'generation:int message:string');
+        same(types($answer), 'generation:int message:string restarted:array unreached:array');
         die shown($answer) . "\n" unless $answer->{generation}->value > $before;
         same($answer->{message}, text("Node on port $ports[$node] has been restarted."));
     }

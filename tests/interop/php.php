@@ -351,7 +351,7 @@ function batch(array ...$calls): array
     foreach ($calls as [$name]) {
         $called[$name] = true;
     }
-    $one = fn (array $call) => ['methodName' => $call[0], 'params' => array_slice($call, 1)];
+    $one = fn (array $call) => ['methodName' => $call[0], 'params' => array_slice($call, 1), 'independent' => true];
     return array_map(fn ($answer) => $answer[0] ?? $answer, call('system.multicall', array_map($one, $calls)));
 }
 
@@ -653,6 +653,7 @@ $parts[] = function () use ($ports): string {
     same(call('lab.trace.mark', 'here'), true);
     same(call('lab.propose', 1), true);
     same(call('lab.reset') > 0, true);
+    same(call('lab.restart_local')['era']['count']['resets'] > 0, true);
     $before = call('status')['generation'];
     foreach ($ports as $node => $port) {
         $answer = call_on($node, 'restart', ['all' => true]);

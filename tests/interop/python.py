@@ -966,7 +966,7 @@ def restarting():
     fault(114, "of the trace", "lab.replay", "x")
     same(call("lab.trace.mark", "here"), True)
     same(call("lab.propose", 1), True)
-    assert call("lab.reset") > 0
+    assert call("lab.reset") == call("lab.restart_local")["era"]["count"]["resets"] > 0
     before = call("status")["generation"]
     for port, node in zip(PORTS, NODES):
         answer = call("restart", {"all": True}, on=node)

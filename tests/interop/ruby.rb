@@ -299,10 +299,11 @@ def put(method, *args)
   answer
 end
 
-# Calls of a batch are all begun before any is waited for.
+# Independent calls are all begun before any is waited for.
 def batch(*calls)
   calls.each { |name, *| CALLED[name] = true }
-  NODES[0].multicall(*calls)
+  rows = calls.map { |name, *params| { "methodName" => name, "params" => params, "independent" => true } }
+  call("system.multicall", rows).map(&:first)
 end
 
 # Exactly these events are told, on and on from where the last call left off.
@@ -585,6 +586,7 @@ def restarting
   same(call("lab.trace.mark", "here"), true)
   same(call("lab.propose", 1), true)
   same(call("lab.reset").positive?, true)
+  same(call("lab.restart_local")["era"]["count"]["resets"].positive?, true)
   before = call("status")["generation"]
   PORTS.each_with_index do |port, node|
     answer = call_on(node, "restart", { "all" => true })

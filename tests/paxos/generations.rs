@@ -1,6 +1,8 @@
 //! A message from before a restart has no effect after it.
 
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use synod::protocol::faults::RESTARTED;
 
 use crate::support::nodes::{Nodes, fault};
@@ -64,18 +66,15 @@ fn accepts_of_a_node_that_missed_the_restart_change_nothing() {
     let call = nodes.start_proposal(0, "old");
     nodes.wait_held(0, "accept", 0..5);
     // Node 0 is not restarted: it still runs its ballot, with promises from a majority.
+    let era = json!({"generation": 2, "count": {"restarts": 0, "resets": 0}});
     for node in 1..5 {
-        nodes.restart(node);
+        nodes.call::<IgnoredAny>(node, "lab.restart_local", &(json!({"era": era, "extent": "all"}),));
     }
     // The held messages have the old generation, whether or not node 0 has learned of the restart by now.
     assert!(nodes.release(0, "accept", 0..5) >= 5);
     let fault = fault(call.join().unwrap());
     assert_eq!(fault.code, RESTARTED.code, "{fault}");
-    // Nodes also adopt each other's restarts, so the final generation is not known in advance.
-    wait_for("all to follow", || {
-        let now = nodes.status(1).generation;
-        nodes.all().all(|node| nodes.status(node).generation == now)
-    });
+    wait_for("all to follow", || nodes.all().all(|node| nodes.status(node).generation == 2));
     assert_old_messages_had_no_effect(&nodes);
 }
 

@@ -1,11 +1,13 @@
 //! `restart` resets the Paxos instances and keeps other data; `crash` and `start` go through the nodes' parent process.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::thread;
 
-use serde_json::Value as Json;
-use synod::api::Restarted;
+use serde_json::{Value as Json, json};
+use synod::api::{Restarted, Whose};
 use synod::protocol::durable::Durable;
-use synod::protocol::faults::RESTARTED;
+use synod::protocol::faults::{BAD_OPTION, RESTARTED};
 use synod::protocol::host::{Host, MAX_GENERATION_LEAP, Options, Sender};
 use synod::protocol::quorum::Members;
 use synod::protocol::recovery::Identity;
@@ -71,8 +73,9 @@ fn accepts_from_before_a_restart_are_ignored_and_the_restart_count_is_durable() 
     nodes.hold(0, "accept", 0..3);
     let call = nodes.start_proposal(0, "old");
     nodes.wait_held(0, "accept", 0..3);
-    // Node 0 does not get the `restart` call, so its gates keep the messages.
-    let _: Restarted = nodes.call(1, "restart", &());
+    // Node 0 only follows the restart, so its gates keep the messages.
+    let era = json!({"generation": 1, "count": {"restarts": 1, "resets": 0}});
+    let _: Json = nodes.call(1, "lab.restart_local", &(json!({"era": era, "extent": "instances"}),));
     assert_eq!(fault(call.join().unwrap()).code, RESTARTED.code);
     wait_for("all to follow", || nodes.all().all(|node| nodes.status(node).restarts == 1));
     assert!(nodes.release(0, "accept", 0..3) >= 3);
@@ -87,6 +90,69 @@ fn accepts_from_before_a_restart_are_ignored_and_the_restart_count_is_durable() 
         assert_eq!(nodes.row(node, "default"), None);
     }
     nodes.wait_learned("later", "new");
+}
+
+/// The options of each kind of restart.
+fn extents() -> [Json; 3] {
+    [json!({}), json!({"all": true}), json!({"only_default": true})]
+}
+
+#[test]
+fn a_restart_at_any_node_has_cleared_all_nodes_when_it_returns() {
+    let nodes = Nodes::lab(5);
+    for options in extents() {
+        let _: Restarted = nodes.call(0, "restart", &(&options,));
+        for node in 0..3 {
+            let _: Json = nodes.call(node, "accept", &(1, "earlier"));
+            let _: Json = nodes.call(node, "commit", &(1, "earlier"));
+        }
+        nodes.partition(&[0, 1, 2], &[3, 4]);
+        let result: Restarted = nodes.call(4, "restart", &(&options,));
+        assert_eq!((result.restarted.len(), result.unreached.len()), (5, 0));
+        for node in nodes.all() {
+            assert_eq!(nodes.row(node, "default"), None, "{options}");
+            assert_eq!(decided_file(nodes.data(), nodes.ports.at(node), "default"), None, "{options}");
+            let links: Vec<Json> = nodes.call(node, "lab.link.list", &());
+            assert_eq!(links.is_empty(), options.get("only_default").is_none(), "{options}");
+        }
+        nodes.heal();
+        assert_eq!(nodes.propose(4, "later", "default").outcome, Whose::Yours, "{options}");
+    }
+}
+
+#[test]
+fn concurrent_restarts_discard_nothing_after_the_last_has_returned() {
+    let nodes = Nodes::lab(5);
+    for (round, options) in extents().iter().cycle().take(15).enumerate() {
+        thread::scope(|scope| {
+            for node in nodes.all() {
+                let nodes = &nodes;
+                scope.spawn(move || assert_eq!(nodes.call::<Restarted>(node, "restart", &(options,)).unreached, []));
+            }
+        });
+        let eras = nodes.all().map(|node| nodes.status(node)).map(|it| (it.generation, it.restarts, it.resets));
+        assert_eq!(BTreeSet::from_iter(eras).len(), 1, "{options}");
+        let value = format!("value {round}");
+        assert_eq!(nodes.propose(round % 5, &value, "default").outcome, Whose::Yours);
+        nodes.wait_learned("default", &value);
+    }
+}
+
+#[test]
+fn a_restart_names_the_nodes_that_it_has_not_reached_and_they_follow() {
+    let mut nodes = Nodes::lab(3);
+    for options in extents() {
+        nodes.propose(0, "old", "default");
+        nodes.wait_learned("default", "old");
+        nodes.kill(2);
+        let result: Json = nodes.call(1, "restart", &(&options,));
+        let ports = nodes.ports.all();
+        assert_eq!([&result["restarted"], &result["unreached"]], [&json!(ports[..2]), &json!(ports[2..])]);
+        nodes.start(2);
+        wait_for("the node to follow", || nodes.row(2, "default").is_none());
+    }
+    let both = json!({"all": true, "only_default": true});
+    assert_eq!(fault(nodes.client(0).call::<_, Json>("restart", &(both,))).code, BAD_OPTION.code);
 }
 
 /// A node that has seen 2 restarts and promised round 4 receives a Prepare with various restart counts.
@@ -110,6 +176,19 @@ fn only_lab_nodes_adopt_a_peers_restart_count_and_only_if_plausible() {
         host.on_message(Sender { from, generation: Some(1), identity }, prepare.into(), &mut Out::default());
         let promised = host.paxos().cached_state(&instance()).unwrap().promised.unwrap();
         assert_eq!((host.restarts(), promised.round), restarts_and_promise, "lab: {lab}, the sender's: {restarts}");
+    }
+}
+
+#[test]
+fn only_lab_nodes_promise_a_unix_time() {
+    let [me, from] = [1, 2].map(|id| NodeId::new(id).unwrap());
+    for lab in [true, false] {
+        let options = Options { lab, ..Options::default() };
+        let mut host = Host::new(me, Members::new([me, from]).unwrap(), options, Durable::default(), 7);
+        let ballot = Ballot { round: 1_800_000_000_000, node: from };
+        let prepare = paxos::Message::Prepare { instance: Instance::default(), ballot };
+        host.on_message(Sender { from, generation: Some(1), identity: None }, prepare.into(), &mut Out::default());
+        assert_eq!(host.paxos().cached_state(&Instance::default()).is_some(), lab);
     }
 }
 

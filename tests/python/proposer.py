@@ -28,11 +28,29 @@ for node in nodes[1:3]:
     assert node.accept("10.2", "blue", "used")["accepted"]
 assert propose("used") == "blue"
 
-try:
-    nodes[0].prepare(1_048_577, "limit")
-except Fault as fault:
-    assert fault.faultCode == 111, fault
-else:
-    sys.exit("a ballot beyond the limit was promised")
-assert nodes[0].prepare(1_048_576, "limit") == {"promised": True, "promised_ballot": "1048576.0"}
+# The forms of a ballot. A node's own proposer then outbids a Unix time.
+for sent, promised in [
+    (7, "7.0"),
+    ([8, 2], "8.2"),
+    (1_800_000_000, "1800000000.0"),
+    (1_800_000_000.25, "1800000000.250000"),
+    ("1800000000000", "1800000000000.0"),
+    ([1_800_000_000_001.0, 3], "1800000000001.3"),
+]:
+    for node in nodes[:3]:
+        assert node.prepare(sent, "forms") == {"promised": True, "promised_ballot": promised}
+assert nodes[3].propose("late", "forms")["value"] == "late"
+
+for sent, code, words in [
+    (3.8000, -32602, 'a string such as "3.8000", a pair [round, node], or an integer'),
+    ([1], -32602, "two elements"),
+    ([1, 2, 3], -32602, "two elements"),
+    (str(2**44 + 2**20 + 1), 111, "too far above"),
+]:
+    try:
+        nodes[0].prepare(sent, "limit")
+    except Fault as fault:
+        assert fault.faultCode == code and words in fault.faultString, fault
+    else:
+        sys.exit(f"{sent!r} was promised")
 print("ok")

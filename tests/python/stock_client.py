@@ -169,7 +169,7 @@ def restarting():
         assert answer["message"] == f"Node on port {port} has been restarted.", answer
         assert answer["generation"] == before["generation"], answer
         assert node.status()["restarts"] > before["restarts"]
-    until("one count of restarts", lambda: len({node.status()["restarts"] for node in NODES}) == 1)
+    assert len({node.status()["restarts"] for node in NODES}) == 1
     for node in NODES:
         assert node.decided() == {"decided": False}
         assert node.status()["instances"] == []

@@ -181,9 +181,9 @@ fn a_connected_watch_survives_any_number_of_other_changes() {
     let nodes = cluster(1);
     call(&nodes, "kv.set_limits", json!([{"history_bytes": 200_000}]));
     let since = call(&nodes, "kv.put", json!(["busy", 0]))["counter"].clone();
-    // The calls of a multicall start in order, so the watch is waiting once the second call has taken effect.
+    // Independent calls start in order, so the watch is waiting once the second call has taken effect.
     let calls = json!([
-        {"methodName": "kv.watch", "params": ["quiet/", since, 60_000]},
+        {"methodName": "kv.watch", "params": ["quiet/", since, 60_000], "independent": true},
         {"methodName": "kv.put", "params": ["watching", true]},
     ]);
     let results = thread::scope(|scope| {

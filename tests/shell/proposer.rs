@@ -76,6 +76,54 @@ fn another_shell_continues_a_ballot_and_a_race_ends_it() {
 }
 
 #[test]
+fn a_proposal_says_whether_it_has_chosen_the_value_that_it_adopted() {
+    let nodes = Nodes::lab(3);
+    let script = "prepare 1 => 0, a majority
+        accept 1 red on @0 => 0, no majority
+        set value blue on @0 => 1, No majority had accepted 'red' before: this call chose it
+        explain => 0, Ballot 1.0: Client started it. It received promises from
+        set value green on @0 => 1, 'red' was already chosen
+        restart => 0, reset
+        prepare 1 => 0, a majority
+        accept 1 red on @0,@1 => 0, 'red' is chosen
+        set value blue on @2 => 1, 'red' was already chosen (ballot 1.0)";
+    play(Shell::connect(nodes.ports.first()), nodes.ports.first(), script);
+}
+
+#[test]
+fn a_client_has_its_own_lane_and_its_steps_keep_their_order() {
+    let nodes = Nodes::lab(5);
+    let on = |indexes: &[usize]| Vec::from_iter(indexes.iter().map(|&at| nodes.ports.at(at).to_string())).join(",");
+    let steps = [
+        ("prepare 1", on(&[0, 1, 2])),
+        ("accept 1 red", on(&[0])),
+        ("prepare 2", on(&[2, 3, 4])),
+        ("accept 2 blue", on(&[2, 3, 4])),
+        ("accept 1 red", on(&[1])),
+    ];
+    // Node 1 must not learn of the decision before it gets the last Accept.
+    nodes.partition(&[0, 1], &[2, 3, 4]);
+    let shell = || Shell::connect(nodes.ports.first());
+    shell().commands(steps.map(|(step, ports)| format!("{step} on {ports}"))).success();
+    nodes.heal();
+    nodes.wait_learned("default", "blue");
+
+    let ran = shell().commands(["diagram"]);
+    let lines = ran.success();
+    assert_eq!(lines[0].split_whitespace().next(), Some("Client"), "{}", ran.stdout);
+    let arrows = lines.iter().take_while(|line| !line.is_empty()).filter(|line| line.contains(['▶', '◀']));
+    let labels = arrows.map(|line| line.trim_start_matches(|c: char| !c.is_ascii_alphabetic()));
+    let expected = "Prepare 1.0; Promise 1.0 ✓ 3 of 5; Accept 1.0 red; Accepted 1.0; Prepare 2.0; Promise 2.0 ✓ 3 of 5; \
+                    Accept 2.0 blue; Accepted 2.0 ✓ 3 of 5; Accept 1.0 red; Accepted 1.0";
+    assert_eq!(Vec::from_iter(labels).join("; "), expected, "{}", ran.stdout);
+    assert!(!ran.stdout.contains("other event") && ran.stdout.contains("polling"), "{}", ran.stdout);
+
+    let text = shell().commands(["explain"]).success().join(" ");
+    let late = format!("accepted 'blue' in 2.0. {} accepted 'red' in 1.0.", nodes.ports.at(1));
+    assert!(text.contains(&late) && text.contains("without a Commit"), "{text}");
+}
+
+#[test]
 fn production_has_no_manual_proposer_and_keeps_a_port_in_a_value() {
     let nodes = Nodes::production(1);
     let script = "accept 1 red --force => 1, only lab nodes

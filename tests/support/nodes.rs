@@ -303,14 +303,10 @@ impl Nodes {
         self.call(node, "restart", &(RestartOptions { all: true },))
     }
 
-    /// Wipes all nodes, and waits until they have the same generation.
+    /// Wipes all nodes, and returns their generation.
     #[track_caller]
     pub(crate) fn restart_all(&self) -> u64 {
-        self.all().for_each(|node| _ = self.restart(node));
-        until("one generation", || {
-            let generation = self.status(0).generation;
-            self.all().all(|node| self.status(node).generation == generation).then_some(generation)
-        })
+        self.restart(0).generation
     }
 
     /// Cuts every link between two groups of nodes, in both directions.

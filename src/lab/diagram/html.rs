@@ -106,10 +106,10 @@ fn table(picture: &Picture, step: &Step, before: Option<&Step>) -> Markup {
             tr;
             @for column in ["node", "promised", "accepted ballot", "accepted value", "learned"] { th; (column) }
             tbody;
-            @for (lane, cells) in step.nodes.iter().enumerate() {
-                @let earlier = before.map(|before| texts(&before.nodes[lane])).unwrap_or_default();
+            @for (at, cells) in step.nodes.iter().enumerate() {
+                @let earlier = before.map(|before| texts(&before.nodes[at])).unwrap_or_default();
                 tr;
-                th; (Text(&picture.name(lane))) @if cells.down { " (down)" }
+                th; (Text(&picture.names.node(cells.node))) @if cells.down { " (down)" }
                 @for (text, earlier) in texts(cells).into_iter().zip(earlier) {
                     td class=[(text != earlier).then_some("changed")]; (Text(text.as_deref().unwrap_or("–")))
                 }

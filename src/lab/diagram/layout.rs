@@ -7,11 +7,15 @@
 //! Outside single-decree Paxos, where each vote matters, rows are as coarse as a lecture's slides: a broadcast includes
 //! its lost messages and the change of role that it announces, and its responses share a row even if they differ.
 
+mod client;
+
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use synod_protocol::bully::Cause;
 
 use super::{Arrow, Delivery, Mark, Quorum, Row, Scope, Shape, Tone};
+use crate::explain::manual;
 use crate::names::Names;
 use crate::trace::{Detail, Event, Family, Kind, Name, Trace};
 use crate::words::Words;
@@ -19,13 +23,14 @@ use crate::words::Words;
 /// An arrow may share a row with earlier arrows. This many recent rows are searched for a suitable one.
 const LOOKBACK: usize = 12;
 
-/// Lays out the events of a trace as diagram rows.
-pub(super) fn rows(trace: &Trace, scope: Scope, names: &Names) -> Vec<Row> {
+/// Lays out the events of a trace as diagram rows, with one lane for each of `nodes`.
+pub(super) fn rows(trace: &Trace, nodes: &[u32], scope: Scope, names: &Names) -> Vec<Row> {
     let ends = |event: &&Event| matches!(event.kind, Kind::Receive | Kind::Lose | Kind::Hold);
     let instances = trace.instances().len();
     let mut layout = Layout {
         events: &trace.events,
-        nodes: &trace.header.nodes,
+        nodes,
+        majority: trace.header.nodes.len() / 2 + 1,
         origins: origins(&trace.events),
         settled: trace.events.iter().filter(ends).filter_map(|event| event.message.as_deref()).collect(),
         unsynced: trace.unsynced(),
@@ -36,11 +41,14 @@ pub(super) fn rows(trace: &Trace, scope: Scope, names: &Names) -> Vec<Row> {
     let announces =
         |(&send, &origin): (&usize, &usize)| trace.events[send].announces(&trace.events[origin]).then_some(origin);
     let announced = BTreeSet::from_iter(layout.origins.iter().filter_map(announces));
+    let calls = manual::calls(&trace.events);
+    let polled = if calls.is_empty() { BTreeSet::new() } else { manual::polled(&trace.events) };
     for (at, event) in trace.events.iter().enumerate() {
+        let call = calls.get(&at).copied();
         // No result depends on these messages. The hash table repairs its ring after every start and crash.
         let is_noise = matches!(event.name(), Name::Committed | Name::Learn | Name::Learned)
             || is_about_log && event.family() == Family::Dht;
-        if scope == Scope::Fitting && (is_noise || instances > 0 && !is_single_decree(event)) {
+        if scope == Scope::Fitting && (is_noise || instances > 0 && !is_single_decree(event) && call.is_none()) {
             continue;
         }
         let mut words = Words::of(event, names);
@@ -51,10 +59,16 @@ pub(super) fn rows(trace: &Trace, scope: Scope, names: &Names) -> Vec<Row> {
                 layout.deferred.entry(lane).or_default();
             }
         }
+        if polled.contains(&at) {
+            words.label.push_str(", by polling");
+        }
         if let Some(instance) = event.about.instance.as_ref().filter(|_| instances > 1) {
             words.label.push_str(&format!(" [{instance}]"));
         }
-        layout.add_event(at, &words);
+        match call {
+            Some(call) => layout.add_to_call(at, call, &words),
+            None => layout.add_event(at, &words),
+        }
     }
     let mut down = BTreeSet::new();
     for row in &mut layout.rows {
@@ -80,17 +94,20 @@ pub(super) fn rows(trace: &Trace, scope: Scope, names: &Names) -> Vec<Row> {
 struct Layout<'a> {
     events: &'a [Event],
     nodes: &'a [u32],
+    majority: usize,
     /// See [`Arrow::origin`], by the index of the send.
     origins: BTreeMap<usize, usize>,
     rows: Vec<Row>,
+    /// The rows of a client's last request and of the reactions to it. No other event joins them, or a row above them.
+    exchange: Range<usize>,
     /// The index of each message's send event.
     sends: BTreeMap<&'a str, usize>,
     /// The messages whose delivery outcome the trace records.
     settled: BTreeSet<&'a str>,
     /// See [`Trace::unsynced`].
     unsynced: BTreeSet<usize>,
-    /// The lanes that voted, by the kind of vote, the instance and the ballot.
-    votes: BTreeMap<(&'static str, &'a str, &'a str), BTreeSet<usize>>,
+    /// The lanes that voted, by the kind of vote, the instance, the ballot and, in a client's ballot, the value.
+    votes: BTreeMap<(&'static str, &'a str, &'a str, Option<&'a str>), BTreeSet<usize>>,
     /// The row of each lane's last drawn event.
     current: BTreeMap<usize, usize>,
     /// The index of the last drawn message that each node has received.
@@ -173,7 +190,7 @@ impl<'a> Layout<'a> {
         let is_own = event.ballot().map(|(_, node)| node) == event.node;
         if is_own && event.is_a(Kind::Save, Name::Promise) {
             self.own_promises.insert(lane, at);
-            self.count(event, lane);
+            self.count(event, lane, None);
             return;
         }
         let request = self.received.get(&event.node).map(|&at| &self.events[at].about);
@@ -182,28 +199,28 @@ impl<'a> Layout<'a> {
         let drawn_row = match words.mark {
             Some(_) if is_own => self.add_arrow((event.node, event.node), Delivery::Arrives, (at, at), words),
             Some(_) if is_drawn => None,
-            // The request came from outside the cluster, so no arrow shows it.
+            // The trace lacks the request.
             mark => mark.map(|mark| self.add_mark(at, mark, words)),
         };
         let row = self.assign(at, drawn_row);
         if is_own
             && !self.unsynced.contains(&at)
-            && let (Some(quorum), Some(row)) = (self.count(event, lane), row)
+            && let (Some(quorum), Some(row)) = (self.count(event, lane, None), row)
         {
             self.rows[row].quorum = Some(quorum);
         }
     }
 
     /// Counts a vote; returns the majority if this vote completes one.
-    fn count(&mut self, event: &'a Event, lane: usize) -> Option<Quorum> {
+    fn count(&mut self, event: &'a Event, lane: usize, value: Option<&'a str>) -> Option<Quorum> {
         let what = match (event.kind, event.name(), event.detail()) {
             (_, Name::Promise, _) | (.., Detail::LogPromise { votes: true }) => "promised",
             (_, Name::Accepted, _) | (Kind::Save | Kind::Note, Name::Accept, _) => "accepted",
             _ => return None,
         };
-        let vote = (what, event.about.instance.as_deref().unwrap_or("the log"), event.about.ballot.as_deref()?);
+        let vote = (what, event.about.instance.as_deref().unwrap_or("the log"), event.about.ballot.as_deref()?, value);
         let voters = self.votes.entry(vote).or_default();
-        let completes = voters.insert(lane) && voters.len() == self.nodes.len() / 2 + 1;
+        let completes = voters.insert(lane) && voters.len() == self.majority;
         completes.then(|| Quorum { lanes: voters.iter().copied().collect(), what })
     }
 
@@ -212,9 +229,10 @@ impl<'a> Layout<'a> {
         let lane = self.lane(self.events[at].node);
         if self.events[at].is_a(Kind::Tell, Name::Restarted) {
             // After a restart the ballots begin at round 1 again, so discard the node's earlier votes.
-            self.votes.values_mut().for_each(|voters| voters.retain(|&voter| Some(voter) != lane));
+            let deleted = self.votes.iter_mut().filter(|((_, instance, ..), _)| self.events[at].deletes(instance));
+            deleted.for_each(|(_, voters)| voters.retain(|&voter| Some(voter) != lane));
         }
-        for (index, row) in self.rows.iter_mut().enumerate().rev().take(LOOKBACK) {
+        for (index, row) in self.rows.iter_mut().enumerate().skip(self.exchange.end).rev().take(LOOKBACK) {
             let Some(lane) = lane else { break };
             let facts = |event: &'a Event| {
                 (&event.about.value, event.transition(), (event.kind == Kind::Call).then(|| event.remark()))
@@ -296,7 +314,7 @@ impl<'a> Layout<'a> {
         }
         if fate == Delivery::Arrives
             && from != to
-            && let Some(quorum) = self.count(event, from)
+            && let Some(quorum) = self.count(event, from, None)
         {
             self.rows[row].quorum = Some(quorum);
         }
@@ -306,7 +324,7 @@ impl<'a> Layout<'a> {
     /// Finds an existing row that the arrow can share. No later
     /// row may contain an event that has to be drawn before the arrow.
     fn find_row_to_join(&self, arrow: &Arrow, words: &Words) -> Option<usize> {
-        for at in (0..self.rows.len()).rev().take(LOOKBACK) {
+        for at in (self.exchange.end..self.rows.len()).rev().take(LOOKBACK) {
             let row = &self.rows[at];
             if let Shape::Arrows(arrows) = &row.shape
                 && self.fits(arrows, arrow, words.tone)

@@ -81,7 +81,7 @@ impl Grid {
     fn row(&self, out: &mut String, picture: &Picture, row: &Row) {
         let mut label = row.label.clone();
         if let Some(quorum) = &row.quorum {
-            label.push_str(&format!(" {MAJORITY} {} of {}", quorum.lanes.len(), picture.nodes.len()));
+            label.push_str(&format!(" {MAJORITY} {} of {}", quorum.lanes.len(), picture.acceptors()));
         }
         label.extend(row.delivery_note().map(|delivery| format!("  {delivery}")));
         let lanes = self.lanes(picture, row);

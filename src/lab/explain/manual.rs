@@ -1,60 +1,95 @@
 //! Explains a client's own calls of `prepare`, `accept` and `commit`.
 
-use std::collections::BTreeSet;
+use std::borrow::Borrow;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::story::group_nodes;
 use super::{list, quoted};
 use crate::trace::{Detail, Event, Kind, Name, Trace};
 
-/// The peer ID of a client in a trace.
-const CLIENT: Option<u32> = Some(0);
+/// Why a node learns a value without a Commit.
+pub(crate) const POLLING: &str = "Nodes poll each other, so they find a chosen value without a Commit.";
 /// The most kinds of responses that are listed.
 const MAX_RESPONSES: usize = 12;
+
+/// Maps each event in which a node handles a client's call to the receipt of that call. Both are indexes.
+pub(crate) fn calls<E: Borrow<Event>>(events: &[E]) -> BTreeMap<usize, usize> {
+    let (mut open, mut calls) = (BTreeMap::new(), BTreeMap::new());
+    for (at, event) in events.iter().map(E::borrow).enumerate() {
+        if event.is_manual_call() {
+            open.insert(event.node, at);
+        } else if matches!(event.kind, Kind::Receive | Kind::Start) {
+            // The trace lacks the response.
+            open.remove(&event.node);
+        }
+        // The server's threads record other calls meanwhile, without a clock.
+        let is_of_driver = !event.clock.is_empty() || event.is_manual_call();
+        calls.extend(open.get(&event.node).filter(|_| is_of_driver).map(|&call| (at, call)));
+        if event.ends_manual_call() {
+            open.remove(&event.node);
+        }
+    }
+    calls
+}
+
+/// The decisions that a node has found by polling its peers, as indexes: no Commit and no ballot of its own led to them.
+pub(crate) fn polled<E: Borrow<Event>>(events: &[E]) -> BTreeSet<usize> {
+    let (mut received, mut polled) = (BTreeMap::new(), BTreeSet::new());
+    for (at, event) in events.iter().map(E::borrow).enumerate() {
+        if event.kind == Kind::Receive {
+            received.insert(event.node, event);
+        } else if event.is_a(Kind::Tell, Name::Decided) {
+            let cause = received.get(&event.node).filter(|it| it.about.instance == event.about.instance);
+            let is_direct = cause.is_some_and(|it| matches!(it.name(), Name::Commit | Name::Accepted));
+            let is_own = event.ballot().map(|(_, owner)| owner) == event.node;
+            polled.extend((!is_direct && !is_own).then_some(at));
+        }
+    }
+    polled
+}
 
 /// Selects the events of the Paxos instance that the last call used. Events before a node's last reset are omitted.
 fn instance_events(events: &[Event]) -> Vec<&Event> {
     let Some(call) = events.iter().rfind(|event| event.is_manual_call()) else { return Vec::new() };
-    let mut selected: Vec<&Event> = Vec::new();
-    // The nodes that are down, those that a reset has not reached yet, and those whose last event is a call.
-    let (mut down, mut behind, mut called) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
-    for event in events {
-        let follows_call = called.remove(&event.node);
+    let (mut selected, instance) = (Vec::<&Event>::new(), call.about.instance.as_deref().unwrap_or_default());
+    // The nodes that are down, and those that a reset has not reached yet.
+    let (mut down, mut behind) = (BTreeSet::new(), BTreeSet::new());
+    let calls = calls(events);
+    for (at, event) in events.iter().enumerate() {
+        let about = &calls.get(&at).map_or(event, |&call| &events[call]).about;
         down.remove(&event.node);
         if event.kind == Kind::Crash {
             down.insert(event.node);
-        } else if event.is_a(Kind::Tell, Name::Restarted) {
+        } else if event.deletes(instance) {
             if !behind.remove(&event.node) {
                 behind.extend(down.iter().copied());
             }
             selected.retain(|earlier| earlier.node != event.node && !behind.contains(&earlier.node));
-        } else if event.about.instance == call.about.instance || (follows_call && event.name() == Name::Ignored) {
-            called.extend(event.is_manual_call().then_some(event.node));
+        } else if about.instance == call.about.instance {
             selected.push(event);
         }
     }
     selected
 }
 
-/// Selects the events to draw. A client has no lane, so no arrow can show a response to it. A response that no drawn
-/// disk record reflects (a Reject, or a Promise for the node's own ballot) is therefore drawn as a local event.
+/// Selects the events to draw.
 pub(super) fn select(events: &[Event]) -> Vec<Event> {
-    let to_drawable = |event: &Event| {
-        let is_own = event.ballot().map(|(_, node)| node) == event.node;
-        let is_hidden = event.is_a(Kind::Send, Name::Reject) || (is_own && event.is_a(Kind::Send, Name::Promise));
-        Event { kind: if is_hidden && event.peer == CLIENT { Kind::Tell } else { event.kind }, ..event.clone() }
-    };
-    instance_events(events).into_iter().skip_while(|event| !event.is_manual_call()).map(to_drawable).collect()
+    instance_events(events).into_iter().skip_while(|event| !event.is_manual_call()).cloned().collect()
 }
 
 pub(super) fn explain(trace: &Trace) -> Option<Vec<String>> {
     let events = instance_events(&trace.events);
     let mut responses: Vec<(String, BTreeSet<u32>)> = Vec::new();
-    let is_response =
-        |event: &Event| (event.kind == Kind::Send && event.peer == CLIENT) || event.name() == Name::Ignored;
-    for (at, event) in events.iter().enumerate().filter(|(_, event)| is_response(event)) {
-        let call = events[..at].iter().rfind(|call| call.node == event.node && call.is_manual_call());
-        let Some(what) = call.and_then(|call| response(call, event)) else { continue };
-        match responses.iter_mut().find(|(known, _)| *known == what) {
+    // The last request, and its first entry in `responses`. Equal responses merge only within one request.
+    let (mut request, mut first) = (None, 0);
+    for (at, call) in calls(&events).into_iter().filter(|(at, _)| events[*at].ends_manual_call()) {
+        let (event, call) = (events[at], events[call]);
+        let is_after_node = |last: usize| events[last..at].iter().any(|it| it.is_a(Kind::Tell, Name::Proposing));
+        if request.replace((&call.text, at)).is_none_or(|(text, last)| *text != call.text || is_after_node(last)) {
+            first = responses.len();
+        }
+        let Some(what) = response(call, event) else { continue };
+        match responses[first..].iter_mut().find(|(known, _)| *known == what) {
             Some((_, nodes)) => nodes.extend(event.node),
             None => responses.push((what, BTreeSet::from_iter(event.node))),
         }
@@ -62,6 +97,7 @@ pub(super) fn explain(trace: &Trace) -> Option<Vec<String>> {
     let recent = &responses[responses.len().saturating_sub(MAX_RESPONSES)..];
     let instance = quoted(events.first()?.about.instance.as_ref()?);
     let mut calls = format!("A client acted as the proposer in instance {instance}, calling the acceptors directly.");
+    calls.extend((recent.len() < responses.len()).then_some(" These were the last responses."));
     calls.extend(
         recent.iter().map(|(what, nodes)| format!(" {} {what}.", list(&Vec::from_iter(nodes.iter().copied())))),
     );
@@ -107,6 +143,7 @@ fn describe_outcome(events: &[&Event], all: usize) -> String {
         let doubt = if values.insert(value) { ", although the trace shows no majority for it" } else { "" };
         sentences.push(format!("{} learned {}{doubt}.", list(&nodes), quoted(value)));
     }
+    sentences.extend((!polled(events).is_empty()).then(|| POLLING.to_owned()));
     if values.len() > 1 {
         let rules = "a proposer must wait for a majority in each phase, and adopt the value that its promises report";
         sentences.push(format!("Agreement is violated: {rules}."));

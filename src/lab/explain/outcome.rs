@@ -58,7 +58,7 @@ impl Outcome {
         {
             source = story.ballot(number)?;
         }
-        let (winner, origin) = (chosen.ballot.1, source.proposer());
+        let (winner, origin) = (story.ballot(chosen.ballot)?.proposer(), source.proposer());
         let has_lost =
             |is_winner| ballots().any(|it| it.number < chosen.ballot && (it.proposer() == winner) == is_winner);
         let case = match (has_lost(true), has_lost(false)) {

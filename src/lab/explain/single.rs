@@ -4,6 +4,7 @@ use super::counterfactual::{self, Branch};
 use super::story::{Ballot, Reason, Story, group_nodes, shown};
 use super::{list, plural, quoted};
 use crate::names::Names;
+use crate::trace::CLIENT;
 
 /// With more ballots than this, only the first two, the last two and those that chose a value are explained.
 const MAX_BALLOTS: usize = 6;
@@ -48,7 +49,7 @@ pub fn tell_ballot(story: &Story, ballot: &Ballot) -> String {
     let (number, proposer) = (shown(ballot.number), ballot.proposer());
     let wish =
         ballot.wish.as_ref().map(|wish| format!(" for a client that proposed {}", quoted(wish))).unwrap_or_default();
-    let mut parts = vec![format!("Ballot {number}: {proposer} started it{wish}.")];
+    let mut parts = vec![format!("Ballot {number}: {} started it{wish}.", list(&[proposer]))];
     if ballot.is_recorded() {
         let enough = if ballot.promises.len() < story.majority() { "no" } else { "a" };
         parts.push(format!("It received promises from {}: {enough} majority.", list(&ballot.promisers())));
@@ -66,8 +67,11 @@ pub fn tell_ballot(story: &Story, ballot: &Ballot) -> String {
     }
     if ballot.accepted.len() < story.majority() {
         for (promised, nodes) in group_nodes(ballot.refused.iter().map(|(&node, &promised)| (promised, node))) {
-            let whose =
-                if promised.1 == proposer { format!(", a later ballot of {proposer} itself") } else { String::new() };
+            let whose = if promised.1 == proposer && proposer != CLIENT {
+                format!(", a later ballot of {proposer} itself")
+            } else {
+                String::new()
+            };
             parts.push(format!("{} rejected it, having promised {}{whose}.", list(&nodes), shown(promised)));
         }
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::trace::{Event, Kind, Name, Trace};
+use crate::trace::{CLIENT, Event, Kind, Name, Trace};
 
 /// A ballot number as round and node, in comparable order.
 pub type Number = (u64, u32);
@@ -83,6 +83,9 @@ pub struct Ballot {
     /// The nodes that rejected this ballot's Prepare or Accept. Each maps to the ballot that the node had promised when
     /// it first rejected.
     pub refused: BTreeMap<u32, Number>,
+    /// Whether a client ran the ballot, by calling the acceptors itself.
+    #[doc(hidden)]
+    pub is_manual: bool,
 }
 
 /// A promise and its content.
@@ -114,10 +117,10 @@ pub fn shown(number: Number) -> String {
 }
 
 impl Ballot {
-    /// The proposer that owns this ballot.
+    /// The node that runs this ballot; 0 for a client that calls the acceptors itself.
     #[must_use]
     pub const fn proposer(&self) -> u32 {
-        self.number.1
+        if self.is_manual { CLIENT } else { self.number.1 }
     }
 
     /// The value that the proposer must adopt: the one accepted in the highest ballot among its promises.
@@ -130,7 +133,7 @@ impl Ballot {
     /// Whether the trace includes the ballot's start; not if the trace begins later, or lacks the proposer's events.
     #[must_use]
     pub fn is_recorded(&self) -> bool {
-        self.promisers().contains(&self.proposer())
+        if self.is_manual { self.is_complete } else { self.promisers().contains(&self.proposer()) }
     }
 
     /// The nodes of [`Ballot::promises`].
@@ -144,6 +147,17 @@ impl Ballot {
     pub fn reports(&self) -> BTreeMap<&(Number, String), Vec<u32>> {
         group_nodes(self.promises.iter().filter_map(|promise| Some((promise.accepted.as_ref()?, promise.node))))
     }
+
+    /// A client may have more promises than it needs, and may use any majority of them. If some majority leads to this
+    /// value, drops the promises that would not.
+    fn keep_promises_for(&mut self, value: Option<&str>, majority: usize) {
+        let reports = self.promises.iter().filter_map(|promise| promise.accepted.as_ref());
+        let source = reports.filter(|(_, reported)| Some(&**reported) == value).map(|(number, _)| *number).max();
+        let allows = |promise: &Promise| promise.accepted.as_ref().map(|(number, _)| *number) <= source;
+        if self.promises.iter().filter(|promise| allows(promise)).count() >= majority {
+            self.promises.retain(allows);
+        }
+    }
 }
 
 impl Story {
@@ -151,7 +165,9 @@ impl Story {
     /// ballots or batches.
     #[must_use]
     pub fn of(trace: &Trace) -> Option<Self> {
-        let began = |event: &&Event| event.is_a(Kind::Tell, Name::Proposing) || event.is_a(Kind::Send, Name::Prepare);
+        let began = |event: &&Event| {
+            event.is_a(Kind::Tell, Name::Proposing) || event.is_a(Kind::Send, Name::Prepare) || event.is_manual_call()
+        };
         let instance = trace.events.iter().rev().find(began)?.about.instance.as_deref()?;
         let mut replay = Replay::new(trace);
         (0..trace.events.len()).for_each(|at| replay.event(at));
@@ -241,6 +257,9 @@ impl Story {
         let Some(number) = event.ballot() else { return };
         let reported = event.accepted().zip(value.clone());
         let peer = event.peer.unwrap_or(node);
+        if peer == CLIENT {
+            self.manual_event(at, node, number, event);
+        }
         match (event.kind, name) {
             (Kind::Save, Name::Promise | Name::Accept | Name::Inherit) if is_unsynced => {
                 self.change(at, node, |state| state.is_uncertain = true);
@@ -290,11 +309,30 @@ impl Story {
         }
     }
 
+    /// Applies what a node's event shows of the client that calls it. A client records no events of its own.
+    fn manual_event(&mut self, at: usize, node: u32, number: Number, event: &Event) {
+        // A client may also repeat a ballot that a node has run.
+        let is_of_node = self.ballot(number).is_some_and(|ballot| !ballot.is_manual);
+        if is_of_node || !matches!(event.name(), Name::Prepare | Name::Promise | Name::Accept) {
+            return;
+        }
+        let majority = self.majority();
+        let ballot = self.ballot_mut(at, number);
+        ballot.is_manual = true;
+        match event.name() {
+            _ if ballot.value.is_some() => {}
+            Name::Prepare => ballot.is_complete = true,
+            Name::Accept => ballot.keep_promises_for(event.about.value.as_deref(), majority),
+            _ if ballot.promisers().contains(&node) => {}
+            _ => ballot.promises.push(Promise { node, accepted: event.accepted().zip(event.about.value.clone()) }),
+        }
+    }
+
     fn record_promise(&mut self, at: usize, node: u32, number: Number) {
         let Acceptor { accepted, is_uncertain, .. } = self.acceptor(node);
         self.change(at, node, |state| state.promised = Some(number));
         let ballot = self.ballot_mut(at, number);
-        if number.1 == node && ballot.promises.is_empty() {
+        if ballot.proposer() == node && ballot.promises.is_empty() {
             ballot.is_complete = !is_uncertain;
             ballot.promises.push(Promise { node, accepted: accepted.filter(|_| !is_uncertain) });
         }
@@ -315,9 +353,10 @@ impl Story {
         if !ballot.accepted.contains(&node) {
             ballot.accepted.push(node);
         }
+        let is_manual = ballot.is_manual;
         let (Some(value), mut by) = (ballot.value.clone().filter(|_| is_open), ballot.accepted.clone()) else { return };
         // A client that acts as the proposer can send different values in one ballot.
-        if number.1 == 0 {
+        if is_manual {
             let vote = Some((number, value.clone()));
             by.retain(|&node| self.states(node).iter().any(|(_, state)| state.accepted == vote));
         }
@@ -402,7 +441,8 @@ impl<'a> Replay<'a> {
         let Some(event @ &Event { node: Some(node), .. }) = self.events.get(at) else { return };
         if matches!(event.kind, Kind::Crash | Kind::Start | Kind::Quarantine) || event.is_a(Kind::Tell, Name::Restarted)
         {
-            for story in self.stories.values_mut() {
+            for story in self.stories.values_mut().filter(|it| event.kind != Kind::Tell || event.deletes(&it.instance))
+            {
                 story.lifecycle_event(at, node, event.kind);
                 story.is_mixed |= self.is_simulated && event.kind == Kind::Tell;
             }

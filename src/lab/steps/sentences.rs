@@ -162,7 +162,7 @@ impl Context<'_> {
             if matches!(self.event.name(), Name::Prepare | Name::Accept) { self.reactions() } else { Vec::new() };
         if let Some(quorum) = &self.row.quorum {
             let voters = self.names.list(&self.picture.nodes_of(&quorum.lanes));
-            let (count, all) = (quorum.lanes.len(), self.picture.nodes.len());
+            let (count, all) = (quorum.lanes.len(), self.picture.acceptors());
             why.push(format!("{voters} have {}: {count} of {all} are a majority.", quorum.what));
         } else {
             why.extend(self.row.parts().map(|part| Words::of(&self.events[part[0].ends.1], self.names).why.to_owned()));

@@ -4,9 +4,10 @@
 
 use synod_protocol::bully::Transition;
 use synod_protocol::description::notes;
+use synod_protocol::types::Instance;
 
 use super::ring::Row;
-use super::{Event, Family, Kind, Name, parse_ballot};
+use super::{CLIENT, Event, Facts, Family, Kind, Name, parse_ballot};
 
 /// The content of an event's note.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -107,7 +108,17 @@ impl Event {
     /// Whether a node receives a Prepare, Accept or Commit from a client that acts as the proposer.
     #[must_use]
     pub fn is_manual_call(&self) -> bool {
-        self.kind == Kind::Receive && self.peer == Some(0) && self.about.instance.is_some()
+        self.kind == Kind::Receive && self.peer == Some(CLIENT) && self.about.instance.is_some()
+    }
+
+    /// Whether a node responds to such a call, or ignores it.
+    pub(crate) fn ends_manual_call(&self) -> bool {
+        self.kind == Kind::Send && self.peer == Some(CLIENT) || ignores_client(self.name(), &self.about)
+    }
+
+    /// Whether a restart or a reset deletes a node's state of this instance.
+    pub(crate) fn deletes(&self, instance: &str) -> bool {
+        self.is_a(Kind::Tell, Name::Restarted) && (instance == Instance::DEFAULT || !is_reset(&self.about))
     }
 
     /// For a proposal that ended without a value: the reason, and whether the failure is definite.
@@ -167,6 +178,27 @@ impl Row {
     pub fn family(&self) -> Family {
         self.name.as_deref().map_or(Family::Other, Family::of)
     }
+
+    /// Whether a node ignores the message of a client that acts as the proposer.
+    #[must_use]
+    pub fn ignores_client(&self) -> bool {
+        ignores_client(self.name(), &self.about)
+    }
+
+    /// For [`Name::Restarted`]: whether only the instance `default` is deleted.
+    #[must_use]
+    pub fn is_reset(&self) -> bool {
+        is_reset(&self.about)
+    }
+}
+
+fn ignores_client(name: Name, facts: &Facts) -> bool {
+    let sender = || facts.note.as_ref()?.strip_prefix(notes::FROM)?.split_once(':')?.0.parse().ok();
+    name == Name::Ignored && sender() == Some(CLIENT)
+}
+
+fn is_reset(facts: &Facts) -> bool {
+    facts.note.as_ref().is_some_and(|note| note.starts_with(notes::RESET))
 }
 
 fn detail(event: &Event) -> Option<Detail<'_>> {

@@ -179,6 +179,13 @@ impl Ring {
         self.inner.lock().next
     }
 
+    /// The Unix time from which the events' times count, in microseconds.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn started_us(&self) -> u64 {
+        synod_base::clock::unix_us_at(self.started)
+    }
+
     fn now_us(&self) -> u64 {
         u64::try_from(self.started.elapsed().as_micros()).unwrap_or(u64::MAX)
     }

@@ -87,7 +87,7 @@ mod tests {
             (cluster(5, |from, _| from != 4), ", but 4 cannot reach a majority; 1 more may fail"),
             (cluster(5, |a, b| a * b == 0), ", but 1, 2, 3 and 4 cannot reach a majority; 0 more may fail"),
             (cluster(5, |a, b| [1, 4].contains(&a.abs_diff(b))), "; 1 more may fail"),
-            (cluster(63, |a, b| a * b != 0), ", but 0 cannot reach a majority; 30 more may fail"),
+            (cluster(63, |a, b| a.max(b) != 62), ", but 62 cannot reach a majority; 30 more may fail"),
         ] {
             assert_eq!(cluster.progress().text, format!("{0} of {0} nodes are up{verdict}", cluster.members.len()));
         }

@@ -204,6 +204,7 @@ impl Host {
     pub(super) fn configure_paxos(&mut self, out: &mut Out) {
         let view = self.cluster().view.clone();
         let acceptors = view.map_or_else(|| self.members().clone().into(), |view| view.acceptors);
+        self.paxos.set_lab(self.is_lab());
         self.paxos.set_latency(self.clock.latency_ticks);
         self.update_paxos();
         self.paxos.set_acceptors(acceptors, self.cluster().view_number(), out);

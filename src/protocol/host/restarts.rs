@@ -1,5 +1,7 @@
 //! Generations, restarts and resets: the three ways in which a lab discards state. [`super`] has the rules.
 
+use serde::{Deserialize, Serialize};
+
 use super::{Host, MAX_GENERATION_LEAP, Screening, Sender, fork_rng};
 use crate::ask::ClientResult;
 use crate::durable::Durable;
@@ -16,19 +18,88 @@ use crate::{Event, Message, Out, Record};
 #[derive(Debug, Clone)]
 pub(super) struct Restarts {
     generation: u64,
-    /// Whether the node adopted its generation from a peer, and has received no restart request since.
-    followed_generation: bool,
-    /// Whether the node adopted its last Paxos restart from a peer, and has had no restart request since. Not saved: at
-    /// worst the node counts one extra restart.
-    followed_restart: bool,
     /// A later generation that a peer has reported, but that this node is not allowed to adopt.
     later_generation: Option<u64>,
 }
 
 impl Restarts {
     pub(super) const fn new(durable: &Durable) -> Self {
-        let Durable { generation, followed: followed_generation, .. } = *durable;
-        Self { generation, followed_generation, followed_restart: false, later_generation: None }
+        Self { generation: durable.generation, later_generation: None }
+    }
+}
+
+/// The state that a restart deletes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[doc(hidden)]
+#[non_exhaustive]
+pub enum Extent {
+    DefaultInstance,
+    Instances,
+    All,
+}
+
+/// The period between two restarts of any [`Extent`]. A later era compares as greater.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[doc(hidden)]
+#[non_exhaustive]
+pub struct Era {
+    pub generation: u64,
+    pub count: RestartCount,
+}
+
+impl Era {
+    /// The era that a restart of this extent begins.
+    #[must_use]
+    pub fn after(self, extent: Extent) -> Self {
+        match extent {
+            Extent::DefaultInstance => Self { count: self.count.after_reset(), ..self },
+            Extent::Instances => Self { count: self.count.after_restart(), ..self },
+            Extent::All => Self { generation: self.generation.saturating_add(1), count: RestartCount::default() },
+        }
+    }
+
+    /// Whether a node in the era `own` may move to this one: it is later, but by at most [`MAX_GENERATION_LEAP`].
+    #[must_use]
+    pub fn is_ahead_of(self, own: Self) -> bool {
+        let is_count_ahead_of = |earlier| self.count.is_ahead_of(earlier, MAX_GENERATION_LEAP);
+        match self.generation.checked_sub(own.generation) {
+            Some(0) => is_count_ahead_of(own.count),
+            Some(1..=MAX_GENERATION_LEAP) => {
+                self.count == RestartCount::default() || is_count_ahead_of(RestartCount::default())
+            }
+            _ => false,
+        }
+    }
+}
+
+impl Host {
+    /// This node's generation, restarts and resets.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn era(&self) -> Era {
+        Era { generation: self.generation(), count: self.restart_count() }
+    }
+
+    /// Performs this node's part of the restart that begins `era`. A node that is in that era already keeps its state.
+    #[doc(hidden)]
+    pub fn join_restart(&mut self, era: Era, extent: Extent, out: &mut Out) {
+        if era.is_ahead_of(self.era()) {
+            if era.generation > self.generation() {
+                self.enter_generation(era.generation, out);
+            }
+            self.advance_count(era.count, out);
+        }
+        // One election is enough, so only the node that would win in a new cluster starts it.
+        if let Some(strong) = self.strong.as_mut().filter(|_| extent == Extent::Instances)
+            && strong.bully().status().hears.iter().all(|peer| *peer <= self.id)
+        {
+            strong.elect(out);
+        }
+    }
+
+    fn restart_alone(&mut self, extent: Extent, out: &mut Out) {
+        self.join_restart(self.era().after(extent), extent, out);
     }
 }
 
@@ -51,13 +122,7 @@ impl Host {
 
     /// Discards all state, and moves to a new generation. The lab's `restart --all`.
     pub fn restart(&mut self, out: &mut Out) {
-        // A node that has promised a log epoch does not count as empty. If it discarded the promise and stayed in its
-        // generation, it could break that promise.
-        let is_empty = self.paxos.instance_count() == 0
-            && self.log().is_none_or(|log| log.durable().promised.is_none())
-            && self.registered.each().all(|protocol| protocol.is_blank());
-        let stays = self.restarts.followed_generation && is_empty && self.identity().restarts == 0;
-        self.enter_generation(self.generation().saturating_add(u64::from(!stays)), false, out);
+        self.restart_alone(Extent::All, out);
     }
 
     /// Follows a sender into a later generation, and rejects any message of another generation.
@@ -106,16 +171,16 @@ impl Host {
         {
             self.recovery.reset_cluster(out);
             self.cluster_identity.reset(self.contacts.listed());
-            self.enter_generation(generation, false, out);
+            self.enter_generation(generation, out);
         }
     }
 
-    fn enter_generation(&mut self, generation: u64, followed: bool, out: &mut Out) {
+    fn enter_generation(&mut self, generation: u64, out: &mut Out) {
         self.disagreements = Default::default();
         self.recovery.enter(generation);
-        self.clear_instances(0, false, Prefixes::default(), out);
+        self.clear_instances(0, Prefixes::default(), out);
         let before = self.addresses();
-        (self.restarts.generation, self.restarts.followed_generation) = (generation, followed);
+        self.restarts.generation = generation;
         if let (Some(strong), Some(options)) = (&mut self.strong, self.options.strong) {
             strong.abandon(out);
             // A restart discards the log, but keeps `proven`: a node that had lost state must still recover.
@@ -136,7 +201,7 @@ impl Host {
         if let Some(addresses) = self.addresses().filter(|now| Some(now) != before.as_ref()) {
             out.notify(Event::Correspondents { addresses });
         }
-        out.save(Record::Generation { generation, followed });
+        out.save(Record::Generation { generation, followed: false });
         // The protocols save their records after the generation record, because that record erases all earlier state on
         // disk.
         self.registered.follow(&earlier, out);
@@ -148,20 +213,12 @@ impl Host {
     /// Deletes all promises, acceptances and decisions of single-decree Paxos, and starts a new election. The lab's
     /// `restart`.
     pub fn restart_agreement(&mut self, out: &mut Out) {
-        let stays = self.restarts.followed_restart && self.paxos.instance_count() == 0;
-        let count = self.restart_count();
-        self.enter_restart(if stays { count } else { count.after_restart() }, false, out);
-        // One election is enough, so only the node that would win in a new cluster starts it.
-        if let Some(strong) = &mut self.strong
-            && strong.bully().status().hears.iter().all(|peer| *peer <= self.id)
-        {
-            strong.elect(out);
-        }
+        self.restart_alone(Extent::Instances, out);
     }
 
     /// Deletes all promises, acceptances and the decision of the instance `default`. The lab's `lab.reset`.
     pub fn reset_default_instance(&mut self, out: &mut Out) {
-        self.enter_reset(self.restart_count().after_reset(), out);
+        self.restart_alone(Extent::DefaultInstance, out);
     }
 
     /// The number of restarts of single-decree Paxos in this generation.
@@ -190,11 +247,7 @@ impl Host {
         let follows = self.shares_lab_with(Some(sender))
             || self.recovery.is_lost(Part::Single) && self.paxos.instance_count() == 0;
         if follows && theirs.is_ahead_of(ours, MAX_GENERATION_LEAP) {
-            if theirs.restarts > ours.restarts {
-                self.enter_restart(theirs, true, out);
-            } else {
-                self.enter_reset(theirs, out);
-            }
+            self.advance_count(theirs, out);
         }
         let is_about_instances = matches!(message, Message::Paxos(_))
             || matches!(message, Message::Recovery(message) if message.carries_instances());
@@ -207,8 +260,17 @@ impl Host {
         Err("the sender has a different Paxos restart or reset count")
     }
 
-    fn enter_restart(&mut self, count: RestartCount, followed: bool, out: &mut Out) {
-        self.clear_instances(count.into(), followed, self.paxos.retired().clone(), out);
+    /// Deletes what the restarts and resets up to `count` have deleted.
+    fn advance_count(&mut self, count: RestartCount, out: &mut Out) {
+        if count.restarts > self.restart_count().restarts {
+            self.enter_restart(count, out);
+        } else if count > self.restart_count() {
+            self.enter_reset(count, out);
+        }
+    }
+
+    fn enter_restart(&mut self, count: RestartCount, out: &mut Out) {
+        self.clear_instances(count.into(), self.paxos.retired().clone(), out);
         self.update_disk();
         self.update_recovering();
         out.save(Record::Restart { restarts: count.at_last_restart().into() });
@@ -225,21 +287,20 @@ impl Host {
         for request in self.paxos.delete(&instance) {
             out.done(request, ClientResult::Chosen(Outcome::Restarted));
         }
-        self.set_restart_count(count.into(), false);
+        self.set_restart_count(count.into());
         out.notify(Event::Reset { instance });
     }
 
     /// Empties single-decree Paxos in memory, and fails the waiting calls.
-    fn clear_instances(&mut self, restarts: u64, followed: bool, retired: Prefixes, out: &mut Out) {
+    fn clear_instances(&mut self, restarts: u64, retired: Prefixes, out: &mut Out) {
         for request in self.paxos.waiting() {
             out.done(request, ClientResult::Chosen(Outcome::Restarted));
         }
         self.discard_paxos_state(retired, out);
-        self.set_restart_count(restarts, followed);
+        self.set_restart_count(restarts);
     }
 
-    fn set_restart_count(&mut self, restarts: u64, followed: bool) {
-        self.restarts.followed_restart = followed;
+    fn set_restart_count(&mut self, restarts: u64) {
         self.disagreements.instances.clear();
         self.recovery.set_restart_count(restarts);
     }
@@ -261,7 +322,7 @@ impl Host {
     /// A node discards its state before it handles a message of a later generation.
     fn adopt_generation(&mut self, generation: u64, out: &mut Out) {
         mutant!(LaterGenerationHeard => return);
-        self.enter_generation(generation, true, out);
+        self.enter_generation(generation, out);
     }
 
     /// A message sent before a restart never takes effect after it.

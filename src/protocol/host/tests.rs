@@ -14,6 +14,7 @@ use super::*;
 use crate::ask::ClientResult;
 use crate::eventual::{self, Eventual};
 use crate::paxos::{self, Outcome, Proposal};
+use crate::restart_count::RestartCount;
 use crate::testing::cluster::node;
 use crate::types::{Ballot, Instance, RequestId, Value};
 use crate::{Effect, Event, Record};
@@ -45,8 +46,7 @@ fn first_nodes(count: u32) -> Members {
     Members::new((1..=count).map(node)).unwrap()
 }
 
-/// A disk in this generation, with or without a promise. `followed` means that the node adopted the generation from a
-/// peer.
+/// A disk in this generation, with or without a promise. `followed` is the flag that 0.4.0 set in an adopted generation.
 fn generation_disk(generation: u64, followed: bool, has_promise: bool) -> Durable {
     let mut durable = Durable { generation, followed, ..Durable::default() };
     if has_promise {
@@ -100,7 +100,7 @@ pub(crate) fn node_adopts_later_generation_and_drops_messages_of_earlier_ones() 
         assert_eq!(host.generation(), expected, "{case}");
         let response = Vec::from_iter(response.map(|message| (node(2), message)));
         assert_eq!(Vec::from_iter(sent(done.clone())), response, "{case}");
-        let move_saved = Effect::Save(Record::Generation { generation: expected, followed: true });
+        let move_saved = Effect::Save(Record::Generation { generation: expected, followed: false });
         assert_eq!(done.contains(&move_saved), discards, "{case}");
         if discards {
             // The new generation is on disk before any message or record in it.
@@ -144,18 +144,11 @@ pub(crate) fn generation_of_non_member_is_ignored_and_guest_needs_none() {
     assert!(matches!(done[..], [Effect::Save(_), Effect::Send { to: NodeId::GUEST, .. }]), "{done:?}");
 }
 
-/// Each row: the generation, whether it was adopted from a peer, whether the node has a promise, and the generation
-/// after a restart.
 #[test]
-pub(crate) fn restart_advances_generation_unless_node_has_just_adopted_it() {
-    for (generation, followed, has_promise, expected) in [
-        (1, false, false, 2),
-        (1, false, true, 2),
-        (4, true, true, 5),
-        // An empty node that adopted its generation counts as restarted, so the first restart keeps that generation.
-        (4, true, false, 4),
-        (4, false, false, 5),
-    ] {
+pub(crate) fn every_restart_advances_the_generation() {
+    for (generation, followed, has_promise) in [(1, false, false), (1, false, true), (4, true, true), (4, true, false)]
+    {
+        let expected = generation + 1;
         let mut host = host(1, generation_disk(generation, followed, has_promise));
         let done = effects(&mut host, Host::restart);
         let case = format!("generation {generation}, followed {followed}, promise {has_promise}");
@@ -169,19 +162,38 @@ pub(crate) fn restart_advances_generation_unless_node_has_just_adopted_it() {
     }
 }
 
-/// A node that adopted its generation and then promised a log epoch no longer counts as restarted.
+/// Each row: the era that a node in (3, 2, 1) is told to join, its era afterwards, and the instances that it keeps.
 #[test]
-fn restart_after_an_epoch_promise_advances_the_generation() {
-    let options = Options { lab: true, strong: Some(strong::Options::default()), ..Options::default() };
-    let mut host = Host::new(node(1), first_nodes(3), options, generation_disk(4, true, false), 7);
-    let prepare = Message::Log(crate::log::Message::Prepare { epoch: ballot(1, 2) });
-    receive(&mut host, sent_by(2, 4), prepare);
-    effects(&mut host, Host::restart);
-    assert_eq!(host.generation(), 5);
+fn joining_a_restart_deletes_state_only_in_an_earlier_era() {
+    let era = |(generation, restarts, resets)| Era { generation, count: RestartCount { restarts, resets } };
+    let (far, both) = (MAX_GENERATION_LEAP as u32 + 4, &["default", "other"][..]);
+    for (told, expected, kept) in [
+        ((3, 2, 1), (3, 2, 1), both),
+        ((2, 9, 9), (3, 2, 1), both),
+        ((3, 2, 2), (3, 2, 2), &["other"]),
+        ((3, 3, 0), (3, 3, 0), &[]),
+        ((4, 0, 0), (4, 0, 0), &[]),
+        ((5, 1, 2), (5, 1, 2), &[]),
+        ((3, far, 0), (3, 2, 1), both),
+        ((4, 0, far), (3, 2, 1), both),
+        ((u64::from(far), 0, 0), (3, 2, 1), both),
+    ] {
+        let mut disk = Durable { restarts: era((3, 2, 1)).count.into(), ..generation_disk(3, false, true) };
+        disk.apply(&Record::Promise { instance: "other".parse().unwrap(), ballot: ballot(4, 1) });
+        let mut host = host(1, disk.clone());
+        for effect in effects(&mut host, |host, out| host.join_restart(era(told), Extent::All, out)) {
+            if let Effect::Save(record) = effect {
+                disk.apply(&record);
+            }
+        }
+        let names = Vec::from_iter(host.paxos().instances().keys().map(Instance::as_str));
+        assert_eq!((host.era(), &*names), (era(expected), kept), "{told:?}");
+        assert_eq!(Era { generation: disk.generation, count: disk.restarts.into() }, host.era(), "{told:?}");
+        assert_eq!(&disk.instances, host.paxos().instances(), "{told:?}");
+    }
 }
 
-/// A restart empties the board, but the board's change number keeps growing, in memory and on disk. A node that holds
-/// nothing but this number from an earlier generation counts as empty and already restarted.
+/// A restart empties the board, but the board's change number keeps growing, in memory and on disk.
 #[test]
 fn restart_empties_the_board_and_advances_its_change_number() {
     let options = Options { lab: true, registry: registry::Options::all(), ..Options::default() };
@@ -205,9 +217,9 @@ fn restart_empties_the_board_and_advances_its_change_number() {
         host.protocol::<Eventual>().unwrap().board().changes_since(1).is_none(),
         "a reader of the post must start over"
     );
-    assert_eq!(step(&mut host, &|host, out| host.restart(out)), (3, 2));
-    assert_eq!(step(&mut host, &post), (3, 3));
-    assert_eq!(step(&mut host, &|host, out| host.restart(out)), (4, 4));
+    assert_eq!(step(&mut host, &|host, out| host.restart(out)), (4, 2));
+    assert_eq!(step(&mut host, &post), (4, 3));
+    assert_eq!(step(&mut host, &|host, out| host.restart(out)), (5, 4));
 }
 
 /// An empty node may be new, or may have lost its disk. In neither case may its refusal claim that it has just joined.
@@ -230,8 +242,9 @@ fn restarting_all_nodes_in_any_order_ends_in_one_generation() {
         // `deliveries` selects, after each step, which other nodes get a message from the node just restarted.
         for deliveries in 0..64_u32 {
             let mut hosts: Vec<Host> = (1..=3).map(|id| host(id, generation_disk(2, false, true))).collect();
+            let era = hosts[0].era().after(Extent::All);
             for (turn, restarted) in order.into_iter().enumerate() {
-                effects(&mut hosts[restarted as usize - 1], Host::restart);
+                effects(&mut hosts[restarted as usize - 1], |host, out| host.join_restart(era, Extent::All, out));
                 let sender = sent_by(restarted, hosts[restarted as usize - 1].generation());
                 for (bit, other) in (1..=3).filter(|&other| other != restarted).enumerate() {
                     if deliveries & (1 << (2 * turn + bit)) != 0 {
@@ -284,16 +297,4 @@ pub(crate) fn production_node_stays_in_its_generation() {
         assert!(matches!(done[..], [Effect::Notify(Event::Ignored { .. })]), "{done:?}");
         assert_eq!((host.generation(), host.later_generation()), (1, later));
     }
-}
-
-/// A restart must advance the generation if the node has promised a log epoch, just as for a Paxos promise. Peers in
-/// the current generation rely on that promise, and the node could otherwise make a conflicting one.
-#[test]
-fn restart_with_a_stored_epoch_promise_advances_the_generation() {
-    let mut durable = generation_disk(4, true, false);
-    durable.log.promised = Some(ballot(1, 2));
-    let options = Options { lab: true, strong: Some(strong::Options::default()), ..Options::default() };
-    let mut host = Host::new(node(1), first_nodes(3), options, durable, 7);
-    effects(&mut host, Host::restart);
-    assert_eq!(host.generation(), 5);
 }

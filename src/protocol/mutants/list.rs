@@ -224,6 +224,7 @@ mutants! {
     AnswersByAnyEntry: "responds with the result of another entry at the same log index", LogSeeds;
     EarlierEntryTakenBack: "reports a definite failure when another leader truncates the entry locally", Scripts;
     ExposureForgotten: "reports a definite failure although an earlier leader may have the call", Scripts;
+    RunOvertakes: "appends a command before an earlier one of the same multicall", Scripts;
     WithheldIsRefused: "reports a definite failure for an applied command when the disk is full", Scripts;
     SentIsRefused: "reports a definite failure for a sent command when the disk is full", LogSeeds;
     ForwardsTwice: "forwards a call without a request ID twice", LogSeeds;
@@ -378,8 +379,7 @@ mutants! {
     FloodLivesForEver: "does not decrement the TTL", Overlays;
     FloodFirstHitCounts: "treats the first response as the newest", Overlays;
     FloodStampsAnew: "sets a key without checking for a newer version", Overlays;
-    FloodHoldsUnsaved: "never persists locally set keys", Overlays;
-    RestartForgetsKeys: "drops its keys on a restart into a generation that it has already joined", OverlaySeeds;
+    FloodHoldsUnsaved: "never persists locally set keys", OverlaySeeds;
     DhtLateAnswersCount: "counts a confirmation of an earlier attempt", Overlays;
     DhtLeavesWithKeys: "restarts as departed, with keys that it has not handed over", Overlays;
     NumbersFollowWhatIsHeld: "derives a version stamp only from the stored keys", Overlays;

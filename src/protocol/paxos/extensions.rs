@@ -59,6 +59,10 @@ use crate::Out;
 use crate::durable::Durable;
 use crate::types::{Ballot, Instance, NodeId, RequestId, Value};
 
+/// A lab node admits this round whatever it has promised, because students use the Unix time as a round. In milliseconds
+/// it lasts until the year 2500.
+const LAB_ROUNDS: u64 = 1 << 44;
+
 /// The state of the extensions.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Extensions {
@@ -71,6 +75,7 @@ pub(super) struct Extensions {
     fast: fast_ballot::Readiness,
     /// Whether this node may have lost promises and acceptances; it then neither votes nor proposes.
     recovering: bool,
+    is_lab: bool,
     limits: limit::Limits,
     latency: timing::Latency,
     queued: timing::Queue,
@@ -184,7 +189,12 @@ impl Paxos {
     /// The highest round that a message may name in an instance.
     pub(super) fn max_round(&self, instance: &Instance) -> u64 {
         let promised = self.instances.get(instance).and_then(|state| state.promised);
-        promised.map_or(0, |promised| promised.round).saturating_add(MAX_ROUND_LEAP)
+        let round = promised.map_or(0, |promised| promised.round);
+        round.max(if self.ext.is_lab { LAB_ROUNDS } else { 0 }).saturating_add(MAX_ROUND_LEAP)
+    }
+
+    pub(crate) const fn set_lab(&mut self, is_lab: bool) {
+        self.ext.is_lab = is_lab;
     }
 
     /// Returns the reason to ignore a Commit, if any: the instance limit is reached, or this node has accepted a

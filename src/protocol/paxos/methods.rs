@@ -83,6 +83,16 @@ pub struct Proposed {
     pub message: String,
 }
 
+impl Proposed {
+    /// Whether the called node got another's value accepted in a ballot of its own. The value may or may not have been
+    /// chosen before: one promise that reports it binds the proposer.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_adopted_by(&self, node: NodeId) -> bool {
+        self.outcome == Whose::Anothers && self.attempts > 0 && self.ballot.node == node && self.ballot.round > 0
+    }
+}
+
 /// Whose value was chosen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Whose {

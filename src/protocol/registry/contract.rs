@@ -52,7 +52,7 @@ pub trait Steps: fmt::Debug {
     /// Ends all calls, because the node is about to discard its volatile state: it restarts, or reloads from its disk.
     fn abandon(&mut self, out: &mut Out);
 
-    /// Whether the protocol has no state, so that a lab restart has nothing to discard.
+    /// Whether the protocol has no persistent state.
     fn is_blank(&self) -> bool;
 
     /// A number that grows with each change that clients can wait for. It stays 0 in a protocol without such changes.

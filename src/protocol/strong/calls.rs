@@ -1,11 +1,14 @@
 //! Forwards client calls from the receiving node to the leader's log, and returns the results.
+//!
+//! The calls of a [`Run`] take effect in order, also if the leader changes between them.
 
+use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
 use super::{Failure, Message, Replica, finish_call};
 use crate::Out;
-use crate::ask::ClientResult;
+use crate::ask::{ClientResult, Run};
 use crate::log::members::Change;
 use crate::service::command::{SessionKey, stamp};
 use crate::service::legacy::required_version;
@@ -41,12 +44,25 @@ pub(super) struct Call {
     /// The tick at which this node noticed that the call's leader had been replaced.
     orphaned_ticks: Option<u64>,
     stage: CallStage,
+    run: Option<Run>,
+    /// Whether a later call of the run has been applied, so that this one must not be submitted again.
+    is_overtaken: bool,
 }
 
 impl Call {
     const fn new(submission: Submission, keyed: bool, deadline_ticks: u64) -> Self {
-        let (exposed, exposed_before, stage) = (false, false, CallStage::Waiting);
-        Self { submission, deadline_ticks, keyed, exposed, exposed_before, refused: None, orphaned_ticks: None, stage }
+        Self {
+            submission,
+            deadline_ticks,
+            keyed,
+            exposed: false,
+            exposed_before: false,
+            refused: None,
+            orphaned_ticks: None,
+            stage: CallStage::Waiting,
+            run: None,
+            is_overtaken: false,
+        }
     }
 
     /// Returns the failure for a call that cannot complete. This is `definite` if no leader can have the call in its
@@ -95,6 +111,7 @@ pub(super) struct Read {
     deadline_ticks: u64,
     requested: Option<(Ballot, u64)>,
     slot: Option<u64>,
+    run: Option<Run>,
 }
 
 /// The caller that waits for one of the leader's entries or reads.
@@ -114,19 +131,33 @@ const FORMER_LEADER_TICKS: u64 = 200;
 impl Replica {
     /// Handles a client's command; `keyed` if it has a request id. The answer is [`ClientResult::Applied`].
     pub fn command(&mut self, request: RequestId, command: Vec<u8>, keyed: bool, deadline_ticks: u64, out: &mut Out) {
-        self.enqueue(request, Submission::Command(command.into()), keyed, deadline_ticks, out);
+        self.command_in(None, request, (command, keyed), deadline_ticks, out);
+    }
+
+    /// Like [`Replica::command`], but after the earlier commands of `run`.
+    pub(crate) fn command_in(
+        &mut self,
+        run: Option<Run>,
+        request: RequestId,
+        (command, keyed): (Vec<u8>, bool),
+        deadline_ticks: u64,
+        out: &mut Out,
+    ) {
+        let call = Call::new(Submission::Command(command.into()), keyed, self.now_ticks.saturating_add(deadline_ticks));
+        self.enqueue(request, Call { run, ..call }, out);
     }
 
     /// Handles an administrator's membership change. The answer is [`ClientResult::Applied`].
     pub fn change(&mut self, request: RequestId, change: Change, deadline_ticks: u64, out: &mut Out) {
-        self.enqueue(request, Submission::Change(change), false, deadline_ticks, out);
+        let call = Call::new(Submission::Change(change), false, self.now_ticks.saturating_add(deadline_ticks));
+        self.enqueue(request, call, out);
         // Processes the log's events now. A change may complete or fail on this node alone, and then no later message
         // would trigger the response.
         self.settle(out);
     }
 
-    fn enqueue(&mut self, request: RequestId, submission: Submission, keyed: bool, deadline_ticks: u64, out: &mut Out) {
-        self.calls.insert(request, Call::new(submission, keyed, self.now_ticks.saturating_add(deadline_ticks)));
+    fn enqueue(&mut self, request: RequestId, call: Call, out: &mut Out) {
+        self.calls.insert(request, call);
         self.submit(request, out);
     }
 
@@ -141,8 +172,14 @@ impl Replica {
     ) {
         let deadline_ticks = self.now_ticks.saturating_add(deadline_ticks);
         let begun_ms = self.staleness.now_ms();
-        self.reads.insert(request, Read { renews, begun_ms, deadline_ticks, requested: None, slot: None });
+        self.reads.insert(request, Read { renews, begun_ms, deadline_ticks, requested: None, slot: None, run: None });
         self.request_read_index(request, out);
+    }
+
+    /// Like [`Replica::read`], but the read completes no later than the following reads of `run`.
+    pub(crate) fn read_in(&mut self, run: Option<Run>, request: RequestId, deadline_ticks: u64, out: &mut Out) {
+        self.read(request, None, deadline_ticks, out);
+        self.reads.entry(request).and_modify(|read| read.run = run);
     }
 
     /// Handles a client's read that tolerates a staleness of `most_ms`. It completes with [`ClientResult::Readable`].
@@ -190,6 +227,7 @@ impl Replica {
         let leader = self.leader();
         if self.blocks_on_low_disk(request, out)
             || self.calls.get(&request).is_some_and(|call| self.outdated_member(call).is_some())
+            || !self.take_turn(request)
         {
             return;
         }
@@ -344,7 +382,9 @@ impl Replica {
         match reply.map(|bytes| Reply::decode(&bytes)) {
             Some(Ok(Reply::Refused(Refusal::NoRoom))) => self.on_leader_disk_full(from, request, out),
             Some(Ok(reply)) => {
-                self.calls.remove(&request);
+                if let Some(run) = self.calls.remove(&request).and_then(|call| call.run) {
+                    self.calls.range_mut(..request).for_each(|(_, call)| call.is_overtaken |= call.run == Some(run));
+                }
                 finish_call(request, Ok(reply), out);
             }
             Some(Err(_)) => out.ignore(from, "the response cannot be decoded"),
@@ -388,10 +428,14 @@ impl Replica {
 
     pub(super) fn complete_reads(&mut self, out: &mut Out) {
         let (applied, mut newest) = (self.applied, None);
+        let is_confirmed = |read: &Read| read.slot.is_some_and(|slot| slot <= applied);
+        // The client sent all reads of a run before the first began, so one read index serves them all.
+        let runs: BTreeSet<Run> =
+            self.reads.values().filter(|read| is_confirmed(read)).filter_map(|it| it.run).collect();
         self.reads.retain(|&request, read| {
-            let waits = read.slot.is_none_or(|slot| slot > applied);
+            let waits = !is_confirmed(read) && read.run.is_none_or(|run| !runs.contains(&run));
             if !waits {
-                newest = newest.max(Some(read.begun_ms));
+                newest = newest.max(is_confirmed(read).then_some(read.begun_ms));
                 out.done(request, ClientResult::Readable(Ok(())));
             }
             waits
@@ -575,6 +619,27 @@ impl Call {
 }
 
 impl Replica {
+    /// Whether a call may go to the current leader. In a run, the pending call before it must be there already, and no
+    /// earlier leader may have applied a call after it.
+    fn take_turn(&mut self, request: RequestId) -> bool {
+        mutant!(RunOvertakes => return true);
+        let Some(&Call { run: run @ Some(_), is_overtaken, .. }) = self.calls.get(&request) else { return true };
+        let current = self.log.leads().or_else(|| self.leader().map(|(_, epoch)| epoch)).map(CallStage::SentTo);
+        match self.calls.range_mut(..request).rfind(|(_, call)| call.run == run) {
+            _ if is_overtaken => false,
+            Some((_, earlier)) => {
+                let is_sent = Some(earlier.stage) == current;
+                // If only this call arrives, a second leader would append the earlier one after it.
+                earlier.keyed &= !is_sent;
+                is_sent
+            }
+            None => {
+                let mut later = self.calls.range((Excluded(request), Unbounded)).filter(|(_, call)| call.run == run);
+                later.all(|(_, call)| call.stage == CallStage::Waiting)
+            }
+        }
+    }
+
     /// Returns for resubmission the calls appended in `epoch` after the slot `after`, whose entries never left this
     /// node. Calls of earlier epochs stay pending, because another node may still commit their entries.
     pub(super) fn return_unsent_calls(&mut self, epoch: Ballot, after: u64, out: &mut Out) {

@@ -38,12 +38,12 @@ use synod_base::{clock, info, warn};
 use synod_lab::links::FaultAction;
 use synod_lab::trace::Kind;
 use synod_lab::trace::ring::Ring;
-use synod_protocol::ask::{ClientRequest, ClientResult};
+use synod_protocol::ask::{ClientRequest, ClientResult, Run};
 use synod_protocol::clock::{Clocks, Stamp};
 use synod_protocol::cluster::ClusterId;
 use synod_protocol::delivery::{Arrival, Outgoing};
 use synod_protocol::description::Description;
-use synod_protocol::host::{Host, Problem, Sender};
+use synod_protocol::host::{Extent, Host, Problem, Sender};
 use synod_protocol::log::Log;
 use synod_protocol::log::state::{Record as LogRecord, Snapshot};
 use synod_protocol::method::Topic;
@@ -444,7 +444,7 @@ impl Driver {
             Input::Arrived(messages) => {
                 messages.into_iter().for_each(|arrival| self.receive(arrival, None));
             }
-            Input::Ask { ask, deadline_ticks, end } => self.ask(ask, deadline_ticks, end),
+            Input::Ask { ask, deadline_ticks, run, end } => self.ask(ask, deadline_ticks, run, end),
             Input::Act(act) => {
                 self.last_work_ticks = self.now_ticks;
                 let then = act(Some((&mut self.host, &mut self.out)));
@@ -454,22 +454,16 @@ impl Driver {
             }
             Input::Look(look) => self.actions.push(Action::Look(look)),
             Input::Watch { topic, watch, deadline_ticks } => self.watch(topic, watch, deadline_ticks),
-            Input::Restart { all, reply } => {
+            Input::Restart { era, extent, reply } => {
                 // A restart begins a new experiment, so clear the injected faults and drop the held and delayed
-                // messages.
-                self.peers.clear_faults();
-                self.tracer.record_restart(&mut self.clocks, all);
-                let restart = if all { Host::restart } else { Host::restart_agreement };
-                restart(&mut self.host, &mut self.out);
+                // messages, unless they already belong to the experiment after it.
+                if extent != Extent::DefaultInstance && self.host.era() < era.after(Extent::Instances) {
+                    self.peers.clear_faults();
+                    self.tracer.record_restart(&mut self.clocks, extent == Extent::All);
+                }
+                self.host.join_restart(era, extent, &mut self.out);
                 self.collect(None);
-                let generation = self.host.generation();
-                self.actions.push(Action::Then(Box::new(move |saved| reply(saved.then_some(generation)))));
-            }
-            Input::Reset { reply } => {
-                self.host.reset_default_instance(&mut self.out);
-                self.collect(None);
-                let resets = self.host.resets();
-                self.actions.push(Action::Then(Box::new(move |saved| reply(saved.then_some(resets)))));
+                self.actions.push(Action::Restarted(reply));
             }
             Input::Disconnected(peer) => {
                 self.host.disconnected(peer, &mut self.out);
@@ -501,7 +495,7 @@ impl Driver {
     }
 
     /// Starts a client's call under a new request ID.
-    fn ask(&mut self, ask: ClientRequest, deadline_ticks: u64, end: Completion) {
+    fn ask(&mut self, ask: ClientRequest, deadline_ticks: u64, run: Option<Run>, end: Completion) {
         self.last_work_ticks = self.now_ticks;
         self.next_request += 1;
         let request = RequestId(self.next_request);
@@ -510,7 +504,7 @@ impl Driver {
             self.tracer.record(&mut self.clocks, Kind::Call, || Description::wish(instance, value));
         }
         self.waiting.insert(request, end);
-        if !self.host.ask(request, ask, deadline_ticks, &mut self.out) {
+        if !self.host.ask_in(run, request, ask, deadline_ticks, &mut self.out) {
             // Dropping the callback notifies the client that no response will come.
             self.waiting.remove(&request);
         }
@@ -780,8 +774,10 @@ impl Driver {
     /// Has the file writer write the decided files, and then send these responses.
     fn write_files(&mut self, responses: Vec<Action>) {
         let tasks = std::mem::take(&mut self.tasks);
-        // A guest may commit a value that the node has just learned, and whose file is still queued.
-        if tasks.is_empty() && !responses.iter().any(responds_to_guest) {
+        // A guest may commit a value that the node has just learned, and a restart may be one that it has just followed.
+        // The changes to their files can still be queued.
+        let may_be_queued = |action: &Action| responds_to_guest(action) || matches!(action, Action::Restarted(_));
+        if tasks.is_empty() && !responses.iter().any(may_be_queued) {
             responses.into_iter().for_each(|action| self.execute(action));
         } else {
             let respond = move || responses.into_iter().for_each(respond_without_host);
@@ -825,7 +821,7 @@ impl Driver {
             Action::End(end, done) => end(Some(&self.host), done),
             Action::Look(look) => look(&self.host),
             Action::Status { from, limit, reply } => self.send_status(from.as_ref(), limit, &reply),
-            Action::Then(then) => then(true),
+            Action::Then(then) | Action::Restarted(then) => then(true),
             Action::Save(record) | Action::Note(record) => self.records.push(record),
             Action::Write(task) => self.tasks.push(task),
         }
@@ -939,7 +935,7 @@ impl Driver {
             Action::End(end, done) => end(Some(&self.host), done.withheld(&self.host, reached)),
             Action::Look(look) => look(&self.host),
             Action::Status { from, limit, reply } => self.send_status(from.as_ref(), limit, &reply),
-            Action::Then(then) => then(false),
+            Action::Then(then) | Action::Restarted(then) => then(false),
             Action::Save(_) | Action::Note(_) | Action::Send(_) | Action::Write(_) => {}
         }
     }
@@ -965,7 +961,7 @@ impl Driver {
             Input::Act(act) => act(None)(false),
             Input::Look(look) => look(&self.host),
             Input::Watch { topic, watch, deadline_ticks } => self.watch(topic, watch, deadline_ticks),
-            Input::Restart { reply, .. } | Input::Reset { reply } => reply(None),
+            Input::Restart { reply, .. } => reply(false),
             Input::Status { from, limit, reply } => self.send_status(from.as_ref(), limit, &reply),
             Input::Arrived(_) | Input::Disconnected(_) | Input::StateWritten(_) | Input::Waiting | Input::Stop => {}
         }
@@ -1011,7 +1007,7 @@ fn class_of(action: &Action, files: &FileWriter) -> Class {
         Action::Respond(..) if responds_to_guest(action) => Class::Confirmation,
         Action::Respond(..) | Action::Look(_) => Class::Response,
         Action::Status { .. } => Class::Report,
-        Action::Then(_) => Class::Confirmation,
+        Action::Then(_) | Action::Restarted(_) => Class::Confirmation,
     }
 }
 
@@ -1031,7 +1027,7 @@ fn respond_without_host(action: Action) {
     match action {
         Action::End(end, done) => end(None, done),
         Action::Respond(_, guest, response) => guest(response),
-        Action::Then(then) => then(true),
+        Action::Then(then) | Action::Restarted(then) => then(true),
         _ => {}
     }
 }

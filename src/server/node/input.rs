@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
 
 use synod_lab::links::FaultAction;
-use synod_protocol::ask::{ClientRequest, ClientResult};
+use synod_protocol::ask::{ClientRequest, ClientResult, Run};
 use synod_protocol::clock::Stamp;
 use synod_protocol::delivery::{Arrival, Outgoing};
-use synod_protocol::host::{Host, Sender};
+use synod_protocol::host::{Era, Extent, Host, Sender};
 use synod_protocol::method::Topic;
 use synod_protocol::recovery::Identity;
 use synod_protocol::strong::snapshots::Due;
@@ -35,7 +35,7 @@ pub(crate) type MutateFn = Box<dyn FnOnce(Option<(&mut Host, &mut Out)>) -> Resp
 /// An input of the driver.
 pub(crate) enum Input {
     /// A client's call that involves other nodes.
-    Ask { ask: ClientRequest, deadline_ticks: u64, end: Completion },
+    Ask { ask: ClientRequest, deadline_ticks: u64, run: Option<Run>, end: Completion },
     /// A client's call that changes only this node.
     Act(MutateFn),
     /// A client reads this node's state.
@@ -52,10 +52,8 @@ pub(crate) enum Input {
     Arrived(Vec<Arrival>),
     /// Wakes the driver, because a batch queue holds a call that the driver is ready to process.
     Waiting,
-    /// Deletes the Paxos instances, or `all` state. `reply` gets the generation, or `None` if the disk is full.
-    Restart { all: bool, reply: Responder<Option<u64>> },
-    /// Deletes the instance `default`. `reply` gets the number of resets, or `None` if the disk is full.
-    Reset { reply: Responder<Option<u64>> },
+    /// This node's part of a lab's restart. `reply` gets whether it was persisted.
+    Restart { era: Era, extent: Extent, reply: Responder<bool> },
     /// Requests the node's status, with at most `limit` instances, starting at `from`.
     Status { from: Option<Instance>, limit: usize, reply: SyncSender<Snapshot> },
     /// The last input: the driver flushes pending writes and stops.
@@ -101,4 +99,6 @@ pub(super) enum Action {
     Status { from: Option<Instance>, limit: usize, reply: SyncSender<Snapshot> },
     /// A callback that gets whether the batch was persisted. Runs after the batch's decided files are written.
     Then(Responder<bool>),
+    /// Like [`Action::Then`], but also waits for the files of earlier batches.
+    Restarted(Responder<bool>),
 }

@@ -165,14 +165,19 @@ impl SingleNode {
         let command = Command { request: None, time_ms: 0, author: 1, action }.encode();
         let end: Completion = Box::new(move |_, done| _ = reply.send(done.applied()));
         let ask = ClientRequest::Command { command, keyed: false };
-        self.wake(self.batch_queues.commands.push(Input::Ask { ask, deadline_ticks: 500, end }));
+        self.wake(self.batch_queues.commands.push(Input::Ask { ask, deadline_ticks: 500, run: None, end }));
         answer
     }
 
     fn read(&self) -> Result<(), Failure> {
         let (reply, answer) = sync_channel(1);
         let end: Completion = Box::new(move |_, done| _ = reply.send(done.readable()));
-        self.wake(self.batch_queues.reads.push(Input::Ask { ask: ClientRequest::Read, deadline_ticks: 500, end }));
+        self.wake(self.batch_queues.reads.push(Input::Ask {
+            ask: ClientRequest::Read,
+            deadline_ticks: 500,
+            run: None,
+            end,
+        }));
         answer.recv().unwrap()
     }
 }
@@ -192,7 +197,7 @@ fn local_read_never_sees_unsaved_state() {
     let (read, put) = (single.has_key(), single.put());
     let (instance, value) = (Instance::default(), Value::new("<int>5</int>"));
     let ask = ClientRequest::Propose(Proposal { instance, value, impatient: 0, ballot_ticks: None });
-    single.inputs.send(Input::Ask { ask, deadline_ticks: 500, end: Box::new(|_, _| ()) }).unwrap();
+    single.inputs.send(Input::Ask { ask, deadline_ticks: 500, run: None, end: Box::new(|_, _| ()) }).unwrap();
     let (reply, status) = sync_channel(1);
     single.inputs.send(Input::Status { from: None, limit: 9, reply }).unwrap();
     *single.mode.lock() = Mode::Fails;
@@ -210,7 +215,10 @@ fn bounded_stale_read_never_sees_unsaved_state() {
     let (open, (reply, seen)) = (single.block_driver(), sync_channel(1));
     let has_key = |host: &Host| host.strong().unwrap().services().kv_get("k").is_some();
     let end: Completion = Box::new(move |host, _| _ = reply.send(host.is_some_and(has_key)));
-    single.inputs.send(Input::Ask { ask: ClientRequest::ReadWithin(60_000), deadline_ticks: 500, end }).unwrap();
+    single
+        .inputs
+        .send(Input::Ask { ask: ClientRequest::ReadWithin(60_000), deadline_ticks: 500, run: None, end })
+        .unwrap();
     let put = single.put();
     *single.mode.lock() = Mode::DiskFull;
     open.send(()).unwrap();
@@ -283,7 +291,7 @@ fn status_counts_unwritten_file_of_a_new_decision_as_pending() {
     let open = single.block_driver();
     let (instance, value) = (Instance::default(), Value::new("<int>5</int>"));
     let ask = ClientRequest::Propose(Proposal { instance, value, impatient: 0, ballot_ticks: None });
-    single.inputs.send(Input::Ask { ask, deadline_ticks: 500, end: Box::new(|_, _| ()) }).unwrap();
+    single.inputs.send(Input::Ask { ask, deadline_ticks: 500, run: None, end: Box::new(|_, _| ()) }).unwrap();
     let (reply, status) = sync_channel(1);
     single.inputs.send(Input::Status { from: None, limit: 9, reply }).unwrap();
     open.send(()).unwrap();

@@ -9,9 +9,9 @@ use parking_lot::Mutex;
 use synod_lab::parent::Parent;
 use synod_lab::trace::ring::Ring;
 use synod_protocol::Out;
-use synod_protocol::ask::ClientRequest;
+use synod_protocol::ask::{ClientRequest, Run};
 use synod_protocol::delivery::Arrival;
-use synod_protocol::host::{Host, Problem};
+use synod_protocol::host::{Era, Extent, Host, Problem};
 use synod_protocol::method::slots::Slots;
 use synod_protocol::method::{NodeInfo, Topic};
 use synod_protocol::types::Instance;
@@ -107,14 +107,14 @@ impl Handle {
 
     /// Starts a call that involves other nodes. The driver calls `end` with the result. If the driver stops first, it
     /// drops `end`.
-    pub(crate) fn ask(&self, ask: ClientRequest, deadline_ticks: u64, end: Completion) {
+    pub(crate) fn ask(&self, ask: ClientRequest, deadline_ticks: u64, run: Option<Run>, end: Completion) {
         let queue = match ask {
             ClientRequest::Command { .. } => Some(&self.batch_queues.commands),
             ClientRequest::Read | ClientRequest::Renew { .. } => Some(&self.batch_queues.reads),
             ClientRequest::Propose(_) => Some(&self.batch_queues.proposals),
             _ => None,
         };
-        let input = Input::Ask { ask, deadline_ticks, end };
+        let input = Input::Ask { ask, deadline_ticks, run, end };
         let Some(queue) = queue else {
             _ = self.inputs.send(input);
             return;
@@ -175,14 +175,11 @@ impl Handle {
         self.look(Box::new(move |host| end.end_now(host)));
     }
 
-    /// Deletes the Paxos instances, or `all` state. `reply` gets the generation, or `None` if the disk is full.
-    pub(crate) fn restart(&self, all: bool, reply: Responder<Option<u64>>) {
-        _ = self.inputs.send(Input::Restart { all, reply });
-    }
-
-    /// Deletes the instance `default`. `reply` gets the number of resets, or `None` if the disk is full.
-    pub(crate) fn reset(&self, reply: Responder<Option<u64>>) {
-        _ = self.inputs.send(Input::Reset { reply });
+    /// Performs this node's part of a restart. The receiver gets `false` if the disk is full.
+    pub(crate) fn restart(&self, era: Era, extent: Extent) -> Receiver<bool> {
+        let (reply, is_saved) = sync_channel(1);
+        _ = self.inputs.send(Input::Restart { era, extent, reply: Box::new(move |saved| _ = reply.send(saved)) });
+        is_saved
     }
 
     /// Requests the node's status, with at most `limit` instances, starting at `from`.

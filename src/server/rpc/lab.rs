@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde::de::{Deserializer, Error as _};
 use serde::{Deserialize, Serialize};
+use synod_base::clock;
 use synod_lab::explain::list;
 use synod_lab::gates;
 use synod_lab::links::{LinkStatus, Links, MAX_DELAY, file_of};
@@ -463,7 +464,7 @@ impl Method for StartProposal {
                 return Err(NO_MEMBER.fault(format!("{me} is not an acceptor, so it cannot propose; nothing was done")));
             }
             let proposal = Proposal { instance, value, impatient: u32::MAX, ballot_ticks: Some(u64::MAX) };
-            handle.ask(ClientRequest::Propose(proposal), u64::MAX, Box::new(|_, _| {}));
+            handle.ask(ClientRequest::Propose(proposal), u64::MAX, None, Box::new(|_, _| {}));
             Ok(true)
         })))
     }
@@ -472,8 +473,8 @@ impl Method for StartProposal {
 method! {
     /// Returns this node's trace: at most limit (0 to 1000) events, starting at the number since. The result has node,
     /// on (boolean), next (int, since for the next call), last (int, the number of the next event to be recorded), lost
-    /// (int, requested events already discarded; the last 65536 are kept), now_us (int, the node's clock) and events:
-    /// an array of structs of seq,
+    /// (int, requested events already discarded; the last 65536 are kept), now_us (int, the node's clock), started_us
+    /// (int, the Unix time at which that clock was 0) and events: an array of structs of seq,
     /// us, clock ('8000:12,8001:4'), kind, text and, where they apply, message, peer, name, instance, ballot, value,
     /// accepted, promised, `counter` (a log index), entries, committed and note.
     admin reads "lab.trace" as Trace(since: u64, limit: u32) -> TracePage
@@ -494,8 +495,26 @@ pub struct TracePage {
     pub lost: u64,
     /// The node's current time, in microseconds since its start.
     pub now_us: u64,
+    /// The node's start, in microseconds since 1970 by its wall clock. Absent before version 0.5.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub started_us: Option<u64>,
     /// The events.
     pub events: Vec<Row>,
+}
+
+impl TracePage {
+    /// The node's start, in microseconds after `origin`. The page was requested at `asked`, and has just arrived.
+    ///
+    /// No message orders a client's calls to different nodes, so their times must. The wall clock is exact for nodes on
+    /// this machine. For other nodes, the round trip bounds the error.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn start_after(&self, origin: Instant, asked: Instant) -> i64 {
+        let start_if_read_at = |time: Instant| (time - origin).as_micros() as i128 - i128::from(self.now_us);
+        let (earliest, latest) = (start_if_read_at(asked), start_if_read_at(Instant::now()));
+        let by_wall_clock = self.started_us.map(|us| i128::from(us) - i128::from(clock::unix_us_at(origin)));
+        i64::try_from(by_wall_clock.map_or(latest, |start| start.max(earliest).min(latest))).unwrap_or(i64::MIN)
+    }
 }
 
 impl Method for Trace {
@@ -513,6 +532,7 @@ impl Method for Trace {
             last: handle.ring.next(),
             lost: page.lost,
             now_us: page.now_us,
+            started_us: Some(handle.ring.started_us()),
             events: page.rows,
         })))
     }

@@ -32,6 +32,7 @@ use synod_xmlrpc::{self as xmlrpc, DecodeError, Fault, I8, Limits};
 use super::backup::BackupMethods;
 use super::lab::LabMethods;
 use super::node::NodeMethods;
+use super::restart::RestartMethods;
 use super::system::SystemMethods;
 use super::topics::TopicMethods;
 use super::validator1::ValidatorMethods;
@@ -120,6 +121,7 @@ registry! {
     ProtocolMethods: true;
     // The node's own methods.
     NodeMethods: true;
+    RestartMethods: true;
     BackupMethods: false;
     LabMethods: true;
     TopicMethods: true;
@@ -204,7 +206,10 @@ pub static METHODS: LazyLock<Vec<Method>> = LazyLock::new(|| {
 const MULTICALL: Entry = Entry {
     name: "system.multicall",
     help: "Runs several calls in one request. Takes an array of structs of methodName and params; returns for each \
-           call a one-element array with its result, or a fault struct.",
+           call a one-element array with its result, or a fault struct. The results are those of making the calls in \
+           turn: each sees the effects of the earlier ones, a call that waits delays the later ones, and a fault does \
+           not stop them. If any struct has the member independent (boolean: true), all calls start at once instead, and \
+           take effect in any order.",
     role: Role::Reader,
     lab: false,
     is_audited: false,
@@ -308,7 +313,7 @@ impl Method {
             // List `string` first, because a client that uses only the first signature can always send a string.
             let types: &[&'static str] = match *kind {
                 ANY => &["string", "int", "boolean", "double", "dateTime.iso8601", "base64", "array", "struct"],
-                BALLOT => &["string", "int", "struct"],
+                BALLOT => &["string", "int", "struct", "array"],
                 _ => std::slice::from_ref(kind),
             };
             rows.iter().flat_map(|row| types.iter().map(|kind| [&row[..], &[*kind]].concat())).collect()

@@ -1,5 +1,5 @@
-//! `system.multicall`: several calls in one request. The node decodes them all, starts them, and returns the results
-//! together.
+//! `system.multicall`: several calls in one request. The node decodes them all, runs them (`service::batches`), and
+//! returns the results together.
 //!
 //! If every call is valid and names its method first, as nodes and most clients do, the calls are decoded directly from
 //! the XML. Otherwise they are decoded again as untyped values, so that each invalid call gets its own fault and the
@@ -124,6 +124,8 @@ struct Failed<'a> {
 pub(super) struct OneCall {
     pub(super) method: &'static Method,
     pub(super) request: Request,
+    /// The member `independent`. One call that has it waives the order of the whole multicall.
+    pub(super) is_independent: bool,
 }
 
 impl OneCall {
@@ -161,12 +163,17 @@ fn call_from_value(mut call: Value) -> Result<OneCall, Fault> {
         None => Vec::new(),
         Some(_) => return Err(invalid("the params of a call in a multicall are not an array")),
     };
+    let is_independent = match members.get("independent") {
+        Some(Value::Boolean(is_independent)) => *is_independent,
+        None => false,
+        Some(_) => return Err(invalid("the member independent of a call in a multicall is not a boolean")),
+    };
     let method = Method::known(&name)?;
     if method.is_multicall() {
         return Err(Fault { code: -32603, string: "multicalls cannot be nested".to_owned() });
     }
     let request = method.read_values(params)?;
-    Ok(OneCall { method, request })
+    Ok(OneCall { method, request, is_independent })
 }
 
 /// Decodes the array of calls directly from the XML text. On this fast path, one invalid call fails the whole decoding.
@@ -201,10 +208,11 @@ impl<'de> Deserialize<'de> for OneCall {
                     return Err(again());
                 }
                 let request = members.next_value_seed(ArrayArguments(method))?;
-                if members.next_key::<&str>()?.is_some() {
-                    return Err(again());
+                let mut is_independent = false;
+                while let Some(name) = members.next_key::<&str>()? {
+                    is_independent = if name == "independent" { members.next_value()? } else { return Err(again()) };
                 }
-                Ok(OneCall { method, request })
+                Ok(OneCall { method, request, is_independent })
             }
         }
         deserializer.deserialize_map(CallVisitor)

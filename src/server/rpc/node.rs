@@ -1,9 +1,8 @@
-//! Methods on the node itself: status, restart, and process control.
+//! Methods on the node itself: status and process control.
 
 use std::collections::BTreeMap;
 use std::path::{self, Path};
 use std::sync::Arc;
-use std::sync::mpsc::sync_channel;
 use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
@@ -13,7 +12,7 @@ use synod_protocol::clock::Stamp;
 use synod_protocol::durable::InstanceState;
 use synod_protocol::faults::{NO_MEMBER, NOT_NOW};
 use synod_protocol::host::Problem;
-use synod_protocol::method::{AnswerOptions, Caller, Method, Options, Plan, disk_full, method, methods};
+use synod_protocol::method::{AnswerOptions, Caller, Method, Plan, method, methods};
 use synod_protocol::paxos::limit::{ByteUsage, InstanceUsage};
 use synod_protocol::recovery::state::Part;
 use synod_protocol::strong::methods::Member;
@@ -22,6 +21,7 @@ use synod_protocol::types::{Ballot, Instance, NodeId, Value};
 use synod_xmlrpc::Fault;
 
 use super::http::ServerCertificate;
+pub use super::restart::{RestartOptions, Restarted};
 use super::run::stopped;
 use crate::formats::{self, Versions};
 use crate::node::status::{InstanceStatus, RecoveryStatus, STATUS_BYTES, Snapshot};
@@ -31,7 +31,7 @@ const STATUS_INSTANCES: usize = 100;
 
 methods! {
     /// The methods about a node itself.
-    NodeMethods for Arc<Handle>: AskStatus, Restart, Reset, Crash, Start
+    NodeMethods for Arc<Handle>: AskStatus, Crash, Start
 }
 
 method! {
@@ -325,68 +325,6 @@ fn instance_row(status: InstanceStatus) -> InstanceRow {
         accepted_value,
         ballot,
         value,
-    }
-}
-
-method! {
-    /// Deletes this lab node's promises, accepted values and learned values; earlier messages about them have no effect
-    /// afterwards. Keys, files, boards and locks are kept. Restart all nodes of the lab; a node that is not called
-    /// follows when another contacts it. Options: all (boolean: true wipes everything and starts a new generation).
-    /// Returns generation (int) and message.
-    lab admin "restart" as Restart(; options: RestartOptions) -> Restarted
-}
-
-/// The argument of `restart`.
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct RestartOptions {
-    /// Whether keys, files, boards, locks and the rest are deleted, too.
-    pub all: bool,
-}
-
-impl Options for RestartOptions {}
-
-/// The result of `restart`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Restarted {
-    /// The node's generation, which increases if `all` was set.
-    pub generation: u64,
-    /// A human-readable confirmation.
-    pub message: String,
-}
-
-impl Method for Restart {
-    type Node = Arc<Handle>;
-
-    fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<Restarted>, Fault> {
-        let (reply, generation) = sync_channel(1);
-        handle.restart(self.options.all, Box::new(move |generation| _ = reply.send(generation)));
-        let me = handle.node_info.id;
-        Ok(Plan::Wait(Box::new(move || {
-            let generation = generation.recv().map_err(|_| stopped())?;
-            let generation = generation.ok_or_else(|| disk_full(me, "the node was not restarted"))?;
-            Ok(Restarted { generation, message: format!("Node on port {me} has been restarted.") })
-        })))
-    }
-}
-
-method! {
-    /// Deletes the promises, accepted values and learned value of the instance default in this lab. Other instances,
-    /// keys and files are kept. Call one node: the others follow at its next message, or when they are next started.
-    /// Returns the number of resets since the last restart, which status reports as resets.
-    lab admin "lab.reset" as Reset() -> u64 as "int"
-}
-
-impl Method for Reset {
-    type Node = Arc<Handle>;
-
-    fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<u64>, Fault> {
-        let (reply, resets) = sync_channel(1);
-        handle.reset(Box::new(move |resets| _ = reply.send(resets)));
-        let me = handle.node_info.id;
-        Ok(Plan::Wait(Box::new(move || {
-            resets.recv().map_err(|_| stopped())?.ok_or_else(|| disk_full(me, "the instance was not reset"))
-        })))
     }
 }
 

@@ -149,7 +149,7 @@ fn schema(kind: &str) -> Json {
         "struct" => json!({ "type": "object" }),
         "base64" => schema_ref("base64"),
         "dateTime.iso8601" => schema_ref("dateTime"),
-        BALLOT => json!({ "type": ["string", "integer", "object"] }),
+        BALLOT => json!({ "type": ["string", "number", "object", "array"] }),
         // A value of any type. Arrays and objects may nest further values, but null is not allowed.
         ANY => json!({ "type": ["string", "number", "boolean", "array", "object"] }),
         // The remaining XML-RPC types have the same names in JSON Schema.

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use serde::Serialize;
 use synod_base::{debug, error, info};
 use synod_client::node::HEAL;
-use synod_protocol::ask::ClientRequest;
+use synod_protocol::ask::{ClientRequest, Run};
 use synod_protocol::faults::{
     DISK_FULL, HALF_WRITTEN, NOT_CONFIRMED, NOT_NOW, NOT_REACHED, START_NODES, STOPPED, UNAVAILABLE, UNKNOWN,
 };
@@ -115,6 +115,8 @@ pub(super) struct Share {
     pub(super) budget: Arc<Budget>,
     /// Whether the call changes nothing, so that it can be abandoned at any step.
     pub(super) is_read: bool,
+    /// The run to which the call's first step belongs.
+    pub(super) run: Option<Run>,
 }
 
 impl Share {
@@ -265,7 +267,7 @@ fn encode(i8: I8, answer: Outcome) -> Reply {
 /// Defers the reply to a request, if its connection allows that.
 pub(crate) type Defer<'a> = &'a dyn Fn() -> Option<(DeferredReply, Reply)>;
 
-/// Starts a call.
+/// What a call needs besides its plan.
 pub(super) struct Start<'a> {
     pub(super) handle: &'a Arc<Handle>,
     pub(super) method: &'static str,
@@ -277,13 +279,12 @@ pub(super) struct Start<'a> {
     pub(super) audit: Option<AuditedCall>,
     pub(super) traced: Option<Box<TracedCall>>,
     pub(super) permit: Option<Box<Permit>>,
-    pub(super) share: Option<Share>,
     pub(super) defer: Defer<'a>,
 }
 
 impl Start<'_> {
     /// Creates the recipient of the result. Only a slow call defers its reply.
-    fn recipient(self, is_slow: bool) -> (Recipient, Started) {
+    fn recipient(self, is_slow: bool, share: Option<Share>) -> (Recipient, Started) {
         let (mut recipient, started) = match is_slow.then(self.defer).flatten() {
             Some((deferred, reply)) => (Recipient::connection(deferred, self.i8), Started::Deferred(reply)),
             None => {
@@ -292,18 +293,32 @@ impl Start<'_> {
             }
         };
         recipient.traced = self.traced;
-        (recipient.for_call(self.method, self.admitted, self.audit, self.permit, self.share), started)
+        (recipient.for_call(self.method, self.admitted, self.audit, self.permit, share), started)
     }
 }
 
-impl Runner for Start<'_> {
-    type Started = Started;
+impl<'a> Runner for Start<'a> {
+    type Started = Planned<'a>;
 
-    fn run<A: Serialize + Send + 'static>(mut self, plan: Result<Plan<A>, Fault>) -> Started {
-        let (handle, plan) = (self.handle, plan.map_or_else(|fault| Plan::Answer(Err(fault)), boxed));
-        self.traced.iter_mut().for_each(|traced| traced.begin(&plan));
-        let (recipient, started) =
-            self.recipient(matches!(plan, Plan::Ask { .. } | Plan::Watch { .. } | Plan::WithSlot(_)));
+    fn run<A: Serialize + Send + 'static>(self, plan: Result<Plan<A>, Fault>) -> Planned<'a> {
+        Planned { start: self, plan: plan.map_or_else(|fault| Plan::Answer(Err(fault)), boxed) }
+    }
+}
+
+/// A call whose plan is ready to run.
+pub(super) struct Planned<'a> {
+    start: Start<'a>,
+    pub(super) plan: Plan<Box<dyn Answer>>,
+}
+
+impl Planned<'_> {
+    /// Runs the plan. `share` is present in a multicall.
+    pub(super) fn execute(self, share: Option<Share>) -> Started {
+        let Self { mut start, plan } = self;
+        start.traced.iter_mut().for_each(|traced| traced.begin(&plan));
+        let (handle, is_slow) =
+            (start.handle, matches!(plan, Plan::Ask { .. } | Plan::Watch { .. } | Plan::WithSlot(_)));
+        let (recipient, started) = start.recipient(is_slow, share);
         execute(handle, plan, recipient);
         started
     }
@@ -364,6 +379,7 @@ fn execute(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipient)
             handle.ask(
                 ask,
                 deadline_ticks,
+                to.share.as_mut().and_then(|share| share.run.take()),
                 Box::new(move |host, done| {
                     to.traced.iter_mut().for_each(|traced| traced.observe(host, &done));
                     execute(&own, to.step(|| then(host, done)), to);

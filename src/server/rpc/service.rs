@@ -1,12 +1,14 @@
 //! A node's XML-RPC service. Starting a call is separate from waiting for its result, so that the calls of a multicall
-//! run concurrently.
+//! can share a batch: see [`batches`].
+
+mod batches;
 
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
-use synod_base::{clock, error};
+use synod_base::error;
 use synod_lab::links::FaultAction;
 use synod_protocol::Message;
 use synod_protocol::acl;
@@ -14,20 +16,21 @@ use synod_protocol::answer::{self, Answer, Refusal};
 use synod_protocol::delivery::Arrival;
 use synod_protocol::faults::{FORBIDDEN, IGNORED, NOT_A_LAB, UNAVAILABLE};
 use synod_protocol::host::Sender;
-use synod_protocol::method::{MAX_DEADLINE, Role};
+use synod_protocol::method::Role;
 use synod_protocol::values::check_size;
 use synod_xmlrpc::{self as xmlrpc, Call, Fault, I8, Limits};
 
 use super::access::{Grant, Permit, Principal};
 use super::audit::AuditedCall;
-use super::budget::{Budget, not_started};
 use super::cluster_id;
 use super::http::{self, Reply, caller_is_a_node, is_peer_connection, while_blocked};
 use super::json;
 use super::methods::{Method, Request};
-use super::multicall::{self, OneCall};
+use super::multicall;
 use super::problem::problem;
-use super::run::{Defer, Outcome, Recipient, Share, Start, Started, Waiter, cannot_encode, outcome, panic_message};
+use super::run::{
+    Defer, Outcome, Planned, Recipient, Share, Start, Started, Waiter, cannot_encode, outcome, panic_message,
+};
 use super::traced_call::TracedCall;
 use super::wire;
 use crate::node::input::PeerResponse;
@@ -56,6 +59,12 @@ struct PeerMessage {
     arrival: Arrival,
     refusal: Refusal,
     is_peer: bool,
+}
+
+/// A call that has passed all checks.
+enum Prepared<'a> {
+    Call(Planned<'a>),
+    Message(PeerMessage, I8, Defer<'a>),
 }
 
 /// A call of a multicall.
@@ -149,9 +158,8 @@ impl Service {
             }
             let arguments = method.read_values(params)?;
             i8 = arguments.i8();
-            let started = self.start_and_unlock(guard, || {
-                self.start(method, arguments, auth, None, &|| Some(json::defer(request, i8)))
-            })?;
+            let started = self
+                .start_and_unlock(guard, || self.start(method, arguments, auth, &|| Some(json::defer(request, i8))))?;
             self.finish(Pending::One(i8, started), &mut out)
         });
         match answered {
@@ -208,7 +216,7 @@ impl Service {
             return Ok(self.start_multicall(calls, auth, guard));
         }
         let request = method.arguments(call, &text, &self.limits)?;
-        Ok(Pending::One(request.i8(), self.start_and_unlock(guard, || self.start(method, request, auth, None, defer))?))
+        Ok(Pending::One(request.i8(), self.start_and_unlock(guard, || self.start(method, request, auth, defer))?))
     }
 
     /// Waits for the results and writes the response, or returns the placeholder of a deferred reply.
@@ -236,56 +244,6 @@ impl Service {
         }
     }
 
-    /// Starts the calls of a multicall together, so that the driver takes them in one batch.
-    ///
-    /// Calls that fetch values from other nodes are the exception. They start in groups, and a group starts only after
-    /// the previous group has completed.
-    fn start_multicall(
-        &self,
-        calls: Vec<Result<OneCall, Fault>>,
-        auth: &Principal,
-        mut guard: DecoderGuard<'_>,
-    ) -> Pending {
-        let (budget, began) = (Arc::new(Budget::new(self.multicall.output_bytes)), clock::now());
-        let start = |call: Result<OneCall, Fault>, fetches: bool| {
-            let OneCall { method, request } = call?;
-            if fetches && (budget.is_spent() || clock::since(began) > MAX_DEADLINE) {
-                return Err(not_started());
-            }
-            let (i8, share) =
-                (request.i8(), Share { budget: Arc::clone(&budget), is_read: method.role == Role::Reader });
-            match catch_panic(&self.panics, || self.start(method, request, auth, Some(share), &|| None))? {
-                Started::Waits(waiter) => Ok(Progress::Running(i8, waiter)),
-                // The calls of a multicall never defer their replies.
-                Started::Deferred(_) => Err(super::run::stopped()),
-            }
-        };
-        let mut started = Vec::with_capacity(calls.len());
-        let mut calls = calls.into_iter();
-        while !calls.as_slice().is_empty() {
-            let mut group = Vec::new();
-            self.handle.together(|| {
-                while group.len() < self.multicall.fetches
-                    && let Some(call) = calls.next()
-                {
-                    let fetches = call.as_ref().is_ok_and(OneCall::fetches_values);
-                    group.extend(fetches.then_some(started.len()));
-                    started.push(Some(
-                        start(call, fetches).unwrap_or_else(|fault| Progress::Done(I8::InFragments, Err(fault))),
-                    ));
-                }
-                guard = None;
-            });
-            if !calls.as_slice().is_empty() {
-                for index in group {
-                    let result = started[index].take().map(|call| self.wait(call));
-                    started[index] = result.map(|(i8, outcome)| Progress::Done(i8, outcome));
-                }
-            }
-        }
-        Pending::Many(started.into_iter().flatten().collect())
-    }
-
     /// Checks that the caller may make this call, and that this node serves the method. Every call passes through here,
     /// including those of multicalls and of the web page.
     fn authorize(&self, method: &Method, request: &Request, auth: &Principal) -> Result<(), Fault> {
@@ -309,14 +267,18 @@ impl Service {
             .map_err(|why| FORBIDDEN.fault(format!("forbidden: {why}; nothing was done")))
     }
 
-    fn start(
-        &self,
+    fn start(&self, method: &Method, request: Request, auth: &Principal, defer: Defer<'_>) -> Result<Started, Fault> {
+        Ok(self.execute(self.prepare(method, request, auth, defer)?, None))
+    }
+
+    /// Checks and plans a call. Only the methods of the node and the lab have effects during this step.
+    fn prepare<'a>(
+        &'a self,
         method: &Method,
         request: Request,
         auth: &Principal,
-        share: Option<Share>,
-        defer: Defer<'_>,
-    ) -> Result<Started, Fault> {
+        defer: Defer<'a>,
+    ) -> Result<Prepared<'a>, Fault> {
         self.authorize(method, &request, auth)
             .inspect_err(|fault| self.handle.refusals.call(auth, method.name, request.objects(), fault))?;
         let i8 = request.i8();
@@ -332,11 +294,20 @@ impl Service {
                 let permit = Permit::new(auth, method.role, || call.objects());
                 let (handle, method) = (&self.handle, method.name);
                 let traced = TracedCall::new(handle, method, || call.objects());
-                let start = Start { handle, method, admitted, i8, is_given_up, audit, traced, permit, share, defer };
-                Ok(call.start(&self.handle, &auth.caller(), start))
+                let start = Start { handle, method, admitted, i8, is_given_up, audit, traced, permit, defer };
+                Ok(Prepared::Call(call.start(&self.handle, &auth.caller(), start)))
             }
             Request::Message { message, envelope } => {
-                let PeerMessage { arrival, refusal, is_peer } = self.validate_message(message, envelope)?;
+                Ok(Prepared::Message(self.validate_message(message, envelope)?, i8, defer))
+            }
+        }
+    }
+
+    /// Starts a prepared call. `share` is present in a multicall.
+    fn execute(&self, call: Prepared<'_>, share: Option<Share>) -> Started {
+        match call {
+            Prepared::Call(planned) => planned.execute(share),
+            Prepared::Message(PeerMessage { arrival, refusal, is_peer }, i8, defer) => {
                 if is_peer {
                     caller_is_a_node();
                 }
@@ -353,7 +324,7 @@ impl Service {
                 let answer =
                     move |response| recipient.answer(&handle, outcome(wire_response(refusal, is_peer, response)));
                 self.handle.message(arrival, Box::new(answer));
-                Ok(started)
+                started
             }
         }
     }

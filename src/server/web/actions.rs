@@ -303,20 +303,23 @@ fn propose(web: &Web, caller: &Caller, form: &Form) -> Result<Success, Failure> 
         form.value("instance").filter(|name| !name.is_empty()).map_or_else(|| Ok(Instance::default()), str::parse);
     let instance = instance.map_err(|error| bad_request(&format!("{error}; nothing was proposed")))?;
     let proposed: Proposed = web.nodes.call_local(caller, "propose", &(&value, instance))?;
-    outcome(&value, proposed).map(back_to_stage)
+    outcome(&value, proposed, web.nodes.handle.node_info.id).map(back_to_stage)
 }
 
 /// Returns the node's message if the user's value was chosen. If another value was chosen, fails with status 409,
 /// because the node's message alone would read like a success.
-fn outcome(wanted: &Value, proposed: Proposed) -> Result<String, Failure> {
+fn outcome(wanted: &Value, proposed: Proposed, node: NodeId) -> Result<String, Failure> {
     if proposed.outcome == Whose::Yours {
         return Ok(proposed.message);
     }
     let (wanted, chosen) = (shown(wanted), shown(&proposed.value));
     let kind = if wanted == chosen { " of another type" } else { "" };
-    let why = format!(
-        "Your value '{wanted}' was not chosen: '{chosen}'{kind} was already chosen, and a chosen value never changes."
-    );
+    let why = if proposed.is_adopted_by(node) {
+        format!("a promise reported '{chosen}'{kind}, so {node} had to adopt it")
+    } else {
+        format!("'{chosen}'{kind} was already chosen, and a chosen value never changes")
+    };
+    let why = format!("Your value '{wanted}' was not chosen: {why}.");
     Err(Failure { status: 409, why })
 }
 
@@ -379,7 +382,7 @@ fn race(web: &Web, caller: &Caller, form: &Form) -> Result<Success, Failure> {
     let mut notice = ResetNotice(None);
     let message = if matches!(case, Case::Single) {
         let proposed = nodes.call_long(first, caller, "propose", &(&wanted,));
-        outcome(&wanted, proposed.map_err(|error| control::Error::Call(first, error))?)?
+        outcome(&wanted, proposed.map_err(|error| control::Error::Call(first, error))?, first)?
     } else {
         let race = Race { case, proposers: [first, node(nodes, form, "p2")?], values: [wanted, value(form, "v2")?] };
         // Validate the race before changing anything.

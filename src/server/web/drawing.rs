@@ -3,7 +3,9 @@
 
 use maud::{Markup, PreEscaped, Render, html};
 use synod_lab::diagram::{Picture, svg};
+use synod_lab::names::Names;
 use synod_lab::steps::Cells;
+use synod_lab::trace::CLIENT;
 
 use super::panels::short;
 
@@ -155,9 +157,10 @@ impl Render for Card<'_> {
     fn render(&self) -> Markup {
         let Self { cells, class, note, .. } = self;
         let name = html! {
-            b { (cells.node) } " "
+            b { (Names::default().node(cells.node)) } " "
             span {
                 @match self.wants {
+                    _ if cells.node == CLIENT => "proposer",
                     _ if cells.down => "✕ down",
                     Some(text) => { "wants " (value(text)) },
                     None if !note.is_empty() => em { (note) },

@@ -69,7 +69,7 @@ fn is_ready(nodes: &Nodes) -> Result<(), String> {
     let timeout = handle.peers.after_round_trips(READ_ROUND_TRIPS, DRIVER_TIMEOUT);
     let ticks = (timeout.as_millis() / TICK.as_millis()) as u64;
     let (sender, answer) = sync_channel(1);
-    handle.ask(ClientRequest::Read, ticks, Box::new(move |_, done| _ = sender.send(done.readable())));
+    handle.ask(ClientRequest::Read, ticks, None, Box::new(move |_, done| _ = sender.send(done.readable())));
     match answer.recv_timeout(timeout + DRIVER_TIMEOUT) {
         Ok(Ok(())) => Ok(()),
         Ok(Err(_)) => Err(format!("the leader {leader} did not confirm its leadership within {} s", timeout.as_secs())),

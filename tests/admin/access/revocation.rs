@@ -72,12 +72,12 @@ fn a_pending_call_returns_no_data_after_revocation() {
         [("removed", "kv:app/* read"), ("narrowed", "kv:app/* read"), ("kept", "kv:* read")]
             .map(|(name, rule)| caller(&keys, name, "client", &[rule, "lock:* read,write"]));
     let mut nodes = start(&keys);
-    // The calls of a multicall start in order. So once the caller is waiting for a queue item, its earlier watch is
+    // Independent calls start in order. So once the caller is waiting for a queue item, its earlier watch is
     // running too.
     let watches = [("removed", removed), ("narrowed", narrowed), ("kept", kept)].map(|(name, authorization)| {
         let client = nodes.client_as(0, Some(authorization));
         let calls = serde_json::json!([
-            {"methodName": "kv.watch", "params": ["app/", 0, 60_000]},
+            {"methodName": "kv.watch", "params": ["app/", 0, 60_000], "independent": true},
             {"methodName": "queue.take", "params": [name, name, 60_000, 60_000]},
         ]);
         thread::spawn(move || client.call::<_, serde_json::Value>("system.multicall", &(calls,)).unwrap())

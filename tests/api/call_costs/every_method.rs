@@ -222,7 +222,11 @@ fn run(nodes: &Nodes, method: &str, cases: &[&Case], violations: &mut BTreeSet<S
         fits
     };
     let batch: Vec<_> = calls.iter().cycle().take(1000 * calls.len()).filter(fits).take(1000).collect();
-    let request: Vec<&Value> = batch.iter().map(|(_, call, ..)| call).collect();
+    let mut request: Vec<Value> = batch.iter().map(|(_, call, ..)| call.clone()).collect();
+    // All calls at once cost a node the most.
+    if let Some(Value::Struct(first)) = request.first_mut() {
+        first.insert("independent".to_owned(), true.into());
+    }
     let results = nodes.client(0).call::<_, Vec<Value>>("system.multicall", &(request,));
     let results = results.unwrap_or_else(|error| panic!("a multicall of {method}: {error}\n{}", nodes.read_log(0)));
     assert_eq!(results.len(), batch.len());

@@ -2,6 +2,8 @@
 
 use serde_json::json;
 use synod::api::{Proposed, Whose};
+use synod::lab::explain::story::{self, Story};
+use synod::protocol::types::{Ballot, Instance};
 
 use crate::repl::command::{
     Arguments, Command, Definition, Ended, Failed, Lab, Literal, Notation, Port, Status, Typed, UsageError, Word,
@@ -137,12 +139,32 @@ fn propose(lab: &mut Lab, (value, on): &(Literal, Port)) -> Ended {
         return Ok(Status::Done);
     }
     let notation = Notation::of([&value, &proposed.value]);
-    lab.console.say_bad(format!(
-        "Your value {} was not chosen: {} was already chosen (ballot {}), and a chosen value never changes. Type \
-         'restart' to start over.",
-        notation.quoted(&value),
-        notation.quoted(&proposed.value),
-        proposed.ballot
-    ));
+    let (yours, chosen, ballot) = (notation.quoted(&value), notation.quoted(&proposed.value), proposed.ballot);
+    let why = match proposed.is_adopted_by(on.node()).then(|| first_majority(lab, ballot)) {
+        None => format!("{chosen} was already chosen (ballot {ballot}), and a chosen value never changes"),
+        Some(Some(first)) if first != ballot.to_string() => {
+            format!("{chosen} was already chosen (ballot {first}), and a chosen value never changes")
+        }
+        Some(Some(_)) => format!(
+            "a promise reported {chosen}, so {on} had to adopt it. No majority had accepted {chosen} before: this \
+             call chose it (ballot {ballot})"
+        ),
+        Some(None) => format!("a promise reported {chosen}, so {on} had to adopt it in ballot {ballot}"),
+    };
+    lab.console.say_bad(format!("Your value {yours} was not chosen: {why}. Type 'restart' to start over."));
     Ok(Status::Refused)
+}
+
+/// The first ballot that a majority accepted, which no node knows. `None` unless the trace shows it for certain.
+fn first_majority(lab: &Lab, last: Ballot) -> Option<String> {
+    let trace = lab.whole_trace().ok()?;
+    let story = Story::of(&trace).filter(|story| story.instance == Instance::DEFAULT)?;
+    let first = story::shown(story.chosen.as_ref()?.ballot);
+    // A node whose events are missing may have completed an earlier majority.
+    let has_events = |node: &u32| trace.events.iter().any(|event| event.node == Some(*node));
+    let is_complete = story.nodes.iter().all(has_events)
+        && story.ballots.iter().filter_map(story::Ballot::adopts).all(|(source, _)| {
+            story.ballot(source).is_some_and(|ballot| ballot.is_recorded() && !ballot.accepted.is_empty())
+        });
+    (is_complete || first != last.to_string()).then_some(first)
 }

@@ -206,7 +206,7 @@ impl<'a> Column<'a> {
 
     fn majority(&self, row: &Row) -> Option<String> {
         let quorum = row.quorum.as_ref()?;
-        Some(format!("{} of {} {}: a majority", quorum.lanes.len(), self.picture.nodes.len(), quorum.what))
+        Some(format!("{} of {} {}: a majority", quorum.lanes.len(), self.picture.acceptors(), quorum.what))
     }
 
     /// The label of a row in a narrow column.

@@ -89,7 +89,7 @@ fn recovering_node_stays_recovering_after_a_lab_restart() {
         let options = Options { lab: true, registry: registry::Options::all(), ..Options::default() };
         let mut host = Host::new(node(1), first_nodes(3), options, durable, 7);
         effects(&mut host, Host::restart);
-        assert_eq!((host.generation(), host.protocol::<Eventual>().unwrap().is_newcomer()), (2, !forgotten.is_empty()));
+        assert_eq!((host.generation(), host.protocol::<Eventual>().unwrap().is_newcomer()), (3, !forgotten.is_empty()));
     }
 }
 

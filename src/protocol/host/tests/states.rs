@@ -50,3 +50,19 @@ fn node_follows_the_documented_state_transitions() {
         "corrupt entry without a copy"
     );
 }
+
+/// A deposed leader would pause for at least `answer_ticks` before it stands again.
+#[test]
+fn the_election_of_a_restart_waits_for_no_timer() {
+    let mut cluster = HostCluster::of(&[1, 2, 3], 1);
+    cluster.adapter.delay = (0, 0);
+    let leader = |cluster: &HostCluster, id| cluster.host(id).strong().unwrap().leader();
+    for _ in 0..3 {
+        cluster.run(50);
+        let before = leader(&cluster, 3);
+        cluster.step(node(3), Host::restart_agreement);
+        cluster.run(crate::bully::Options::default().answer_ticks - 1);
+        let after = leader(&cluster, 3);
+        assert!(after > before && [1, 2].iter().all(|&id| leader(&cluster, id) == after), "{before:?}, {after:?}");
+    }
+}

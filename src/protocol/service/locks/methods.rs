@@ -215,6 +215,14 @@ method! {
     writes(Lock name) "lock.release" as Release(name: String, owner: String, token: Option<u64>; options: LockOptions) -> Wrote
 }
 
+impl Release {
+    /// Whether the call waits for the other holders.
+    #[must_use]
+    pub const fn waits(&self) -> bool {
+        self.options.wait_ms.is_some()
+    }
+}
+
 impl Method for Release {
     type Node = NodeInfo;
 

@@ -92,3 +92,56 @@ fn commit_in_new_epoch_resubmits_only_calls_of_earlier_epochs() {
     assert_eq!(rounds.map(|round| strong.calls[&RequestId(round)].exposed), [false, true, true]);
     assert_eq!(strong.returned_commands().count(), 1);
 }
+
+/// The first call is in the log of an earlier epoch, where it may or may not survive.
+#[test]
+pub(crate) fn a_command_does_not_overtake_an_earlier_one_of_its_run() {
+    let (mut strong, mut out) = (SingleNode::new().strong, Out::default());
+    let ([first, second, other], run) = ([7, 8, 9].map(RequestId), Some(Run(1)));
+    strong.insert_call_sent_to(first, &[]);
+    strong.calls.entry(first).and_modify(|call| (call.run, call.stage) = (run, CallStage::SentTo(epoch(0, 1))));
+    strong.command_in(run, second, (Vec::new(), false), 100, &mut out);
+    strong.command_in(Some(Run(2)), other, (Vec::new(), false), 100, &mut out);
+    strong.resubmit(&mut out);
+    let appended = |strong: &Replica| Vec::from_iter(strong.slots.values().map(|(_, origin)| *origin));
+    assert_eq!(appended(&strong), [other].map(Origin::Local));
+
+    strong.return_call(Origin::Local(first), None, &mut out);
+    strong.resubmit(&mut out);
+    assert_eq!(appended(&strong), [other, first, second].map(Origin::Local));
+    assert!(!strong.calls[&first].may_forward_again());
+}
+
+/// A leader has handed back the first call, but appended the second.
+#[test]
+fn a_returned_command_is_not_resubmitted_after_a_later_one_of_its_run() {
+    let (mut strong, mut out) = (SingleNode::new().strong, Out::default());
+    let ([first, second], peer) = ([7, 8].map(RequestId), NodeId::new(2).unwrap());
+    for request in [first, second] {
+        strong.insert_call_sent_to(request, &[peer]);
+        strong.calls.entry(request).and_modify(|call| call.run = Some(Run(1)));
+    }
+    let applied = Reply::Members { at: crate::service::reply::Position { epoch: 1, counter: 1 } };
+    for (request, reply) in [(first, None), (second, Some(applied.encode()))] {
+        strong.on_answer(peer, request, None, reply, &mut out);
+        strong.resubmit(&mut out);
+        assert!(strong.slots.is_empty());
+    }
+    assert_eq!(Vec::from_iter(strong.calls.iter().map(|(request, call)| (*request, call.exposed))), [(first, false)]);
+}
+
+/// The requests for the first two read indexes were lost.
+#[test]
+fn a_read_completes_the_earlier_ones_of_its_run() {
+    let (mut strong, mut out) = (SingleNode::new().strong, Out::default());
+    for (id, run, slot) in [(1, 1, None), (2, 2, None), (3, 1, Some(0))] {
+        let read = Read { begun_ms: 0, renews: None, deadline_ticks: 100, requested: None, slot, run: Some(Run(run)) };
+        strong.reads.insert(RequestId(id), read);
+    }
+    strong.complete_reads(&mut out);
+    let done = out.drain().filter_map(|effect| match effect {
+        Effect::Notify(Event::Done { request, .. }) => Some(request.0),
+        _ => None,
+    });
+    assert_eq!(Vec::from_iter(done), [1, 3]);
+}

@@ -9,7 +9,7 @@ export function cutByDragging(stage, cut) {
   stage.addEventListener('pointerdown', (start) => {
     const scene = start.target.closest('.scene');
     if (!scene || start.button !== 0 || start.target.closest('form')) return;
-    const nodes = [...scene.querySelectorAll('.node')].map((node) => ({ id: node.dataset.key, box: node.getBoundingClientRect() }));
+    const nodes = [...scene.querySelectorAll('.node:not(.client)')].map((node) => ({ id: node.dataset.key, box: node.getBoundingClientRect() }));
     const line = stage.appendChild(Object.assign(document.createElement('div'), { className: 'cutting' }));
     const drag = new AbortController();
     const on = (kind, listener) => addEventListener(kind, listener, { signal: drag.signal });

@@ -5,10 +5,11 @@
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
-use synod_lab::diagram::{Delivery, Mark, Row, Shape};
+use synod_lab::diagram::{Delivery, Mark, Picture, Shape};
 use synod_lab::explain::list;
 use synod_lab::steps::{Cells, LECTURE, Message, Question, Step};
 use synod_lab::topics::{self, Moment};
+use synod_lab::trace::CLIENT;
 use synod_protocol::types::NodeId;
 use synod_protocol::values::shown;
 
@@ -133,18 +134,18 @@ pub(in crate::web) fn cells_now(view: &View, node: NodeId) -> Cells {
     }
 }
 
-/// Renders the cluster after one step, and the quiz question to ask before that step. `row` is the step's row in the
-/// diagram. `wanted` holds the value that each proposer's client has proposed so far.
+/// Renders the cluster after one step, and the quiz question to ask before that step.
+/// `wanted` holds the value that each proposer's client has proposed so far.
 pub(super) fn draw_step(
     steps: &[Step],
     moments: &[Moment],
     at: usize,
-    row: &Row,
+    picture: &Picture,
     wanted: &BTreeMap<u32, &str>,
     topic: Topic,
 ) -> Markup {
     let (step, before) = (&steps[at], &steps[at.saturating_sub(1)]);
-    let nodes: Vec<u32> = step.nodes.iter().map(|cells| cells.node).collect();
+    let (row, nodes) = (&picture.rows[at], &picture.nodes);
     let moment = moments.get(at);
     let is_caption = moment.is_some_and(|moment| moment.caption.is_some());
     let actor = match (&step.at[..], step.messages.is_empty()) {
@@ -192,11 +193,16 @@ pub(super) fn draw_step(
         }
         card
     });
+    let client = nodes.contains(&CLIENT).then(|| {
+        let class = if step.messages.iter().any(|message| message.from == CLIENT) { "client acts" } else { "client" };
+        Card { cells: Cells { node: CLIENT, ..Cells::default() }, class, ..Card::default() }
+    });
+    let cards = client.into_iter().chain(cards);
     let lecture = step.lecture.last().and_then(|&number| LECTURE.get(usize::from(number).checked_sub(1)?));
     let title =
         format!("Step {} of {}{}", at + 1, steps.len(), lecture.map(|part| format!(" · {part}")).unwrap_or_default());
     let facts = html! {
-        (held(&step.held, &nodes))
+        (held(&step.held, nodes))
         @if let Some(moment) = moment { (topic::facts(&moment.setting)) }
         @if let Some(chosen) = &step.chosen {
             @let is_known = step.nodes.iter().any(|cells| cells.decided.is_some());
@@ -209,8 +215,8 @@ pub(super) fn draw_step(
         div class={ "frame " (class) (size) } {
             p class="replay" { "Replay" }
             (Scene { tone: &tone, label: &label, wires: wires.collect(), cards: cards.collect(), inboxes: None })
-            (caption(&nodes, &title, &step.what, &step.why, facts))
-            @if let Some(question) = &step.question { (quiz(question, &nodes)) }
+            (caption(nodes, &title, &step.what, &step.why, facts))
+            @if let Some(question) = &step.question { (quiz(question, nodes)) }
         }
     }
 }

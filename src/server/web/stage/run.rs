@@ -1,6 +1,6 @@
 //! The run that the stage plays: the last operation in the nodes' events, as a diagram and one frame for each step.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -9,9 +9,10 @@ use maud::{Markup, html};
 use synod_lab::diagram::{Picture, Scope};
 use synod_lab::explain::operation::Operation;
 use synod_lab::explain::outcome::Outcome;
+use synod_lab::names::Names;
 use synod_lab::steps::{self, Step};
 use synod_lab::topics::{self, Caption};
-use synod_lab::trace::{Event, Kind, Name, Trace};
+use synod_lab::trace::{CLIENT, Event, Kind, Name, Trace};
 use synod_protocol::types::Instance;
 
 use super::super::drawing::{ballot, diagram, prose, value};
@@ -161,11 +162,11 @@ impl Run {
             }
         }
         let (mut frames, mut wanted) = (Vec::new(), BTreeMap::new());
-        for (at, (step, row)) in steps.iter().zip(&picture.rows).enumerate() {
+        for (at, step) in steps.iter().enumerate() {
             let proposals =
                 step.events.iter().filter_map(|&at| trace.events.get(at)).filter(|event| is_proposal(event));
             wanted.extend(proposals.filter_map(|event| event.node.zip(event.about.value.as_deref())));
-            frames.push(frame::draw_step(&steps, &moments, at, row, &wanted, topic));
+            frames.push(frame::draw_step(&steps, &moments, at, &picture, &wanted, topic));
         }
         let conclusion = || moments.last()?.caption.as_ref().map(|caption| html! { (caption.what) });
         let ending = Outcome::of(trace)
@@ -218,11 +219,12 @@ impl Run {
 fn ending(outcome: &Outcome, is_race: bool) -> Markup {
     let name = |node: u32| match outcome.proposers.iter().position(|proposer| *proposer == node) {
         Some(at @ (0 | 1)) if is_race => ["A", "B"][at].to_owned(),
-        _ => node.to_string(),
+        _ => Names::default().node(node),
     };
     let (round, owner) = outcome.ballot;
+    let winner = if outcome.proposers.contains(&owner) { owner } else { CLIENT };
     html! {
-        (name(owner)) "'s ballot " (ballot(&format!("{round}.{owner}"))) " won, with "
+        (name(winner)) "'s ballot " (ballot(&format!("{round}.{owner}"))) " won, with "
         (name(outcome.origin)) "'s value " (value(&outcome.value)) "."
     }
 }
@@ -250,7 +252,7 @@ fn fingerprint(value: impl Hash) -> String {
 /// stay after the race.
 fn arrange_race(trace: &mut Trace) {
     let all = trace.events.len();
-    let proposals: Vec<usize> = (0..all).filter(|&at| is_proposal(&trace.events[at])).collect();
+    let proposals: Vec<usize> = (0..all).filter(|&at| is_paxos_call(&trace.events[at])).collect();
     // A race has one or two proposals, so try both possible ends, the longer first.
     for end in [2, 1].map(|count| proposals.get(count).copied().unwrap_or(all)) {
         if let Some(mut race) = trace_in(&Trace { header: trace.header.clone(), events: trace.events[..end].to_vec() })
@@ -289,7 +291,15 @@ fn keep_instance(events: &mut Vec<Event>, instance: Option<&Instance>) {
     events.retain(|event| has_races || !is_race_mark(event));
     // A response to a client does not name its instance, so match each response to a pending proposal.
     let mut pending = PendingProposals::default();
-    events.retain(|event| (event.about.instance.is_none() || event.about.instance == instance) && pending.track(event));
+    let mut called = BTreeSet::new();
+    events.retain(|event| {
+        // A node that ignores a call does not name the instance either.
+        let is_shown = event.about.instance.is_none() || event.about.instance == instance;
+        if event.is_manual_call() {
+            _ = if is_shown { called.insert(event.node) } else { called.remove(&event.node) };
+        }
+        is_shown && (event.name() != Name::Ignored || called.contains(&event.node)) && pending.track(event)
+    });
 }
 
 /// Truncates a run at the first crash or start after all its proposals have completed.

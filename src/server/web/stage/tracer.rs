@@ -49,7 +49,8 @@ impl Topic {
     fn includes(self, row: &Row) -> bool {
         let is_background = matches!(row.name(), Name::Learn | Name::Learned)
             || matches!(row.family(), Family::Dht | Family::Flood | Family::Index);
-        let is_paxos = row.about.instance.is_some() || matches!(row.name(), Name::Answered | Name::Mark);
+        let is_paxos =
+            row.about.instance.is_some() || matches!(row.name(), Name::Answered | Name::Mark) || row.ignores_client();
         matches!(row.kind, Kind::Start | Kind::Crash) || (!is_background && is_paxos == (self == Self::Paxos))
     }
 }
@@ -143,11 +144,12 @@ impl Tracer {
     }
 
     fn fetch(&self, nodes: &Nodes, caller: &Caller, node: NodeId, trace: &NodeTrace) -> Result<Fetched, CallError> {
-        let sent_us = self.time_us(Instant::now());
+        let asked = Instant::now();
         // A response without events is fast, so it gives the best estimate of the clock offset.
-        let TracePage { last, now_us: uptime_us, .. } = nodes.call(node, caller, "lab.trace", &(0, 0))?;
-        let now_us = self.time_us(Instant::now());
-        let (origin_us, error_us) = (now_us.saturating_sub(uptime_us), now_us - sent_us);
+        let first: TracePage = nodes.call(node, caller, "lab.trace", &(0, 0))?;
+        let origin_us = START_US.saturating_add_signed(first.start_after(self.started, asked));
+        let (last, uptime_us, error_us) =
+            (first.last, first.now_us, self.time_us(Instant::now()) - self.time_us(asked));
         let with_states = |mut rows: Vec<Row>, next: u64| {
             let since = rows.first().map_or(next, |first| first.seq);
             let states = if self.is_watching {
@@ -228,7 +230,7 @@ impl NodeTrace {
         self.error_us = error_us;
         for row in rows {
             match (row.kind, row.name()) {
-                (Kind::Tell, Name::Restarted) => self.rows.clear(),
+                (Kind::Tell, Name::Restarted) => self.discard(row.is_reset()),
                 _ => self.push(&Row { us: origin_us.saturating_add(row.us), ..row }),
             }
         }
@@ -236,9 +238,16 @@ impl NodeTrace {
 
     fn enter_generation(&mut self, generation: Generation) {
         if self.generation != generation {
+            self.discard((self.generation.0, self.generation.1) == (generation.0, generation.1));
             self.generation = generation;
-            self.rows.clear();
         }
+    }
+
+    /// Drops the events before a restart. After a reset, those of the other instances still apply.
+    fn discard(&mut self, is_reset: bool) {
+        let is_kept = |row: &Row| row.about.instance.as_ref().is_some_and(|name| name != Instance::DEFAULT);
+        self.rows.retain(|topic, _| is_reset && *topic == Topic::Paxos);
+        self.rows.values_mut().for_each(|rows| rows.retain(is_kept));
     }
 
     fn push(&mut self, row: &Row) {

@@ -1,0 +1,241 @@
+//! Restarts a whole lab from any of its nodes.
+//!
+//! Every restart is a barrier: when it returns, each reachable node has discarded the old state, and the restart discards
+//! nothing that is done afterwards. The called node
+//!
+//! 1. asks all nodes for their [`Era`], and picks the one that follows the latest;
+//! 2. enters that era, and then has the others enter it. A node that is there already keeps its state, so concurrent
+//!    restarts and late calls delete nothing twice;
+//! 3. waits for the election, if the restart has started one, because a change of leader can fail a write.
+//!
+//! These calls bypass the lab's gates and link faults. A node that they do not reach follows at its next message from
+//! another node: see [`synod_protocol::host`].
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::mpsc::sync_channel;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+use synod_lab::links::{Links, file_of};
+use synod_protocol::faults::BAD_OPTION;
+use synod_protocol::host::{Era, Extent};
+use synod_protocol::method::{Caller, Definition as _, Method, Options, Plan, disk_full, method, methods, typed};
+use synod_protocol::strong::status::StrongStatus;
+use synod_protocol::types::NodeId;
+use synod_xmlrpc::Fault;
+
+use super::client::{Calling, Client};
+use super::cluster_id::ExpectedCluster;
+use super::handle::Handle;
+use super::http::while_blocked;
+use super::run::stopped;
+
+/// A node that does not respond within this time counts as unreachable.
+const TIMEOUT: Duration = Duration::from_secs(3);
+/// How long to wait for the election. The restart has succeeded even if no leader is elected.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(2);
+const ELECTION_POLL: Duration = Duration::from_millis(1);
+
+methods! {
+    /// The methods that restart a lab.
+    RestartMethods for Arc<Handle>: Restart, Reset, RestartLocal
+}
+
+method! {
+    /// Deletes the promises, accepted values and learned values of all nodes of this lab. It also clears link faults and
+    /// gates, and holds an election. Keys, files, boards and locks are kept. Call any one node: when the call returns,
+    /// every reachable node has discarded the old state, and nothing done afterwards is discarded. Options: all (boolean:
+    /// true wipes everything and starts a new generation), only_default (boolean: true does what lab.reset does). Returns
+    /// generation (int), message, restarted (the nodes that were reached) and unreached (the others, which follow when
+    /// another node contacts them).
+    lab admin "restart" as Restart(; options: ExtentOptions) -> Restarted
+}
+
+/// The argument of `restart`.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct RestartOptions {
+    /// Whether keys, files, boards, locks and the rest are deleted, too.
+    pub all: bool,
+}
+
+impl Options for RestartOptions {}
+
+/// [`RestartOptions`] with all options. Callers build that struct, so it cannot gain a field.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct ExtentOptions {
+    all: bool,
+    only_default: bool,
+}
+
+impl Options for ExtentOptions {}
+
+/// The result of `restart`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Restarted {
+    /// The lab's generation, which increases if `all` was set.
+    pub generation: u64,
+    /// A human-readable confirmation.
+    pub message: String,
+    /// The nodes that have discarded their state. Empty before version 0.5.0, which restarts only the called node.
+    #[serde(default)]
+    pub restarted: Vec<NodeId>,
+    /// The other nodes. They follow when another node contacts them.
+    #[serde(default)]
+    pub unreached: Vec<NodeId>,
+}
+
+/// The confirmation for one node, in the wording of the course.
+pub(crate) fn confirmation(node: NodeId) -> String {
+    format!("Node on port {node} has been restarted.")
+}
+
+impl Method for Restart {
+    type Node = Arc<Handle>;
+
+    fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<Restarted>, Fault> {
+        let extent = match (self.options.all, self.options.only_default) {
+            (true, true) => {
+                return Err(BAD_OPTION.fault("all and only_default are mutually exclusive; nothing was done"));
+            }
+            (true, false) => Extent::All,
+            (false, true) => Extent::DefaultInstance,
+            (false, false) => Extent::Instances,
+        };
+        let handle = Arc::clone(handle);
+        Ok(Plan::Wait(Box::new(move || Ok(while_blocked(|| restart_lab(&handle, extent))?.1))))
+    }
+}
+
+method! {
+    /// Deletes the promises, accepted values and learned value of the instance default in this lab. Other instances,
+    /// keys, files, link faults and gates are kept. Call any one node, as for restart, whose option only_default also
+    /// names the nodes that were not reached. Returns the number of resets since the last restart, which status reports
+    /// as resets.
+    lab admin "lab.reset" as Reset() -> u64 as "int"
+}
+
+impl Method for Reset {
+    type Node = Arc<Handle>;
+
+    fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<u64>, Fault> {
+        let handle = Arc::clone(handle);
+        Ok(Plan::Wait(Box::new(move || {
+            let (era, _) = while_blocked(|| restart_lab(&handle, Extent::DefaultInstance))?;
+            Ok(era.count.resets.into())
+        })))
+    }
+}
+
+method! {
+    /// For nodes: performs this node's part of a restart, if one is given. Returns era (its generation, restarts and
+    /// resets) and log (as from bully.status).
+    lab peer "lab.restart_local" as RestartLocal(restart: Option<Order>) -> Report
+}
+
+/// The restart that a node must join.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Order {
+    era: Era,
+    extent: Extent,
+}
+
+typed! { "struct" => Order; }
+
+/// The result of `lab.restart_local`.
+#[derive(Debug, Serialize, Deserialize)]
+#[expect(unreachable_pub, reason = "`method!` makes its method public")]
+pub struct Report {
+    era: Era,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    log: Option<StrongStatus>,
+}
+
+impl Method for RestartLocal {
+    type Node = Arc<Handle>;
+
+    fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<Report>, Fault> {
+        let handle = Arc::clone(handle);
+        Ok(Plan::Wait(Box::new(move || while_blocked(|| restart_local(&handle, self.restart)))))
+    }
+}
+
+fn restart_lab(handle: &Handle, extent: Extent) -> Result<(Era, Restarted), Fault> {
+    let (me, addresses) = (handle.node_info.id, handle.peers.addresses());
+    let calling = Calling { timeout: TIMEOUT, ..handle.peers.calling().clone() };
+    let cluster = Arc::new(ExpectedCluster::of(handle.cluster_id().as_deref()));
+    let connect =
+        |(&node, address): (_, &String)| (node, Client::expecting(address, &calling, &cluster).only(Some(node)));
+    let mut peers: BTreeMap<NodeId, Client> = addresses.iter().map(connect).collect();
+
+    let reports = call_peers(&mut peers, None);
+    let own = restart_local(handle, None)?.era;
+    let later = reports.values().map(|report| report.era).filter(|era| era.after(extent).is_ahead_of(own));
+    let order = Order { era: later.fold(own, Era::max).after(extent), extent };
+
+    // This node goes first, so that its fault is definite.
+    restart_local(handle, Some(order))?;
+    let mut reports = call_peers(&mut peers, Some(order));
+    reports.retain(|_, report| report.era >= order.era);
+    let restarted: BTreeSet<NodeId> = reports.keys().copied().chain([me]).collect();
+    let unreached: Vec<NodeId> = addresses.into_keys().filter(|node| !restarted.contains(node)).collect();
+    if extent != Extent::DefaultInstance && handle.parent.is_some() {
+        unreached.iter().for_each(|&node| heal_stored_links(handle, node));
+    }
+
+    let deadline = Instant::now() + ELECTION_TIMEOUT;
+    while extent == Extent::Instances && Instant::now() < deadline {
+        reports.insert(me, restart_local(handle, None)?);
+        if has_elected(reports.values().filter_map(|report| report.log.as_ref())) {
+            break;
+        }
+        thread::sleep(ELECTION_POLL);
+        reports = call_peers(&mut peers, None);
+    }
+    let (generation, restarted) = (order.era.generation, Vec::from_iter(restarted));
+    Ok((order.era, Restarted { generation, message: confirmation(me), restarted, unreached }))
+}
+
+fn restart_local(handle: &Handle, order: Option<Order>) -> Result<Report, Fault> {
+    if let Some(Order { era, extent }) = order
+        && !handle.restart(era, extent).recv().map_err(|_| stopped())?
+    {
+        return Err(disk_full(handle.node_info.id, "nothing was reset"));
+    }
+    let (reply, report) = sync_channel(1);
+    handle.look(Box::new(move |host| {
+        _ = reply.send(Report { era: host.era(), log: host.strong().map(StrongStatus::of) });
+    }));
+    report.recv().map_err(|_| stopped())
+}
+
+/// Calls `lab.restart_local` on all peers concurrently, and removes those that fail.
+fn call_peers(peers: &mut BTreeMap<NodeId, Client>, order: Option<Order>) -> BTreeMap<NodeId, Report> {
+    let params = &Vec::from_iter(order);
+    let reports: BTreeMap<NodeId, Report> = thread::scope(|scope| {
+        let start = |(&node, client): (&NodeId, &Client)| {
+            let (client, thread) = (client.clone(), thread::Builder::new().name("restart".to_owned()));
+            Some((node, thread.spawn_scoped(scope, move || client.call(RestartLocal::NAME, params)).ok()?))
+        };
+        let calls: Vec<_> = peers.iter().filter_map(start).collect();
+        calls.into_iter().filter_map(|(node, call)| Some((node, call.join().ok()?.ok()?))).collect()
+    });
+    peers.retain(|node, _| reports.contains_key(node));
+    reports
+}
+
+/// Heals the links that a stopped node will start with.
+fn heal_stored_links(handle: &Handle, node: NodeId) {
+    let links = Links::new(0);
+    links.keep_in(file_of(&handle.data, node));
+    links.heal(None);
+}
+
+/// Whether all nodes that reach a majority report the same leader.
+pub(crate) fn has_elected<'a>(logs: impl Iterator<Item = &'a StrongStatus>) -> bool {
+    let leaders: BTreeSet<_> = logs.filter(|log| log.eligible).map(|log| log.leader.zip(log.epoch)).collect();
+    leaders.len() <= 1 && !leaders.contains(&None)
+}

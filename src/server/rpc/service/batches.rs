@@ -1,0 +1,228 @@
+//! Runs the calls of a multicall, with the results that they would have one after another.
+//!
+//! The calls are divided into batches. The driver takes a batch at once, and the next starts when it has completed.
+//! Consecutive calls share a batch if they are of one [`Class`]: the node keeps their order, or they cannot affect each
+//! other. Any other call, such as one that waits, runs alone. The calls of an independent multicall all share one batch.
+//!
+//! In either case a batch has a limited number of calls that fetch values from other nodes.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use synod_base::clock;
+use synod_protocol::acl::Space;
+use synod_protocol::ask::{ClientRequest, Run};
+use synod_protocol::faults::FORBIDDEN;
+use synod_protocol::method::{MAX_DEADLINE, Plan, Role};
+use synod_protocol::service::locks::methods::LockMethods;
+use synod_xmlrpc::{Fault, I8};
+
+use super::{DecoderGuard, Pending, Prepared, Progress, Service, catch_panic};
+use crate::rpc::access::Principal;
+use crate::rpc::budget::{Budget, not_started};
+use crate::rpc::http::caller_is_gone;
+use crate::rpc::methods::{Call, Method, Request};
+use crate::rpc::multicall::OneCall;
+use crate::rpc::run::{Share, Started, stopped};
+
+static NEXT_RUN: AtomicU64 = AtomicU64::new(0);
+
+/// The writes whose result is that of their log entry.
+const PLAIN_WRITES: [&str; 20] = [
+    "kv.put",
+    "kv.delete",
+    "kv.delete_prefix",
+    "kv.cas",
+    "kv.incr",
+    "kv.txn",
+    "files.create",
+    "files.append",
+    "files.delete",
+    "board.strong.post",
+    "board.strong.modify",
+    "board.strong.delete",
+    "queue.put",
+    "queue.ack",
+    "session.open",
+    "session.close",
+    "service.register",
+    "lock.renew",
+    "lock.release",
+    "lock.steal",
+];
+
+/// Calls that may share a batch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Class {
+    /// Protocol messages, which the driver handles in order.
+    Message,
+    /// Steps on this node alone, which the driver runs in order.
+    Act,
+    /// Reads of this node's state, which the driver runs in order.
+    Look,
+    /// [`PLAIN_WRITES`], which enter the log in order because they are a [`Run`].
+    Write,
+    /// Calls of this method. They are a [`Run`], or they concern different names.
+    Only(&'static str),
+    Alone,
+}
+
+/// What the batches must know of a call. Planning consumes its arguments.
+struct Profile {
+    method: &'static Method,
+    i8: I8,
+    /// Whether the call may wait for a change.
+    waits: bool,
+    /// See [`OneCall::fetches_values`].
+    fetches: bool,
+    /// The instance, lock, register or overlay key that the call may change.
+    name: Option<String>,
+}
+
+impl Profile {
+    fn of(call: &OneCall, is_independent: bool) -> Self {
+        let method = call.method;
+        let mut profile =
+            Self { method, i8: call.request.i8(), waits: false, fetches: call.fetches_values(), name: None };
+        let (Request::Call(call), false) = (&call.request, is_independent) else { return profile };
+        profile.waits = call.is_given_up()
+            || method.parameters.iter().any(|parameter| parameter.name == "timeout_ms")
+            || matches!(call, Call::LockMethods(LockMethods::Release(release)) if release.waits());
+        if matches!(call, Call::DecisionMethods(_) | Call::ProtocolMethods(_) | Call::LockMethods(_)) {
+            // A read of a register writes the value back.
+            let objects = call.objects().into_iter().flatten();
+            let mut changed = objects.filter(|object| method.role == Role::Client || object.space == Space::Register);
+            profile.name = changed.next().map(|object| object.name.into_owned());
+        }
+        profile
+    }
+
+    /// The class of the call; `None` if it has its result already.
+    fn class(&self, call: &Prepared<'_>) -> Option<Class> {
+        let (name, is_read) = (self.method.name, self.method.role == Role::Reader);
+        let Prepared::Call(planned) = call else { return Some(Class::Message) };
+        Some(match &planned.plan {
+            Plan::Answer(_) => return None,
+            _ if self.waits => Class::Alone,
+            Plan::Act { .. } => Class::Act,
+            Plan::Look(_) => Class::Look,
+            Plan::Ask { ask, .. } => match ask {
+                ClientRequest::Command { .. } if PLAIN_WRITES.contains(&name) => Class::Write,
+                // A refused acquire goes on to read the holder, so no later call may change that lock.
+                ClientRequest::Command { .. } if name == "lock.acquire" => Class::Only(name),
+                ClientRequest::Read if is_read => Class::Only(name),
+                ClientRequest::Renew { .. } => Class::Only(name),
+                ClientRequest::Propose(_) | ClientRequest::Registered(_) if self.name.is_some() => Class::Only(name),
+                ClientRequest::Registered(_) if is_read => Class::Only(name),
+                _ => Class::Alone,
+            },
+            _ => Class::Alone,
+        })
+    }
+}
+
+#[derive(Default)]
+struct Batch {
+    /// `None` while no call has started, and in an independent multicall.
+    class: Option<Class>,
+    names: BTreeSet<String>,
+    fetches: usize,
+    /// The indexes of the calls that the next batch waits for.
+    awaited: Vec<usize>,
+}
+
+impl Batch {
+    /// Whether this call may be prepared before the batch has completed.
+    fn may_prepare(&self, call: &Result<OneCall, Fault>) -> bool {
+        let acts_at_once = |call: &OneCall| {
+            use Call::{BackupMethods, LabMethods, NodeMethods, TopicMethods};
+            matches!(call.request, Request::Call(NodeMethods(_) | BackupMethods(_) | LabMethods(_) | TopicMethods(_)))
+        };
+        self.class.is_none_or(|class| class != Class::Alone && !call.as_ref().is_ok_and(acts_at_once))
+    }
+
+    /// Adds a call to an ordered batch, unless it must wait for the next.
+    fn admit(&mut self, profile: &Profile, call: &Prepared<'_>) -> bool {
+        let Some(class) = profile.class(call) else { return true };
+        let name = profile.name.as_ref().filter(|_| matches!(class, Class::Only(_)));
+        let fits = self.class.is_none_or(|own| own == class && class != Class::Alone);
+        self.class.get_or_insert(class);
+        fits && name.is_none_or(|name| self.names.insert(name.clone()))
+    }
+}
+
+impl Service {
+    /// Runs all batches but the last, and starts that one.
+    pub(super) fn start_multicall(
+        &self,
+        calls: Vec<Result<OneCall, Fault>>,
+        auth: &Principal,
+        mut guard: DecoderGuard<'_>,
+    ) -> Pending {
+        let is_independent = calls.iter().flatten().any(|call| call.is_independent);
+        let (budget, began) = (Arc::new(Budget::new(self.multicall.output_bytes)), clock::now());
+        // The fault replaces all calls that have not started.
+        let mut caller = Ok(auth.clone());
+        let (mut started, mut calls) = (Vec::with_capacity(calls.len()), calls.into_iter().peekable());
+        let mut next = None;
+        loop {
+            let prepare = |call: Result<OneCall, Fault>| {
+                let (call, auth) = (call?, caller.as_ref().map_err(Fault::clone)?);
+                let profile = Profile::of(&call, is_independent);
+                if profile.fetches && (budget.is_spent() || clock::since(began) > MAX_DEADLINE) {
+                    return Err(not_started());
+                }
+                let prepared = catch_panic(&self.panics, || self.prepare(call.method, call.request, auth, &|| None))?;
+                Ok((profile, prepared))
+            };
+            let run = (!is_independent).then(|| Run(NEXT_RUN.fetch_add(1, Ordering::Relaxed)));
+            let mut batch = Batch::default();
+            self.handle.together(|| {
+                while batch.fetches < self.multicall.fetches
+                    && let Some(call) =
+                        next.take().or_else(|| calls.next_if(|call| batch.may_prepare(call)).map(prepare))
+                {
+                    if !is_independent && call.as_ref().is_ok_and(|(profile, call)| !batch.admit(profile, call)) {
+                        next = Some(call);
+                        break;
+                    }
+                    let fetches = call.as_ref().is_ok_and(|(profile, _)| profile.fetches);
+                    batch.fetches += usize::from(fetches);
+                    batch.awaited.extend((fetches || !is_independent).then_some(started.len()));
+                    started.push(Some(self.launch(call, &budget, run)));
+                }
+                guard = None;
+            });
+            if next.is_none() && calls.peek().is_none() {
+                return Pending::Many(started.into_iter().flatten().collect());
+            }
+            // The driver completes the calls in order, so waiting for the last one first wakes this thread only once.
+            for &index in batch.awaited.iter().rev() {
+                let result = started[index].take().map(|call| self.wait(call));
+                started[index] = result.map(|(i8, outcome)| Progress::Done(i8, outcome));
+            }
+            // A disconnect cancels a wait for a lock, and the following calls must not run without that lock.
+            let may_be_cancelled =
+                batch.class == Some(Class::Alone) && matches!(started.last(), Some(Some(Progress::Done(_, Err(_)))));
+            caller = if (may_be_cancelled || clock::since(began) > MAX_DEADLINE) && caller_is_gone() {
+                Err(not_started())
+            } else {
+                let revoked = || FORBIDDEN.fault("forbidden: your access was revoked; nothing was done");
+                caller.and_then(|known| self.handle.access.refresh(&known).ok_or_else(revoked))
+            };
+        }
+    }
+
+    fn launch(&self, call: Result<(Profile, Prepared<'_>), Fault>, budget: &Arc<Budget>, run: Option<Run>) -> Progress {
+        let running = call.and_then(|(Profile { method, i8, .. }, call)| {
+            let share = Share { budget: Arc::clone(budget), is_read: method.role == Role::Reader, run };
+            match catch_panic(&self.panics, || Ok(self.execute(call, Some(share))))? {
+                Started::Waits(waiter) => Ok(Progress::Running(i8, waiter)),
+                // The calls of a multicall never defer their replies.
+                Started::Deferred(_) => Err(stopped()),
+            }
+        });
+        running.unwrap_or_else(|fault| Progress::Done(I8::InFragments, Err(fault)))
+    }
+}
