@@ -18,7 +18,7 @@ fn nothing_is_started_for_commands_that_need_no_nodes() {
     let from = format!("--from '{}/tests/traces/B_wins.jsonl'", env!("CARGO_MANIFEST_DIR"));
     let ran = sandbox.shell().commands(["help", "history", &format!("explain {from}"), &format!("diagram {from}")]);
     ran.success();
-    assert!(ran.stdout.contains(&format!("'set value 5 on {}'", sandbox.port(0))), "{}", ran.stdout);
+    assert!(ran.stdout.contains(&format!("set value 5 on {} ", sandbox.port(0))), "{}", ran.stdout);
     sandbox.shell().commands(["nonsense"]).assert_exit(2);
     assert_eq!(fs::read_dir(sandbox.data.path()).unwrap().count(), 0);
 }

@@ -55,6 +55,8 @@ pub(super) const SECTIONS: Synonyms = &[
     ("Mutual exclusion", &["mutex", "critical section", "distributed lock"]),
     ("Quorum registers", &["quorum", "quorums", "abd", "read quorum", "write quorum"]),
     ("Two-phase commit", &["2pc", "two phase commit", "atomic commit"]),
+    ("XML-RPC", &["xmlrpc", "rpc"]),
+    ("Testing against a lab", &["testing", "tests", "unittest"]),
     ("Logical clocks", &["lamport clock", "vector clock"]),
 ];
 

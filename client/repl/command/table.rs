@@ -179,7 +179,7 @@ pub(crate) fn all_names() -> impl Iterator<Item = (&'static Definition, &'static
 /// The error for an unknown command, with a suggestion if there is one.
 pub(crate) fn unknown_command(word: &str) -> UsageError {
     let hint = suggestion(word).map_or_else(
-        || "'help' lists the commands".to_owned(),
+        || "'help all' lists the commands".to_owned(),
         |command| format!("did you mean '{}'? usage: {}", command.name(), command.usage),
     );
     UsageError::new(format!("unknown command '{}'", shown(word)), hint)

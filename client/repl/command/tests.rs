@@ -88,7 +88,7 @@ fn huge_lines_get_short_errors() {
 fn every_command_is_explained_with_an_example_that_parses() {
     for command in COMMANDS {
         let name = command.name();
-        assert!(overview().contains(name) && full_help().contains(command.summary));
+        assert!(full_help().contains(command.usage) && full_help().contains(command.summary));
         assert!(details(command).ends_with('\n'));
         are_canonical(&[&format!("help {name}")]);
         assert!(command.forms.iter().all(|(form, _)| form.split(' ').next() == Some(name)), "{name}");
@@ -100,6 +100,19 @@ fn every_command_is_explained_with_an_example_that_parses() {
             let first = line.split_whitespace().next().unwrap();
             assert_eq!(find(first).map(Definition::name), Some(name), "{line:?}");
         }
+    }
+}
+
+#[test]
+fn help_begins_with_the_three_uses_and_names_only_what_exists() {
+    let text = overview();
+    let rows = text.lines().filter_map(|line| line.strip_prefix("  ")?.split_once("   "));
+    let names = Vec::from_iter(rows.flat_map(|(names, _)| names.split(", ")).filter_map(|it| it.split(' ').next()));
+    assert!((12..=18).contains(&names.len()) && names.iter().all(|name| find(name).is_some()), "{names:?}");
+    assert!(names.contains(&"restart") && text.contains("ServerProxy(\"http://127.0.0.1:8000\").propose(5)"));
+    for (topic, example) in [("xml-rpc", ".propose("), ("testing", "def setUp")] {
+        assert!(text.contains(&format!("'help {topic}'")));
+        assert!(matches!(parsed(&format!("help {topic}")).work, Work::Say(text) if text.contains(example)), "{topic}");
     }
 }
 

@@ -10,7 +10,7 @@ use crate::repl::command::{Arguments, Command, Definition, Port, Typed, UsageErr
 pub(crate) const COMMAND: Definition = Definition {
     usage: "help [command|chapter|term]",
     aliases: &["?"],
-    summary: "list the commands, or explain one",
+    summary: "show how to start, or explain a command",
     help: "\
 Also lists a group of commands, defines a term of the glossary, or shows a
 chapter or section of the guide; for any other words, it searches the guide.
@@ -140,15 +140,8 @@ pub(crate) fn groups() -> impl Iterator<Item = (&'static str, &'static [&'static
 
 /// The output of `help`, which fits a screen of 24 lines. Ends in a line feed.
 pub(crate) fn overview() -> String {
-    const INDENT: usize = 16;
-    let row = |group: &str, names: Vec<&str>| {
-        let lines = wrap(&names.join(" "), 79 - INDENT).join(&format!("\n{:INDENT$}", ""));
-        format!("{:INDENT$}{lines}\n", format!("  {group}"))
-    };
-    let groups: String =
-        groups().map(|(name, commands)| row(name, commands.iter().map(|it| it.name()).collect())).collect();
-    let chapters = row("the guide", vec!["races", "bully", "blackboard", "operating", "('help guide' lists all)"]);
-    format!("{INTRODUCTION}\n{groups}{chapters}\n{CONCLUSION}")
+    let others = Vec::from_iter(GROUPS.map(|(name, _)| name)).join(" ");
+    format!("{USES}\nMore commands, for 'help <group>':\n  {others}\n{CONCLUSION}")
 }
 
 /// The output of `help all`. Ends in a line feed.
@@ -204,16 +197,26 @@ pub(crate) fn details(command: &Definition) -> String {
 
 const MORE_TERMS: &str = "'help glossary' lists all terms; 'tutorial' teaches Paxos in five minutes.\n";
 
-const INTRODUCTION: &str = "\
-Each node is a process, named by its port. The nodes use Paxos to agree on a
-value even if some are slow or down: once a majority accepts a value, it is
-chosen and never changes. A replicated log adds keys, files, boards and locks.
+const USES: &str = "\
+Each node is a process, named by its port. The nodes agree on a value by Paxos.
+
+Type commands ('tutorial' is a five-minute start):
+  set value 5 on 8000                   propose a value
+  A_wins, B_wins, BB_wins, livelock     race two proposers
+  prepare, accept, commit               be the proposer yourself
+  crash, start, partition, heal         break the cluster, and repair it
+  status, explain, diagram              see what happened
+
+Call any node over XML-RPC, from Python or any other tool ('help xml-rpc'):
+  xmlrpc.client.ServerProxy(\"http://127.0.0.1:8000\").propose(5)
+
+Start over between tests ('help testing'):
+  restart                               reset all nodes; over XML-RPC too
 ";
 
 const CONCLUSION: &str = "\
-'help <word>' explains a command, group, topic or term; 'help all' lists all.
-Start with 'tutorial', or with 'set value 5 on 8000', 'explain' and 'diagram'.
-Each node has a web page, such as http://127.0.0.1:8000/ in a local lab.
+'help <word>' explains a command, topic or term. 'help all' lists all commands,
+and 'help guide' the chapters. Each node has a web page: http://127.0.0.1:8000/
 ";
 
 const SPELLING: &str = "\

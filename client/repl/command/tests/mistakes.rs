@@ -336,8 +336,8 @@ fn invalid_sleep_and_help_commands_are_rejected() {
 #[test]
 fn unknown_command_suggests_the_nearest_name() {
     for (line, word, hint) in [
-        ("help nonsense", "unknown command 'nonsense'", "'help' lists the commands"),
-        ("\u{1b}[31m", r"unknown command '\u{1b}[31m'", "'help' lists the commands"),
+        ("help nonsense", "unknown command 'nonsense'", "'help all' lists the commands"),
+        ("\u{1b}[31m", r"unknown command '\u{1b}[31m'", "'help all' lists the commands"),
         (
             r#""set" value 5 on 8000"#,
             r#"unknown command '"set"'"#,
@@ -355,9 +355,9 @@ fn unknown_command_suggests_the_nearest_name() {
         ("statsu", "unknown command 'statsu'", "did you mean 'status'? usage: status"),
         ("qiut", "unknown command 'qiut'", "did you mean 'exit'? usage: exit"),
         ("help hlep", "unknown command 'hlep'", "did you mean 'help'? usage: help [command|chapter|term]"),
-        ("x", "unknown command 'x'", "'help' lists the commands"),
-        ("🦀", "unknown command '🦀'", "'help' lists the commands"),
-        ("establishment", "unknown command 'establishment'", "'help' lists the commands"),
+        ("x", "unknown command 'x'", "'help all' lists the commands"),
+        ("🦀", "unknown command '🦀'", "'help all' lists the commands"),
+        ("establishment", "unknown command 'establishment'", "'help all' lists the commands"),
     ] {
         assert_eq!(parse_error(line), (word.to_owned(), hint.to_owned()), "{line:?}");
     }
