@@ -313,11 +313,16 @@ impl History {
         of_entry.filter(move |change| *change.event.key == *key)
     }
 
+    /// The first change of a key in one entry, unless it is compacted. It leads to an earlier entry, so a walk ends.
+    fn first_change_in_entry<'a>(&'a self, counter: u64, key: &str) -> Option<&'a Change> {
+        self.changes_in_entry(counter, key).last().filter(|first| first.previous() < counter)
+    }
+
     /// A key's state at a retained revision; `present` is its current row.
     pub(super) fn at<'a>(&'a self, key: &str, present: Option<Row<'a>>, revision: u64) -> Option<Stored<'a>> {
         let (mut state, mut counter) = (present.map(Stored::Present), self.last_change(key, present));
         while must_undo(counter, revision) {
-            let first = self.changes_in_entry(counter, key).last()?;
+            let first = self.first_change_in_entry(counter, key)?;
             (state, counter) = (self.state_before(counter, first).map(Stored::Replaced), first.previous());
         }
         state
@@ -332,7 +337,7 @@ impl History {
     ) -> impl Iterator<Item = (Position, KvSeen)> + use<'a> {
         let latest = Some(self.last_change(key, present)).filter(|counter| *counter > self.dropped);
         let entries = iter::successors(latest, move |counter| {
-            let previous = self.changes_in_entry(*counter, key).last()?.previous();
+            let previous = self.first_change_in_entry(*counter, key)?.previous();
             Some(previous).filter(|counter| *counter > self.dropped)
         });
         let changes = entries.filter(move |counter| *counter <= through);

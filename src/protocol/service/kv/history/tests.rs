@@ -251,3 +251,12 @@ fn state_keeps_old_version_until_history_starts() {
     assert!(node.services.keeps_history() && node.services.version() == 3);
     assert_eq!(node.services.kv_history("a", 2, 10).entries.len(), 1, "it begins with the watchers' changes");
 }
+
+#[test]
+fn a_walk_ends_at_an_entry_whose_first_change_is_missing() {
+    let (mut history, at) = (History::default(), Position { epoch: 1, counter: 5 });
+    let before = KvEntry { value: Value::new("1"), version: 1, at };
+    history.push(at, KvEvent { key: "a".into(), change: KvChange::Deleted, version: 1 }, Some(before));
+    assert!(history.at("a", None, 4).is_none());
+    assert_eq!(history.changes_of_key("a", None, 5).take(2).count(), 1);
+}
