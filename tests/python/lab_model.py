@@ -53,16 +53,12 @@ class Instance:
         self.promised[port] = promised
         return result[member]
 
-    def record(self):
-        if self.is_exact:
-            self.history.append(self.state())
-
     def prepare(self, port, ballot, result):
         if self.is_granted(port, ballot, result, "promised"):
             report = (parse(result["accepted_ballot"]), result["accepted_value"]) if "accepted_ballot" in result else None
             assert report == self.accepted[port] or (not self.is_exact and report[1] == self.chosen)
             self.promises.setdefault(ballot, {})[port] = report
-        self.record()
+        self.history.append(self.state())
 
     def accept(self, port, ballot, value, result):
         if isinstance(result, Fault):
@@ -73,7 +69,7 @@ class Instance:
             if len(self.votes[ballot]) >= MAJORITY:
                 assert self.chosen in (None, value)
                 self.chosen = value
-        self.record()
+        self.history.append(self.state())
 
     def commit(self, port, result):
         assert result == {"committed": True}

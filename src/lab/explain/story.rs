@@ -353,10 +353,10 @@ impl Story {
         if !ballot.accepted.contains(&node) {
             ballot.accepted.push(node);
         }
-        let is_manual = ballot.is_manual;
+        let is_of_client = ballot.is_manual || number.1 == CLIENT;
         let (Some(value), mut by) = (ballot.value.clone().filter(|_| is_open), ballot.accepted.clone()) else { return };
         // A client that acts as the proposer can send different values in one ballot.
-        if is_manual {
+        if is_of_client {
             let vote = Some((number, value.clone()));
             by.retain(|&node| self.states(node).iter().any(|(_, state)| state.accepted == vote));
         }
