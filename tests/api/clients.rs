@@ -312,8 +312,12 @@ fn method_signatures_list_every_accepted_type() {
         }
     }
     let signatures: Vec<Vec<String>> = nodes.call(0, "system.methodSignature", &("prepare",));
-    assert_eq!(signatures.iter().map(|row| &*row[1]).collect::<Vec<_>>(), ["string", "int", "struct"].repeat(2));
-    for written in ["1.0", "<int>1</int>", ballot] {
+    assert_eq!(
+        signatures.iter().map(|row| &*row[1]).collect::<Vec<_>>(),
+        ["string", "int", "struct", "array"].repeat(2)
+    );
+    let pair = "<array><data><value><int>1</int></value><value><int>0</int></value></data></array>";
+    for written in ["1.0", "<int>1</int>", ballot, pair] {
         assert!(read::<Value>(&invoke(&nodes, "prepare", &[written, "ballots"])).is_ok(), "{written}");
     }
 }
