@@ -195,7 +195,7 @@ fn invalid_calls_get_the_standard_fault_codes() {
         ("decided", vec!["i".into(), five()]),
         ("decided", vec![value(&[])]),
         ("prepare", vec![]),
-        ("prepare", vec!["1".into()]),
+        ("prepare", vec!["one".into()]),
         ("prepare", vec!["1.8000.1".into()]),
         ("prepare", vec![Value::Int(-1)]),
         ("prepare", vec![Value::Double(1.5)]),
@@ -325,7 +325,7 @@ fn huge_guest_ballots_do_not_block_later_proposals() {
         "18446744073709551614.1".into(),
         "9223372036854775808.1".into(),
         Value::Int(i64::MAX),
-        Value::Int(2_000_000),
+        Value::Int(1 << 45),
     ];
     for (at, ballot) in ballots.iter().enumerate() {
         let instance = format!("i{at}");
