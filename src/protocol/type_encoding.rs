@@ -66,7 +66,7 @@ const TIMES: std::ops::Range<f64> = 1e9..9e15;
 /// alone, which belongs to a guest (a caller that is not a member).
 ///
 /// Many clients cannot send a Unix time as an integer, so a round may also be a string of digits, or a double in
-/// [`TIMES`]. The double's fraction, in millionths, takes the place of the node, which keeps the order of times.
+/// `TIMES`. The double's fraction, in millionths, takes the place of the node, which keeps the order of times.
 impl<'de> Deserialize<'de> for Ballot {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct BallotVisitor;
