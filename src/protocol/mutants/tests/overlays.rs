@@ -13,6 +13,9 @@ struct Suite {
     tables: &'static [(&'static str, fn())],
 }
 
+/// The scripts must also kill a mutant that the simulator's seeds find.
+const FINDERS: [Finder; 2] = [Finder::Overlays, Finder::OverlaySeeds];
+
 const SUITES: [Suite; 4] = [
     Suite { prefix: "Dht", scripts: chord::tests::NAMES, holds: chord::tests::holds, tables: chord::tests::TABLES },
     Suite { prefix: "Flood", scripts: flood::tests::NAMES, holds: flood::tests::holds, tables: flood::tests::TABLES },
@@ -22,7 +25,7 @@ const SUITES: [Suite; 4] = [
 
 impl Suite {
     fn covers(&self, mutant: Mutant) -> bool {
-        mutant.finder() == Finder::Overlays && format!("{mutant:?}").starts_with(self.prefix)
+        FINDERS.contains(&mutant.finder()) && format!("{mutant:?}").starts_with(self.prefix)
     }
 
     fn checks(&self) -> Vec<Check> {
@@ -33,7 +36,7 @@ impl Suite {
 #[test]
 #[ignore = "slow"]
 fn every_mutant_of_the_overlays_is_killed() {
-    assert_killed(&[Finder::Overlays], |mutant| {
+    assert_killed(&FINDERS, |mutant| {
         SUITES.iter().filter(|suite| suite.covers(mutant)).flat_map(Suite::checks).collect()
     });
     for suite in SUITES.iter().filter(|suite| !suite.scripts.is_empty()) {
