@@ -13,13 +13,13 @@ use std::fmt::Write as _;
 use std::fs::{self, File, ReadDir};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 use percent_encoding::percent_decode_str;
 use synod_protocol::paxos::archive::Source;
 use synod_protocol::types::Instance;
 
-use super::grant::Grant;
+use super::grant::{Grant, warn_of_failure};
 use super::headroom::Headroom;
 
 /// The directory of a node's decided files.
@@ -27,6 +27,8 @@ use super::headroom::Headroom;
 pub struct DecidedFiles {
     dir: PathBuf,
     case: Case,
+    /// Limits the warning about read access, which would recur with every file.
+    grant_warning: Arc<Once>,
 }
 
 /// The case sensitivity of a directory's file names.
@@ -116,7 +118,7 @@ impl DecidedFiles {
     /// The directory cannot be created.
     pub fn open(dir: &Path) -> io::Result<Self> {
         fs::create_dir_all(dir)?;
-        Ok(Self { dir: dir.to_owned(), case: Case::of(dir) })
+        Ok(Self { dir: dir.to_owned(), case: Case::of(dir), grant_warning: Arc::new(Once::new()) })
     }
 
     /// Writes these files.
@@ -138,8 +140,9 @@ impl DecidedFiles {
         Headroom::of(&self.dir)?.check(1, line.text.len())?;
         let temporary = self.dir.join(TEMPORARY);
         let grant = Grant::of(&fs::metadata(&self.dir)?);
+        let warn = |error| self.grant_warning.call_once(|| warn_of_failure(&self.dir, &error));
         File::create(&temporary)
-            .inspect(|file| grant.extend_to(file))
+            .inspect(|file| grant.extend_to(file).unwrap_or_else(warn))
             .and_then(|mut file| file.write_all(format!("{}\n", line.text).as_bytes()))
             .and_then(|()| fs::rename(&temporary, self.dir.join(name)))
             .inspect_err(|_| _ = fs::remove_file(&temporary))

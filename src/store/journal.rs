@@ -16,7 +16,7 @@ use synod_protocol::paxos::archive::Source;
 use synod_protocol::values::exact;
 
 use super::decided_files::push_escaped;
-use super::grant::Grant;
+use super::grant::{Grant, warn_of_failure};
 use super::headroom::Headroom;
 use super::{ArchiveReader, Decision};
 
@@ -102,7 +102,9 @@ impl Journal {
         let file = match File::options().append(true).open(self.path(0)) {
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 self.update_grant();
-                File::options().create(true).append(true).open(self.path(0)).inspect(|file| self.grant.extend_to(file))
+                let file = File::options().create(true).append(true).open(self.path(0))?;
+                self.grant.extend_to(&file).unwrap_or_else(|error| warn_of_failure(&self.dir, &error));
+                Ok(file)
             }
             opened => opened,
         };

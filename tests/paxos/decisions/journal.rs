@@ -1,15 +1,16 @@
 //! The journal as a log that other tools rotate, parse and ship.
 
 use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 use std::path::PathBuf;
 
 use serde_json::json;
 use synod::xmlrpc::Bytes;
 
 use super::{decide, wait_for_decisions, write};
+use crate::support::cluster::Cluster;
 use crate::support::nodes::{Nodes, TIMEOUT};
-use crate::support::{security, wait_for};
+use crate::support::{security, tools, wait_for};
 
 fn start() -> (Nodes, PathBuf) {
     let nodes = Nodes::with_args(1, false, &["--decided-format=journal".into()], security::calling(TIMEOUT));
@@ -99,4 +100,35 @@ fn granted_access_survives_starts_and_rotation_but_not_on_the_database() {
     decide(&nodes, "revoked", "y");
     assert_eq!(values(&nodes), ["y"]);
     assert_eq!(mode("decided/journal.log"), 0o600);
+}
+
+/// As under the systemd unit, the node runs in a user namespace, so it cannot give a file to another group.
+#[test]
+fn a_foreign_group_keeps_its_access_by_the_setgid_bit_and_a_failure_is_logged() {
+    const GROUP: u32 = 4242;
+    let mut cluster = Cluster::new(1);
+    let decided = cluster.data(1).join("decided");
+    let journal = decided.join("journal.log");
+    fs::create_dir_all(&decided).unwrap();
+    if !tools::runs("unshare", &["-r", "true"])
+        || !tools::runs("chgrp", &[&GROUP.to_string(), decided.to_str().unwrap()])
+    {
+        return;
+    }
+    cluster.wrapper = ["unshare", "-r"].map(String::from).into();
+    cluster.start(&[1], &[1], &["--decided-format=journal"]);
+    let access_after_rotation = |mode: u32, instance: &str| {
+        fs::set_permissions(&decided, Permissions::from_mode(mode)).unwrap();
+        chown(&journal, None, Some(GROUP)).unwrap();
+        fs::set_permissions(&journal, Permissions::from_mode(0o640)).unwrap();
+        fs::remove_file(&journal).unwrap();
+        cluster.propose(1, instance, "x");
+        wait_for("the next journal", || fs::metadata(&journal).is_ok_and(|found| found.len() > 0));
+        fs::metadata(&journal).map(|found| (found.gid() == GROUP, found.mode() & 0o777)).unwrap()
+    };
+    let has_warned = || cluster.read_log(1).contains("set-group-ID");
+    assert_eq!(access_after_rotation(0o2750, "first"), (true, 0o640));
+    assert!(!has_warned());
+    assert_eq!(access_after_rotation(0o750, "second"), (false, 0o600));
+    wait_for("the warning", has_warned);
 }
