@@ -482,10 +482,10 @@ impl Connection {
     /// Calls the service. The second result is `false` if it panicked.
     fn call_service(&mut self, head: &Head, is_direct: bool) -> (Reply, bool) {
         let method = match &head.method {
-            Method::Options => {
+            Method::Options if !self.service.is_probe(&head.path) => {
                 return (Reply::new(204_u16, "", "").with_header("Allow", ALLOW), true);
             }
-            Method::Head => Method::Get,
+            Method::Head | Method::Options => Method::Get,
             other => other.clone(),
         };
         let (path, query, headers) = (&*head.path, &*head.query, head.headers());
@@ -498,6 +498,7 @@ impl Connection {
         let answered = panic::catch_unwind(AssertUnwindSafe(|| self.service.answer(&request)));
         self.is_node = current_call::end();
         match answered {
+            Ok(reply) if head.method == Method::Options => (reply.with_header("Allow", ALLOW), true),
             Ok(reply) => (reply, true),
             Err(cause) => {
                 let id = format!("{}-{}", self.slot.id(), self.calls);

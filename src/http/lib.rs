@@ -257,6 +257,13 @@ pub trait Service: Send + Sync + 'static {
         is_for_calls(path)
     }
 
+    /// Whether a path is a health probe. The server treats an OPTIONS request for it as a GET, because HAProxy checks
+    /// with OPTIONS by default.
+    #[doc(hidden)]
+    fn is_probe(&self, _path: &str) -> bool {
+        false
+    }
+
     /// The formatter for the server's own refusals of requests to this path.
     fn refusal_form(&self, _path: &str) -> RefusalForm {
         Reply::line

@@ -150,6 +150,10 @@ impl http::Service for Web {
             || self.lessons.as_ref().is_some_and(|lessons| lessons.accepts_post(path))
     }
 
+    fn is_probe(&self, path: &str) -> bool {
+        matches!(path, "/livez" | "/readyz")
+    }
+
     fn refusal_form(&self, path: &str) -> RefusalForm {
         if method_of(path).is_some() { early_refusal } else { Reply::line }
     }
@@ -167,6 +171,10 @@ impl http::Service for LocalWeb {
 
     fn takes(&self, path: &str) -> bool {
         self.0.takes(path)
+    }
+
+    fn is_probe(&self, path: &str) -> bool {
+        self.0.is_probe(path)
     }
 
     fn refusal_form(&self, path: &str) -> RefusalForm {
