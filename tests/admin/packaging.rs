@@ -1,19 +1,21 @@
-//! Packaging: the metrics used by the dashboard and the alerts, man pages, shell completions, and service manager
-//! notifications.
+//! Packaging: the metrics used by the dashboard and the alerts, probes, man pages, shell completions, and service
+//! manager notifications.
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
 use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
 
-use crate::support::MAX_WAIT;
 use crate::support::http::get;
 use crate::support::nodes::{Nodes, SYNOD, address_of};
 use crate::support::ports::Ports;
 use crate::support::process::{Process, Ran};
+use crate::support::{MAX_WAIT, wait_for};
 
 /// The metrics that a file names.
 fn metrics_in(file: &str) -> BTreeSet<String> {
@@ -37,6 +39,40 @@ fn the_dashboard_and_the_alerts_use_existing_metrics() {
             assert!(there.contains(&*name), "{file}: there is no {name} in\n{text}");
         }
     }
+}
+
+#[test]
+fn the_start_time_is_the_same_at_every_scrape() {
+    let nodes = Nodes::production(1);
+    let scrape = |_| {
+        let text = get(nodes.ports.at(0), "/metrics", &[]).body;
+        text.lines().find(|line| line.starts_with("process_start_time_seconds ")).unwrap().to_owned()
+    };
+    let times: BTreeSet<String> = (0..200).map(scrape).collect();
+    assert_eq!(times.len(), 1, "{times:?}");
+}
+
+#[test]
+fn probes_respond_to_options_and_head_with_the_status_of_get() {
+    let mut nodes = Nodes::production(3);
+    let port = nodes.ports.at(0);
+    // HAProxy's default check is such a request, with OPTIONS.
+    let status = |method: &str, path: &str| {
+        let (mut stream, mut response) = (TcpStream::connect(address_of(port)).unwrap(), String::new());
+        stream.write_all(format!("{method} {path} HTTP/1.0\r\n\r\n").as_bytes()).unwrap();
+        stream.read_to_string(&mut response).unwrap();
+        response.split(' ').nth(1).unwrap().parse::<u16>().unwrap()
+    };
+    let wait_for_all = |path: &str, expected: u16| {
+        for method in ["GET", "HEAD", "OPTIONS"] {
+            wait_for(&format!("{expected} for {method} {path}"), || status(method, path) == expected);
+        }
+    };
+    wait_for_all("/readyz", 200);
+    [1, 2].into_iter().for_each(|node| nodes.kill(node));
+    wait_for_all("/readyz", 503);
+    wait_for_all("/livez", 200);
+    assert_eq!(status("OPTIONS", "/"), 204);
 }
 
 #[test]

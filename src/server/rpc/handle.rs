@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, sync_channel};
-use std::time::Instant;
+use std::time::{Instant, SystemTime};
 
 use parking_lot::Mutex;
 use synod_lab::parent::Parent;
@@ -34,6 +34,8 @@ pub struct Handle {
     pub(crate) node_info: NodeInfo,
     pub(crate) access: Access,
     pub(crate) since: Instant,
+    /// The wall clock at `since`, read once: a value derived from both clocks would differ at each reading.
+    pub(crate) started: SystemTime,
     /// The data directory.
     pub(crate) data: PathBuf,
     /// The seal's directory, if it differs from the data directory.

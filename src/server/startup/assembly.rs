@@ -5,7 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Instant, SystemTime};
 
 use parking_lot::Mutex;
 use synod_base::{debug, warn};
@@ -133,6 +133,7 @@ pub(super) fn assemble(
         node_info,
         access,
         since,
+        started: SystemTime::now(),
         data,
         seal,
         archive,

@@ -6,7 +6,7 @@
 use std::fmt::{Display, Write as _};
 use std::fs;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 use rustix::time::{ClockId, clock_gettime};
 use synod_protocol::paxos::retirement::MAX_PREFIXES;
@@ -205,8 +205,7 @@ fn paxos(out: &mut Exposition, handle: &Handle, snapshot: &Snapshot) {
 /// Appends the standard process metrics. Metrics that come from `/proc` are omitted on systems without it, such as
 /// macOS.
 fn process(out: &mut Exposition, handle: &Handle) {
-    let started = SystemTime::now().checked_sub(handle.since.elapsed());
-    if let Some(started) = started.and_then(|started| started.duration_since(UNIX_EPOCH).ok()) {
+    if let Ok(started) = handle.started.duration_since(UNIX_EPOCH) {
         let help = "Start time of the process, in seconds since the Unix epoch.";
         out.gauge("process_start_time_seconds", help, started.as_secs_f64());
     }
