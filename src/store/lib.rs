@@ -28,7 +28,8 @@
 //! sums and hashes do not protect against deliberate forgery.
 //!
 //! **Refusal to start.** The store reports the reason and changes nothing if the disk cannot be read or written, the
-//! directory belongs to another node or is in use, the format is unknown, or a migration cannot be verified.
+//! directory belongs to another node or is in use, the seal may be somewhere else, the format is unknown, or a migration
+//! cannot be verified.
 
 mod archive;
 pub mod backup;
@@ -80,6 +81,8 @@ pub use overlay_keys::overlay_keys;
 pub use reserve::BYTES as RESERVE_BYTES;
 #[doc(hidden)]
 pub use schema::{FORMAT, OLDEST_FORMAT};
+#[doc(hidden)]
+pub use seal::check_location as check_seal_location;
 use synod_base::clock;
 use synod_protocol::Record;
 use synod_protocol::durable::Durable;

@@ -96,8 +96,9 @@ fn copy_state(dir: &Path, id: NodeId, seal_dir: Option<&Path>, copy: &Path) -> R
 }
 
 fn owner(dir: &Path, seal_dir: Option<&Path>) -> Result<NodeId, RecoverError> {
-    seal::check_location(dir, seal_dir)?;
-    verify(dir, seal_dir)?.id.ok_or_else(|| RecoverError::Nobodys(dir.to_owned()))
+    let id = verify(dir, seal_dir)?.id.ok_or_else(|| RecoverError::Nobodys(dir.to_owned()))?;
+    seal::check_location(dir, id, seal_dir)?;
+    Ok(id)
 }
 
 /// A prepared forced recovery. It keeps the directory locked.

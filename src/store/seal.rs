@@ -11,7 +11,8 @@
 //! | counts more batches | The database has lost some. The node recovers the affected parts from its peers. |
 //! | counts as many | The log must reach the seal's end, and the digest must match unless an unsynced batch has followed. |
 //! | counts fewer | It is out of date, as is normal after a power failure. Within an epoch, the log must still reach its end. |
-//! | is missing or unreadable | Any batch may be lost. The node recovers everything, unless it migrates an older format. |
+//! | is empty or unreadable | Any batch may be lost. The node recovers everything, unless it migrates an older format. |
+//! | is missing | Likewise, if it was kept in the data directory. Otherwise the start is [refused](check_location). |
 //!
 //! The seal also has the node's incarnation, so that a node whose directory was rolled back never reuses one, and its
 //! generation, by which a restored directory distinguishes the seal of the former cluster from its own. The formats 1,
@@ -145,7 +146,7 @@ pub(super) struct Seal {
 impl Seal {
     /// Opens or creates the seal, and returns its content. No existing file changes until [`Self::consolidate`].
     pub(super) fn open(dir: &Path, id: NodeId, elsewhere: Option<&Path>) -> Result<(Self, SealContent), StoreError> {
-        check_location(dir, elsewhere)?;
+        check_location(dir, id, elsewhere)?;
         let (found, path) = (read(&path(dir, id, elsewhere), dir, id)?, usual_path(dir, id, elsewhere));
         if let Some(elsewhere) = elsewhere {
             super::create_directory(elsewhere).map_err(io_error(elsewhere))?;
@@ -168,14 +169,18 @@ impl Seal {
             found.record().iter().try_for_each(|record| self.write(record))?;
             self.sync()?;
         }
-        if elsewhere.is_some() {
-            // The marker only guards against a mistake, so a full disk must not prevent the start.
-            _ = File::create(dir.join(EXTERNAL));
-        }
         // An outdated seal in the data directory would hide the loss of the external one.
-        remove(&dir.join(if elsewhere.is_some() { FILE } else { EXTERNAL }))?;
+        let (marker, outdated) =
+            if elsewhere.is_some() { (EXTERNAL, &[FILE, INTERNAL][..]) } else { (INTERNAL, &[EXTERNAL][..]) };
+        // The marker only guards against a mistake, so a full disk must not prevent the start.
+        _ = File::create(dir.join(marker));
+        outdated.iter().try_for_each(|name| remove(&dir.join(name)))?;
         remove(&dir.join(COPIED))?;
         sync_directory(dir)
+    }
+
+    pub(super) fn is_external(&self) -> bool {
+        !self.path.ends_with(FILE)
     }
 
     pub(super) fn write(&self, line: &SealRecord) -> Result<(), StoreError> {
@@ -202,17 +207,18 @@ pub(super) fn waive(dir: &Path, id: NodeId, elsewhere: Option<&Path>) -> Result<
 /// to undo a forced recovery, this seal replaces the newer one, which would report a rollback.
 const COPIED: &str = "seal.copy";
 
-/// Adds a seal that is kept `elsewhere` to a copy of the data directory, and returns the new file.
+/// Adds a seal that is not in the data directory to a copy of that directory, and returns the new file. It is empty if
+/// the seal is missing.
 pub(super) fn copy_into(
     copy: &Path,
     dir: &Path,
     id: NodeId,
     elsewhere: Option<&Path>,
 ) -> Result<Option<PathBuf>, StoreError> {
-    if elsewhere.is_none() {
+    let (from, to) = (path(dir, id, elsewhere), copy.join(if elsewhere.is_some() { COPIED } else { FILE }));
+    if elsewhere.is_none() && from.exists() {
         return Ok(None);
     }
-    let (from, to) = (path(dir, id, elsewhere), copy.join(COPIED));
     let content = if from.exists() { fs::read(&from).map_err(io_error(&from))? } else { Vec::new() };
     fs::write(&to, content).map_err(io_error(&to))?;
     Ok(Some(to))
@@ -230,23 +236,44 @@ pub(super) fn path(dir: &Path, id: NodeId, elsewhere: Option<&Path>) -> PathBuf 
 /// An empty file that marks a data directory whose seal is kept elsewhere.
 const EXTERNAL: &str = "seal.external";
 
-/// Refuses an omitted or mistyped seal directory, which would make an intact node recover all its state.
-pub(super) fn check_location(dir: &Path, elsewhere: Option<&Path>) -> Result<(), StoreError> {
-    let present = [FILE, COPIED, EXTERNAL].into_iter().find(|name| dir.join(name).exists());
-    let (marker, problem) = match (present, elsewhere) {
-        (Some(marker @ (COPIED | EXTERNAL)), None) => (
-            marker,
-            format!(
-                "this node keeps its seal in another directory: pass --seal, or move that file here and name it '{FILE}'"
-            ),
-        ),
-        (Some(EXTERNAL), Some(elsewhere)) if matches!(elsewhere.try_exists(), Ok(false)) => {
-            (EXTERNAL, format!("{} does not exist: correct --seal, or mount its disk", elsewhere.display()))
-        }
-        _ => return Ok(()),
+/// An empty file that marks a data directory with its own seal. Up to 0.4.0 there was none, and up to 0.3.0 neither
+/// marker, so a directory without a marker may have its seal anywhere.
+const INTERNAL: &str = "seal.internal";
+
+/// Refuses a seal directory that is omitted, mistyped or not mounted, and changes nothing. An intact node would otherwise
+/// record that it has lost all its state, which the corrected start cannot undo.
+///
+/// The operator declares a seal lost by creating an empty one in the data directory.
+///
+/// # Errors
+/// The seal may be somewhere else.
+pub fn check_location(dir: &Path, id: NodeId, elsewhere: Option<&Path>) -> Result<(), StoreError> {
+    // Opening the file reports any other error.
+    let is_absent = |path: &Path| matches!(path.try_exists(), Ok(false));
+    let has = |name| dir.join(name).exists();
+    let is_misplaced = match elsewhere {
+        None => is_absent(&dir.join(FILE)) && (has(EXTERNAL) || has(COPIED) || !has(INTERNAL) && needs_seal(dir)),
+        Some(_) => is_absent(&path(dir, id, elsewhere)) && (has(EXTERNAL) && has("node.db") || needs_seal(dir)),
     };
-    let advice = format!("If the seal is lost, delete '{marker}'; the node then recovers from its peers");
-    Err(io_error(dir)(io::Error::other(format!("{problem}. {advice}"))))
+    if !is_misplaced {
+        return Ok(());
+    }
+    let remedy = if elsewhere.is_some() { "mount its disk, correct --seal" } else { "pass --seal" };
+    Err(io_error(dir)(io::Error::other(format!(
+        "the seal {} is missing, so nothing was changed: {remedy}, or move the seal there. Only if it is lost, create \
+         the empty file {} as the node's user; the node then recovers all its state from its peers",
+        usual_path(dir, id, elsewhere).display(),
+        dir.join(FILE).display()
+    ))))
+}
+
+/// Whether the database's header has the current format. The seal is created before such a database; an older one is
+/// migrated without it.
+fn needs_seal(dir: &Path) -> bool {
+    const USER_VERSION_OFFSET: u64 = 60;
+    let mut format = [0; 4];
+    let read = File::open(dir.join("node.db")).and_then(|file| file.read_exact_at(&mut format, USER_VERSION_OFFSET));
+    read.is_ok() && i64::from(i32::from_be_bytes(format)) == schema::FORMAT
 }
 
 fn usual_path(dir: &Path, id: NodeId, elsewhere: Option<&Path>) -> PathBuf {

@@ -73,6 +73,9 @@ const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for the directory's lock: a stopping node closes its port before its store.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// The corruption report for a seal without its database.
+const DATABASE_MISSING: &str = "the file is missing, but the seal shows that it had data";
+
 /// A node's database, locked for this process.
 #[derive(Debug)]
 pub struct Sqlite {
@@ -93,6 +96,10 @@ pub struct Sqlite {
     seal: Seal,
     /// The content of the seal.
     sealed: Option<SealRecord>,
+    /// Whether the seal is left as the missing database wrote it. That database may only be elsewhere, after a wrong
+    /// `--data` or before its disk is mounted, and would look rolled back beside a newer seal. It stays valid until this
+    /// one recovers a part, because the node cannot vote before.
+    keeps_seal: bool,
     /// The node's incarnation.
     incarnation: u64,
     /// The number of synced batches with records of the log.
@@ -158,8 +165,7 @@ impl Sqlite {
         connection.set_prepared_statement_cache_capacity(STATEMENTS);
         match sealed {
             Some(line) if is_new && line.has_batches() => {
-                let what = "the file is missing, but the seal shows that it had data".to_owned();
-                notes.push(Finding::unrepaired(recovery_tables::DATABASE, what));
+                notes.push(Finding::unrepaired(recovery_tables::DATABASE, DATABASE_MISSING.to_owned()));
             }
             Some(_) => {}
             None => notes.extend(found.finding(!was_old && loading::has_synced_batches(&connection).map_err(failed)?)),
@@ -181,6 +187,7 @@ impl Sqlite {
             backlog: None,
             seal,
             sealed,
+            keeps_seal: false,
             incarnation: 0,
             log: 0,
             counts: Counts::default(),
@@ -253,6 +260,9 @@ impl Sqlite {
             match record {
                 Record::Recovery(recovery::Record::Start { life }) => self.incarnation = life.incarnation,
                 Record::Recovery(recovery::Record::Renew { incarnation }) => self.incarnation = *incarnation,
+                Record::Recovery(recovery::Record::Recover { .. } | recovery::Record::Mark { .. }) => {
+                    self.keeps_seal = false;
+                }
                 _ => {}
             }
         }
@@ -395,6 +405,9 @@ impl Sqlite {
     }
 
     fn write_seal(&mut self) -> Result<(), StoreError> {
+        if self.keeps_seal {
+            return Ok(());
+        }
         let line = self.seal_record();
         match self.seal.write(&line) {
             // On a full disk the seal may stay out of date, but not empty: the next start would take that for a loss.
@@ -453,17 +466,23 @@ impl Sqlite {
             self.states.resume(location, &snapshot.state);
         }
         self.compacted = None;
-        if self.sealed != Some(self.seal_record()) {
-            self.write_seal()?;
-            self.seal.sync()?;
-        }
         // Never lower the archive's last row number, even if the last rows were deleted. The writer of decided files
         // relies on row numbers that never decrease while the node runs.
         inspection.catalog.summary.last = inspection.catalog.summary.last.max(self.archive.last());
         inspection.durable.archive = Archive { loaded: inspection.catalog.summary, source: Some(self.archive()) };
         self.archive.load(self.counts.generation, std::mem::take(&mut inspection.catalog));
+        let durable = inspection.into_durable(&at);
+        self.keeps_seal = self.seal.is_external()
+            && self.sealed.is_some()
+            && durable.recovery.forgotten.len() == Part::ALL.len()
+            && !durable.recovery.is_forced()
+            && durable.recovery.damages.iter().any(|damage| damage.what == DATABASE_MISSING);
+        if self.sealed != Some(self.seal_record()) {
+            self.write_seal()?;
+            self.seal.sync()?;
+        }
         self.is_loaded = true;
-        Ok(inspection.into_durable(&at))
+        Ok(durable)
     }
 
     /// Repairs the database inside a transaction, and quarantines the removed rows.

@@ -125,11 +125,11 @@ fn a_seal_keeps_the_incarnation_of_a_rolled_back_directory() {
     let seal = ["--seal", "seals"];
     let mut cluster = Cluster::with_data(3, &seal);
     cluster.snapshot(1);
-    cluster.kill(&[2, 3]);
     cluster.wipe(&[1]);
     cluster.start(&[1], &THREE, &seal);
+    cluster.wait_until_voting(&[1]);
     let used = incarnation(&cluster, 1);
-    cluster.kill(&[1]);
+    cluster.kill(&THREE);
     cluster.copy("snapshot-1", 1);
     cluster.start(&[1], &THREE, &seal);
     assert!(incarnation(&cluster, 1) > used);

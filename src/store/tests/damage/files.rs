@@ -97,7 +97,9 @@ fn missing_database_or_seal_is_detected() {
     let found = fixture.load(dir.path(), "no database");
     assert!(found.recovery.forgotten == Part::ALL.into() && found.recovery.is_founded);
     let dir = fixture.fresh_copy();
+    load_dir(dir.path());
     fs::remove_file(dir.path().join("seal")).unwrap();
+    assert_eq!(recover::look(dir.path(), None).unwrap().id, id(8000));
     // Without the seal, nothing else reveals this rollback.
     fs::copy(fixture.earlier.path().join("node.db"), dir.path().join("node.db")).unwrap();
     let found = fixture.load(dir.path(), "no seal");
@@ -162,7 +164,7 @@ fn external_seal_detects_a_rollback_of_the_directory() {
 }
 
 #[test]
-fn a_lost_external_seal_requires_recovery_but_an_omitted_option_is_refused() {
+fn a_misplaced_seal_is_refused_until_it_is_declared_lost() {
     let fixture = Fixture::new();
     let (dir, elsewhere) = (fixture.fresh_copy(), TempDir::new().unwrap());
     let load = || load_all(&mut Sqlite::open_with(dir.path(), id(8000), Some(elsewhere.path())).unwrap());
@@ -173,7 +175,7 @@ fn a_lost_external_seal_requires_recovery_but_an_omitted_option_is_refused() {
     assert_eq!(load(), fixture.expected);
 
     let mistyped = Sqlite::open_with(dir.path(), id(8000), Some(&elsewhere.path().join("typo")));
-    assert!(mistyped.unwrap_err().to_string().contains("typo does not exist"));
+    assert!(mistyped.unwrap_err().to_string().contains("typo/seal-8000 is missing"));
 
     fs::rename(&external, dir.path().join("seal.copy")).unwrap();
     fs::remove_file(dir.path().join("seal.external")).unwrap();
@@ -188,7 +190,29 @@ fn a_lost_external_seal_requires_recovery_but_an_omitted_option_is_refused() {
         assert_eq!(load(), fixture.expected);
     }
     fs::remove_file(&external).unwrap();
+    // Up to 0.3.0 a directory had no marker.
+    fs::remove_file(dir.path().join("seal.external")).unwrap();
+    for seal_dir in [None, Some(elsewhere.path())] {
+        assert!(Sqlite::open_with(dir.path(), id(8000), seal_dir).unwrap_err().to_string().contains("is missing"));
+        assert!(recover::look(dir.path(), seal_dir).unwrap_err().to_string().contains("is missing"));
+    }
+    fs::write(dir.path().join("seal"), "").unwrap();
     assert_eq!(load().recovery.forgotten, Part::ALL.into());
+}
+
+#[test]
+fn an_empty_directory_outdates_the_sealed_one_only_by_recovering() {
+    let fixture = Fixture::new();
+    let (real, empty, elsewhere) = (fixture.fresh_copy(), TempDir::new().unwrap(), TempDir::new().unwrap());
+    let open = |dir: &TempDir| Sqlite::open_with(dir.path(), id(8000), Some(elsewhere.path())).unwrap();
+    assert_eq!(load_all(&mut open(&real)), fixture.expected);
+    for incarnation in [8 << 32, 9 << 32] {
+        open(&empty).write(&[Record::Recovery(Recovery::Renew { incarnation })], "now", true).unwrap();
+        assert_eq!(load_all(&mut open(&real)), fixture.expected);
+    }
+    open(&empty).write(&[Record::Recovery(Recovery::Recover { part: Part::Single })], "now", true).unwrap();
+    let recovery = open(&real).load().unwrap().recovery;
+    assert_eq!((recovery.forgotten, recovery.life.incarnation), (Part::ALL.into(), 9 << 32));
 }
 
 #[test]
