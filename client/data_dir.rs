@@ -108,13 +108,14 @@ pub(crate) fn keep_private() {
 
 /// Creates a state directory if needed, checks that it is writable, and restricts it to its owner. `option` is the
 /// option that errors suggest for choosing another directory.
-pub(crate) fn make(dir: &Path, option: &str) -> Result<(), String> {
+pub(crate) fn make(dir: &Path, option: &str) -> io::Result<()> {
     let made = synod::store::create_directory(dir);
     let made = made.and_then(|()| access(dir, Access::WRITE_OK | Access::EXEC_OK).map_err(io::Error::from));
     made.map_err(|error| {
         let is_sandboxed = error.kind() == io::ErrorKind::ReadOnlyFilesystem && env::var_os("INVOCATION_ID").is_some();
         let or = if is_sandboxed { ", or add it to the unit's ReadWritePaths= with 'systemctl edit'" } else { "" };
-        format!("cannot use directory {}: {error}; choose another with {option}{or}", dir.display())
+        let text = format!("cannot use directory {}: {error}; choose another with {option}{or}", dir.display());
+        io::Error::new(error.kind(), text)
     })?;
     if dir.join("node.db").exists() {
         restrict_to_owner(dir);

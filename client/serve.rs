@@ -10,6 +10,7 @@ mod running;
 use std::io::{self, IsTerminal, Read};
 use std::net::{TcpListener, ToSocketAddrs};
 use std::os::fd::AsFd;
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread;
@@ -19,6 +20,7 @@ use args::ServeArgs;
 use cluster_file::Listed;
 pub(crate) use cluster_file::members_in;
 use log::error;
+use reload::ReloadSocket;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGUSR1};
 use signal_hook::iterator::Signals;
 use synod::lab::parent::Parent;
@@ -29,6 +31,7 @@ use synod::rpc::access::{Access, Secret};
 use synod::rpc::client::{Calling, PEER_TIMEOUT};
 use synod::rpc::http::ServerCertificate;
 use synod::server::{DecidedFormat, LocalSocket, Node, Settings};
+use synod::store::{StoreError, check_seal_location};
 
 use crate::cluster::args::LocalArgs;
 use crate::cluster::{Cluster, ClusterError};
@@ -61,10 +64,7 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
     let signals = [SIGINT, SIGTERM, SIGHUP, SIGUSR1];
     let requests = requests(&signals, args.until_stdin_closes);
     let requests = requests.map_err(|error| unavailable(format!("cannot install signal handlers: {error}")))?;
-    let data = data_of(args);
     data_dir::keep_private();
-    data_dir::make(&data, "--data").map_err(unavailable)?;
-    args.seal.as_deref().map_or(Ok(()), |seal| data_dir::make(seal, "--seal")).map_err(unavailable)?;
     let cluster_secret = args.cluster_secret.as_deref().map(Secret::read).transpose();
     let cluster_secret = cluster_secret.map_err(|error| usage(error.to_string()))?;
     let authorization = cluster_secret.as_ref().map(Secret::header);
@@ -90,9 +90,12 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
     let join = args.join || args.join_if_unlisted && !members.contains_key(&id);
     let (lab, new, trace, generation) = (args.lab, args.new, !args.no_trace, args.generation);
     let (seal, hosts) = (args.seal.clone(), args.hosts.clone());
-    let local = args.socket().map(|path| LocalSocket::bind(path, args.unix_mode.unwrap_or(0o600)));
-    let local = local.transpose().map_err(|error| unavailable(error.to_string()))?;
-    let reloads = args.reload_socket.as_deref().map(reload::ReloadSocket::bind).transpose().map_err(unavailable)?;
+    let data = make_directories(args, id)?;
+    let mode = args.unix_mode.unwrap_or(0o600);
+    let local = args.socket().map(|path| LocalSocket::bind(path, mode).map_err(|why| socket_failure(path, &why)));
+    let local = local.transpose()?;
+    let reloads = args.reload_socket.as_deref();
+    let reloads = reloads.map(|path| ReloadSocket::bind(path).map_err(|why| socket_failure(path, &why))).transpose()?;
     let parent = args.parent_on_stdout.then(parent).transpose();
     let parent = parent.map_err(|error| unavailable(format!("stdout: {error}")))?;
     let settings = Settings {
@@ -123,11 +126,38 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
     running::run(args, &node, reloadable.as_ref(), &requests, reloads.as_ref()).map_err(|error| failure(&error))
 }
 
-/// Maps a node error to a failure. Invalid settings get their own exit code, so that a service manager knows not to
-/// restart the node.
+/// Creates the data directory and the seal's, unless the seal is misplaced. Returns the former.
+fn make_directories(args: &ServeArgs, id: NodeId) -> Result<PathBuf, Failure> {
+    let (data, seal) = (data_of(args), args.seal.as_deref());
+    check_seal_location(&data, id, seal).map_err(|error| (Status::Usage, error.to_string()))?;
+    let make = |dir, option| data_dir::make(dir, option).map_err(|error| (status_of(error.kind()), error.to_string()));
+    make(&data, "--data")?;
+    seal.map_or(Ok(()), |seal| make(seal, "--seal"))?;
+    Ok(data)
+}
+
+/// Maps a node error to a failure. A mistake in the options gets its own exit code, so that a service manager knows not
+/// to restart the node.
 fn failure(error: &NodeError) -> Failure {
-    let status = if matches!(error, NodeError::Settings(_)) { Status::Usage } else { Status::Unavailable };
+    let status = match error {
+        NodeError::Settings(_) | NodeError::Store(StoreError::Foreign { .. }) => Status::Usage,
+        _ => Status::Unavailable,
+    };
     (status, error.to_string())
+}
+
+/// The exit status for a path that cannot be used. A full or failing disk is no mistake in the options.
+const fn status_of(kind: io::ErrorKind) -> Status {
+    use io::ErrorKind::{AlreadyExists, NotADirectory, NotFound, PermissionDenied, ReadOnlyFilesystem};
+    match kind {
+        AlreadyExists | NotADirectory | NotFound | PermissionDenied | ReadOnlyFilesystem => Status::Usage,
+        _ => Status::Unavailable,
+    }
+}
+
+/// The failure to listen on a Unix socket. Like a port or a directory, one that is in use may be free at the next start.
+fn socket_failure(path: &Path, why: &impl ToString) -> Failure {
+    (if UnixStream::connect(path).is_ok() { Status::Unavailable } else { Status::Usage }, why.to_string())
 }
 
 /// Gives a lab node the defect that `SYNOD_MUTANT` names, so that tests can show that the grader finds it.

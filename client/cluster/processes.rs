@@ -109,7 +109,7 @@ impl Process {
             return Err(ClusterError::NotOurs(format!("node {port} is permanently stopped")));
         };
         let io = |doing: String| move |source| ClusterError::Io { doing, source };
-        data_dir::make(&self.dir, "--data").map_err(ClusterError::NotOurs)?;
+        data_dir::make(&self.dir, "--data").map_err(|error| ClusterError::NotOurs(error.to_string()))?;
         let log_file = self.dir.join("node.log");
         let log = File::options().create(true).append(true).mode(0o600).open(&log_file);
         let log = log.map_err(io(format!("cannot open {}", log_file.display())))?;

@@ -190,18 +190,19 @@ fn an_unusable_directory_error_names_the_option_to_change() {
         Ran::run(synod(dir.path(), dir.path()).args(args), "")
     };
     // Not even root can create a directory there.
-    for (ran, option) in [
-        (serve("/proc/synod", "seals"), "--data"),
-        (serve(good.to_str().unwrap(), "/dev/null/seals"), "--seal"),
+    for (ran, option, code) in [
+        (serve("/proc/synod", "seals"), "--data", 2),
+        (serve(good.to_str().unwrap(), "/dev/null/seals"), "--seal", 2),
         (
             Ran::run(
                 synod(dir.path(), dir.path()).args(["--nodes", "1", "--base-port", &first, "--data", "/proc/s"]),
                 "",
             ),
             "--data",
+            3,
         ),
     ] {
-        assert_eq!(ran.code, Some(3), "{ran:?}");
+        assert_eq!(ran.code, Some(code), "{ran:?}");
         ran.assert_stderr(&["cannot use directory /", &format!("choose another with {option}")]);
     }
 }

@@ -10,6 +10,7 @@
 //! - [`replay`]: a repeated HTTP response does not count as a promise.
 //! - [`replacement`]: all members are replaced, under load on every kind of state.
 //! - [`mistakes`], [`disasters`]: single mistakes of an operator; forced recovery and restores.
+//! - [`paths`]: a start with a wrong or missing path is refused or harmless.
 //! - [`survivors`]: forced recovery in clusters with learners and joined members.
 //! - [`procedures`]: every procedure of the manual keeps every acknowledged write.
 //! - [`careless`]: random sequences of operator mistakes.
@@ -24,6 +25,7 @@ mod disasters;
 mod latency;
 mod mistakes;
 mod operator;
+mod paths;
 mod procedures;
 mod readiness;
 mod readmission;

@@ -152,7 +152,7 @@ fn swapped_data_directories_are_refused_until_swapped_back() {
     exchange();
     for node in [0, 1] {
         let ran = Ran::run(&mut nodes.command(node, nodes.ports.at(node), &nodes.data_of(node)), "");
-        assert_eq!(ran.code, Some(3), "{}", ran.stderr);
+        assert_eq!(ran.code, Some(2), "{}", ran.stderr);
         let owner = format!("belongs to node {}", nodes.ports.at(1 - node));
         ran.assert_stderr(&[&owner, "data directories must not be swapped"]);
     }
