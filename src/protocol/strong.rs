@@ -554,7 +554,7 @@ impl Replica {
                     self.addition.await_confirmation(origin, at, self.now_ticks);
                     self.log.notify_committed(node);
                 } else if is_same_entry(appended, epoch) {
-                    self.send_result(origin, reply, self.applied, out);
+                    self.send_result(origin, self.addition.reply(epoch, at, reply), self.applied, out);
                 } else {
                     self.return_call(origin, Some(appended), out);
                 }

@@ -639,19 +639,15 @@ impl Log {
         (self.members_need_state && !learns && !has_state).then_some((node, since_ticks))
     }
 
-    /// Cancels the addition of this node, if it is still copying state.
-    pub(crate) fn cancel_addition(&mut self, node: NodeId) {
-        if self.newcomer_without_state().is_some_and(|(newcomer, _)| newcomer == node) {
-            self.drop_newcomer(ChangeRefusal::Busy);
+    /// Cancels the addition of this node, unless it is a member already. Returns whether there was one.
+    pub(crate) fn cancel_addition(&mut self, node: NodeId) -> bool {
+        let Role::Leader(leading) = &mut self.role else { return false };
+        if leading.newcomer.take_if(|newcomer| newcomer.node == node).is_none() {
+            return false;
         }
-    }
-
-    fn drop_newcomer(&mut self, why: ChangeRefusal) {
-        let Role::Leader(leading) = &mut self.role else { return };
-        let Some(newcomer) = leading.newcomer.take() else { return };
-        leading.followers.remove(&newcomer.node);
-        self.notices.push(Notice::NotJoined { why: Some(why) });
+        leading.followers.remove(&node);
         self.mark_peers_changed();
+        true
     }
 
     /// Records that the joining node has the state beyond the log.
@@ -685,8 +681,9 @@ impl Log {
         let Role::Leader(leading) = &mut self.role else { return };
         let epoch = leading.epoch;
         match &leading.newcomer {
-            Some(newcomer) if newcomer.contact_ticks + timeout <= now => {
-                return self.drop_newcomer(ChangeRefusal::Silent);
+            &Some(JoiningNode { node, contact_ticks, .. }) if contact_ticks + timeout <= now => {
+                self.cancel_addition(node);
+                return self.notices.push(Notice::NotJoined { why: Some(ChangeRefusal::Silent) });
             }
             Some(newcomer) if resend && !leading.followers.contains_key(&newcomer.node) => {
                 out.send(newcomer.node, Message::Prepare { epoch });

@@ -166,7 +166,7 @@ pub enum ChangeRefusal {
     Member,
     /// Another member has this address.
     AddressTaken,
-    /// The node is not a member.
+    /// The node is not a member. An addition ends with this if a removal has cancelled it.
     NoMember,
     /// The node is the only member.
     Last,

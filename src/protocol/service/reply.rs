@@ -69,7 +69,8 @@ pub enum Reply {
         /// The log entry that changed the members.
         at: Position,
     },
-    /// The members have changed, but the new member has not yet confirmed that it knows about the change.
+    /// The members have changed, but the new member has not yet confirmed that it knows about the change. For a
+    /// removal: the node never was a member, and its addition is cancelled.
     MemberUnaware {
         /// The log entry that changed the members.
         at: Position,

@@ -48,6 +48,8 @@ pub(super) struct Addition {
     appended: Option<(NodeId, Ballot, u64)>,
     /// The caller that waits for that node's confirmation, the entry's position, and the tick at which the wait began.
     unconfirmed: Option<(Origin, Position, u64)>,
+    /// The epoch and slot of the entry that confirms the last cancellation.
+    cancelled: Option<(Ballot, u64)>,
 }
 
 impl Addition {
@@ -68,6 +70,11 @@ impl Addition {
 
     pub(super) fn node_added_by(&self, epoch: Ballot, slot: u64) -> Option<NodeId> {
         self.appended.filter(|&(_, of, at)| (of, at) == (epoch, slot)).map(|(node, ..)| node)
+    }
+
+    /// The reply to the caller that waits for this entry.
+    pub(super) fn reply(&self, epoch: Ballot, at: Position, applied: Reply) -> Reply {
+        if self.cancelled == Some((epoch, at.counter)) { Reply::MemberUnaware { at } } else { applied }
     }
 
     pub(super) const fn await_confirmation(&mut self, caller: Origin, at: Position, now_ticks: u64) {
@@ -119,13 +126,14 @@ impl Replica {
         if let Some(why) = self.learner_refusal(change) {
             return self.refuse_change(origin, Some(why), out);
         }
-        if let Change::Remove { node } = change {
-            self.log.cancel_addition(*node);
-            if self.remove_learner(origin, *node) {
+        if let Change::Remove { node } = *change {
+            let is_cancelled = self.cancel_addition(node, out);
+            if self.remove_learner(origin, node) || is_cancelled && self.confirm_cancellation(origin, node) {
                 return;
             }
         }
-        if self.log.leads().is_some() && !self.log.durable().is_changing() && self.reason_to_defer(change).is_some() {
+        let may_wait = !self.log.durable().is_changing() || self.undoes_pending_change(change);
+        if self.log.leads().is_some() && may_wait && self.reason_to_defer(change).is_some() {
             return self.defer_change(origin, change, out);
         }
         match self.log.change(change, out) {
@@ -134,6 +142,36 @@ impl Replica {
             Some(Err(why)) => self.refuse_change(origin, Some(why), out),
             None => self.refuse_change(origin, None, out),
         }
+    }
+
+    /// Cancels a node's addition while it is deferred or catching up. Returns whether there was one.
+    fn cancel_addition(&mut self, node: NodeId, out: &mut Out) -> bool {
+        let adds = |change: &Change| matches!(change, Change::Add { node: it, .. } | Change::Learn { node: it, .. } if *it == node);
+        let caller = match self.master.deferred.take_if(|(_, change, _)| adds(change)) {
+            Some((caller, ..)) => Some(caller),
+            None if self.log.cancel_addition(node) => self.addition.abort(),
+            None => return false,
+        };
+        caller.into_iter().for_each(|caller| self.refuse_change(caller, Some(ChangeRefusal::NoMember), out));
+        true
+    }
+
+    /// Appends an entry that says that `node` is no learner, and returns whether it could. The entry undoes one that
+    /// has just added the learner, and its commit shows that no later leader has added the node meanwhile.
+    fn confirm_cancellation(&mut self, origin: Origin, node: NodeId) -> bool {
+        let version = Change::Learn { node, address: "".into() }.version();
+        if self.log.members().contains(node) || !self.versions().all_support(version) {
+            return false;
+        }
+        self.addition.cancelled = self.propose(Action::Learner { node, address: None });
+        self.addition.cancelled.map(|(epoch, slot)| self.slots.insert(slot, (epoch, origin))).is_some()
+    }
+
+    /// Whether this removes the node whose addition is in the log, but not committed yet.
+    fn undoes_pending_change(&self, change: &Change) -> bool {
+        let is_added = |node| self.addition.appended.is_some_and(|(added, ..)| added == node);
+        self.log.durable().is_changing()
+            && matches!(*change, Change::Remove { node } if is_added(node) && self.log.members().contains(node))
     }
 
     /// Why the leader refuses a change of the learners.
@@ -271,7 +309,7 @@ impl Replica {
     /// Why a membership change cannot begin yet, and how many ticks it may wait before it is refused.
     fn reason_to_defer(&self, change: &Change) -> Option<(ChangeRefusal, u64)> {
         // An address update may proceed, because the handoff may be waiting for the member that has moved.
-        if self.awaits_handoff() && !matches!(change, Change::Update { .. }) {
+        if self.awaits_handoff() && !matches!(change, Change::Update { .. }) || self.undoes_pending_change(change) {
             return Some((ChangeRefusal::Busy, DEFER_TICKS));
         }
         self.breaks_quorum(change).then_some((ChangeRefusal::NoMajority, MAJORITY_TICKS))

@@ -107,7 +107,7 @@ impl Method for Promote {
 
 method! {
     /// Removes a member or a learner from the cluster. The node may be down, or be the leader, which then steps down.
-    /// A majority of the remaining members must be up.
+    /// A majority of the remaining members must be up. If the node is still being added, this cancels that.
     /// Returns epoch, `counter` and message. Options: deadline_ms (int, default 30000). Faults: 125, 126, 127 (not
     /// changed), 102 (unknown).
     admin(Node node) "cluster.remove" as Remove(node: NodeId; options: ChangeOptions) -> Wrote
@@ -219,6 +219,7 @@ fn submit(node_info: &NodeInfo, change: Change, deadline_ms: Option<u32>) -> Res
         let result = done.applied();
         if let Err(Failure::Unchanged(why)) = result
             && needs_confirmation(why)
+            && !is_cancelled(why, &change)
         {
             return confirm_refusal(node_info, why, change, deadline_ticks);
         }
@@ -261,6 +262,7 @@ fn change_result(node_info: &NodeInfo, change: &Change, result: Result<Reply, Fa
             let message = Some(match change {
                 Change::Add { node, address } => format!("{node} at {address} is now a member{unheard}"),
                 Change::Learn { node, address } => format!("{node} at {address} is now a learner{unheard}"),
+                Change::Remove { node } if !aware => format!("The addition of {node} was cancelled."),
                 Change::Remove { node } => format!("{node} was removed from the cluster."),
                 Change::Update { node, address } => format!("{node} is now at {address}."),
             });
@@ -269,7 +271,7 @@ fn change_result(node_info: &NodeInfo, change: &Change, result: Result<Reply, Fa
         }
         Ok(reply) => reply.wrote(),
         Err(Failure::Unchanged(why)) => Err(refusal_fault(why, change)),
-        Err(Failure::Unknown) if matches!(change, Change::Add { .. }) => Err(UNKNOWN.fault(
+        Err(Failure::Unknown) if matches!(change, Change::Add { .. } | Change::Learn { .. }) => Err(UNKNOWN.fault(
             "outcome unknown: the new node is still copying the state, or the leader did not respond; the membership \
              may have changed, or still change: check cluster.members() shortly; cluster.remove cancels the copy",
         )),
@@ -301,6 +303,10 @@ fn check_address(address: &str) -> Result<(), Fault> {
     Ok(())
 }
 
+const fn is_cancelled(why: ChangeRefusal, change: &Change) -> bool {
+    matches!((why, change), (ChangeRefusal::NoMember, Change::Add { .. } | Change::Learn { .. }))
+}
+
 fn refusal_fault(why: ChangeRefusal, change: &Change) -> Fault {
     let (node, address) = match change {
         Change::Add { node, address } | Change::Learn { node, address } | Change::Update { node, address } => {
@@ -309,6 +315,9 @@ fn refusal_fault(why: ChangeRefusal, change: &Change) -> Fault {
         Change::Remove { node } => (node, ""),
     };
     match why {
+        _ if is_cancelled(why, change) => {
+            CHANGING.fault(format!("cluster.remove has cancelled the addition of {node}; it was not added"))
+        }
         ChangeRefusal::Member => {
             let what = if matches!(change, Change::Learn { .. }) { "member or a learner" } else { "member" };
             MEMBER.fault(format!("{node} is already a {what}; the membership was not changed"))
