@@ -173,7 +173,7 @@ impl Seal {
         let (marker, outdated) =
             if elsewhere.is_some() { (EXTERNAL, &[FILE, INTERNAL][..]) } else { (INTERNAL, &[EXTERNAL][..]) };
         // The marker only guards against a mistake, so a full disk must not prevent the start.
-        _ = File::create(dir.join(marker));
+        _ = fs::write(dir.join(marker), self.path.as_os_str().as_encoded_bytes());
         outdated.iter().try_for_each(|name| remove(&dir.join(name)))?;
         remove(&dir.join(COPIED))?;
         sync_directory(dir)
@@ -233,10 +233,10 @@ pub(super) fn path(dir: &Path, id: NodeId, elsewhere: Option<&Path>) -> PathBuf 
     others.into_iter().flatten().find(|path| path.exists()).unwrap_or(usual)
 }
 
-/// An empty file that marks a data directory whose seal is kept elsewhere.
+/// Marks a data directory whose seal is kept elsewhere. Since 0.5.0 it holds the path of the last start, for messages.
 const EXTERNAL: &str = "seal.external";
 
-/// An empty file that marks a data directory with its own seal. Up to 0.4.0 there was none, and up to 0.3.0 neither
+/// Marks a data directory with its own seal. Up to 0.4.0 there was none, and up to 0.3.0 neither
 /// marker, so a directory without a marker may have its seal anywhere.
 const INTERNAL: &str = "seal.internal";
 
@@ -259,8 +259,10 @@ pub fn check_location(dir: &Path, id: NodeId, elsewhere: Option<&Path>) -> Resul
         return Ok(());
     }
     let remedy = if elsewhere.is_some() { "mount its disk, correct --seal" } else { "pass --seal" };
+    let last = fs::read_to_string(dir.join(EXTERNAL)).ok().filter(|path| !path.is_empty());
+    let last = last.map_or_else(String::new, |path| format!(" The last start used {path:?}; a mount may hide that."));
     Err(io_error(dir)(io::Error::other(format!(
-        "the seal {} is missing, so nothing was changed: {remedy}, or move the seal there. Only if it is lost, create \
+        "the seal {} is missing, so nothing was changed: {remedy}, or move the seal there.{last} Only if it is lost, create \
          the empty file {} as the node's user; the node then recovers all its state from its peers",
         usual_path(dir, id, elsewhere).display(),
         dir.join(FILE).display()
