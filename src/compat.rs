@@ -1,7 +1,8 @@
 //! Deprecated paths of earlier releases, forwarded to their present equivalents.
 //!
-//! Results may gain fields in any release, so match them with `..`. In 0.5.0 these are `api::Restarted`, `api::TracePage`
-//! and `lab::explain::story::Ballot`.
+//! Results and messages may gain fields and variants in any release, so match them with `..` and `_`. In 0.5.0 these are
+//! `api::Restarted`, `api::TracePage`, `lab::explain::story::Ballot`, `node::status::Snapshot`,
+//! `protocol::eventual::message::Tell` and `protocol::recovery::message::Page`.
 //!
 //! # Porting from late 0.1.0
 //!

@@ -21,8 +21,11 @@ use super::{Members, Message};
 /// within the size limit.
 pub(crate) fn has_valid_values(message: &Message) -> bool {
     let Message::Registered(message) = message else { return true };
-    let is_value = |value: &Value| value.as_str().len() <= MAX_VALUE_BYTES && from_fragment(value.as_str()).is_ok();
-    message.values().into_iter().all(is_value)
+    message.values().into_iter().all(is_valid_value)
+}
+
+pub(crate) fn is_valid_value(value: &Value) -> bool {
+    value.as_str().len() <= MAX_VALUE_BYTES && from_fragment(value.as_str()).is_ok()
 }
 
 /// Builds the message of the RPC method `method` from its fields, which were already decoded as an untyped XML-RPC

@@ -19,7 +19,8 @@
 //!    coordinator. While nothing changes, only the coordinator does, and the others respond (`quiet.rs`).
 //! 2. A node is *eligible* while it is connected in both directions to a majority, itself included. Only an eligible
 //!    node becomes a candidate, responds "ok", or wins. A coordinator that stays ineligible sends Resign and steps
-//!    down, whether its inbound or its outbound links have failed.
+//!    down, whether its inbound or its outbound links have failed. Each side must be able to call the other
+//!    (`unreachable.rs`).
 //! 3. A node follows the coordinator with the highest epoch that it receives from directly, or that a directly
 //!    connected peer *vouches* for. Any two majorities intersect, so every eligible node is connected to the
 //!    coordinator or to a node that vouches for it. A partial partition (a ring, bridge or chain) therefore triggers no
@@ -99,6 +100,7 @@ mod textbook;
 mod trace;
 #[doc(hidden)]
 mod transition;
+mod unreachable;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -280,6 +282,9 @@ impl Bully {
         if calls {
             self.callers.insert(from);
         }
+        if self.ignores(from) {
+            return self.reject(from, &message, out);
+        }
         if !self.peers.entry(from).or_default().record_message(self.now) {
             return out.ignore(from, "the sender's process has just exited");
         }
@@ -414,7 +419,8 @@ impl Bully {
     /// coordinator, this node suspects it at once. Before starting an election, the node polls all peers, and keeps the
     /// coordinator if any peer vouches for it.
     pub fn disconnected(&mut self, peer: NodeId, out: &mut Out) {
-        if self.is_trusted(peer) {
+        // A firewall that refuses connections says nothing about the process behind it.
+        if self.is_trusted(peer) || self.is_unreachable(peer) {
             return;
         }
         let Some(dead) = self.peers.get_mut(&peer) else { return };
@@ -426,7 +432,9 @@ impl Bully {
 
     /// Records a peer's message of another protocol, which also shows that the peer is alive.
     pub fn mark_alive(&mut self, from: NodeId) {
-        if let Some(peer) = self.peers.get_mut(&from) {
+        if !self.ignores(from)
+            && let Some(peer) = self.peers.get_mut(&from)
+        {
             peer.record_message(self.now);
         }
     }

@@ -39,16 +39,15 @@
 //! requester would cover the delete but keep the entry forever.
 //!
 //! A node that learns of operations of its own that it has lost requests the full state from every peer. Until it
-//! covers those operations it rejects client writes, because a new operation would make it appear to cover the lost
-//! ones.
+//! covers those operations it rejects client writes. `recovery.rs` explains how a recovery loses no post.
 //!
 //! # Membership
 //!
 //! Each node takes the membership from its own replicated log ([`Eventual::meet`]). A removed member no longer delays
-//! tombstone collection, and no messages are exchanged with it. A new member needs a full state transfer, and rejects
-//! client writes until it has received the board, because it may have the ID of a member that lost its disk. Nodes may
-//! safely learn of a membership change at different times: a node that collects a tombstone that some member has not
-//! seen reports this in `forgotten`, as usual.
+//! tombstone collection. If it is running, the handoff fetches its board once more. A new member needs a full state
+//! transfer, and rejects client writes until it has received the board, because it may have the ID of a member that
+//! lost its disk. Nodes may safely learn of a membership change at different times: a node that collects a tombstone
+//! that some member has not seen reports this in `forgotten`, as usual.
 //!
 //! # Messages
 //!
@@ -85,8 +84,8 @@
 //!   Operations that it accepted in between, with reused stamps, are lost. If it accepted more than it had lost, it
 //!   cannot detect the loss. Nodes then have equal version vectors but different boards: they exchange all entries, and
 //!   an entry that one of them covers but does not have is deleted on the others too.
-//! - If a node is removed before it has propagated an operation, the operation exists only on its disk. It is
-//!   propagated if the node rejoins.
+//! - If a node is removed while it is cut off, the operations that it has not propagated exist only on its disk. They
+//!   are propagated if the node rejoins.
 //! - Limits are enforced by the node that accepts an operation, so the merged board can exceed them, by up to a factor
 //!   of [`Options::merged`]. Beyond that a node ignores operations, and ends a repair without covering them.
 
@@ -94,6 +93,7 @@ mod anti_entropy;
 pub mod board;
 pub mod message;
 pub mod methods;
+mod recovery;
 mod refusal;
 pub mod state;
 mod trace;
@@ -114,7 +114,7 @@ use state::{DurableState, Operation, Stamp};
 use super::Out;
 use super::clock::VectorClock;
 use super::description::Description;
-use super::quorum::Members;
+use super::quorum::{Configuration, Members};
 use super::recovery::state::Part;
 use super::registry::state::Persistent as _;
 use super::registry::{Protocol, Recoverable, Registered, Start, Steps};
@@ -128,9 +128,6 @@ pub const MAX_CLOCK: u64 = 1 << 61;
 
 /// How far the clock advances after each state loss, so that it skips the stamps that the node may have used before.
 const STATE_LOSS_LEAP: u64 = 1 << 12;
-
-/// The maximum number of [`STATE_LOSS_LEAP`] clock advances at once; together they stay below [`MAX_LEAP`].
-const MAX_STATE_LOSS_LEAPS: u64 = 200;
 
 /// The board's anti-entropy intervals and size limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -208,12 +205,9 @@ pub struct Eventual {
     repairs: BTreeMap<NodeId, Repair>,
     /// Set if this node has lost operations that it issued itself: the highest clock among them, as reported by peers.
     lost: Option<u64>,
-    /// The peers that have sent this node their full state since it joined or lost its state. It becomes `None` once
-    /// enough peers have done so.
-    newcomer: Option<BTreeSet<NodeId>>,
-    /// The number of state losses that the clock has not yet been advanced for. The clock advances once enough peers
-    /// have sent their full state.
-    pending_leaps: u64,
+    recovery: recovery::Recovery,
+    /// During a handoff, the previous members. They only serve repairs.
+    previous: Option<Members>,
     /// A change of this number makes peers restart the repairs that they are receiving from this node. It is raised
     /// whenever such a peer could miss a delete, for example when a tombstone is collected early or the members change.
     era: u64,
@@ -228,6 +222,9 @@ pub struct Eventual {
 impl Steps for Eventual {
     fn on_tick(&mut self, out: &mut Out) {
         self.now_ticks += 1;
+        if self.previous.is_some() && self.now_ticks.is_multiple_of(self.options.gossip_ticks.max(1)) {
+            self.repeat_requests_to_removed(out);
+        }
         if self.now_ticks < self.poll_at || self.members.len() < 2 || !self.is_member() {
             return;
         }
@@ -247,12 +244,29 @@ impl Steps for Eventual {
         // If a removed node returns, its earlier progress must not count, because it may have lost its disk.
         self.known.retain(|peer, _| members.contains(*peer));
         self.repairs.retain(|peer, _| members.contains(*peer));
-        self.abandon_unrecoverable(out);
+        // Stops waiting for lost operations that only removed members knew.
+        let covered = self.board.durable().versions.of(self.id);
+        self.lost = self.lost.and_then(|_| self.own_clock_at_peers()).filter(|own| *own > covered);
+        self.advance_recovery(!self.recovery.awaits_readmission, out);
         // Tombstone collection no longer waits for a removed node. If that node rejoins, it may have missed deletes, so
         // its running repair must restart.
         self.era += 1;
         self.poll_at = self.now_ticks + 1;
         self.collect_tombstones(out);
+    }
+
+    fn set_live(&mut self, is_live: &dyn Fn(NodeId) -> bool) {
+        self.recovery.live.clear();
+        self.recovery.live.extend(self.members.others(self.id).filter(|peer| is_live(*peer)));
+    }
+
+    /// A handoff needs boards that are newer than the membership change.
+    fn set_acceptors(&mut self, acceptors: &Configuration, _: &mut Out) {
+        self.previous.clone_from(&acceptors.previous);
+        match self.previous {
+            Some(_) => self.discard_sources(),
+            None => self.repairs.retain(|peer, _| self.members.contains(*peer)),
+        }
     }
 
     /// There are no pending requests to abandon, because clients get their response at once.
@@ -292,8 +306,8 @@ impl Protocol for Eventual {
             known: BTreeMap::new(),
             repairs: BTreeMap::new(),
             lost: None,
-            newcomer: None,
-            pending_leaps: 0,
+            recovery: recovery::Recovery::default(),
+            previous: None,
             era: rng.random::<u64>() >> 2,
             last_collection: Default::default(),
             // Repair IDs start at random, so that a response meant for an earlier incarnation matches no repair.
@@ -308,7 +322,8 @@ impl Protocol for Eventual {
         if recovery.forgotten.contains(&Part::Board) || !recovery.is_founded {
             // The store has already reset the version vector. The entries that the node has received since then are
             // kept.
-            eventual.await_full_state(recovery.life.count());
+            eventual.await_boards(recovery.life.count());
+            eventual.recovery.has_log = recovery.is_founded && !recovery.forgotten.contains(&Part::Log);
         } else if !founders.contains(id) {
             eventual.await_board_if_blank();
         }
@@ -317,6 +332,12 @@ impl Protocol for Eventual {
 
     fn on_message(&mut self, from: NodeId, message: Message, out: &mut Out) {
         if from == self.id || !self.members.contains(from) {
+            if let Message::Tell(tell) = message
+                && self.repairs.contains_key(&from)
+            {
+                self.advance_clock(tell.have.clock);
+                return self.on_tell(from, tell, out);
+            }
             return out.ignore(from, "eventual board messages are accepted only from other members");
         }
         let (Message::Spread(Spread { have, .. })
@@ -334,7 +355,7 @@ impl Protocol for Eventual {
     }
 
     fn hears(&self, from: NodeId, founders: &Members, _: &Members) -> bool {
-        founders.contains(from) || self.members.contains(from)
+        founders.contains(from) || self.members.contains(from) || self.repairs.contains_key(&from)
     }
 
     /// Continues the previous board's change numbers; otherwise a client that watches from an old number would miss
@@ -389,11 +410,15 @@ impl Recoverable for Eventual {
         durable.forget();
         self.board = Board::new(durable);
         self.repairs.clear();
-        self.await_full_state(losses);
+        self.await_boards(losses);
     }
 
     fn founded(&mut self) {
-        (self.newcomer, self.pending_leaps) = (None, 0);
+        self.recovery = recovery::Recovery::default();
+    }
+
+    fn set_recovering(&mut self, is_recovering: bool, _: u64) {
+        self.recovery.awaits_readmission = is_recovering;
     }
 
     /// Discards the last reported version vector of a peer that has lost its state. This node then stops waiting for
@@ -402,13 +427,15 @@ impl Recoverable for Eventual {
         self.known.remove(&node);
         self.lost = self.lost.map(|_| self.own_clock_at_peers().unwrap_or(0));
         self.repairs.remove(&node);
+        self.discard_sources();
         self.era += 1;
     }
 
-    /// Recovery is complete only once this node has its own operations again. The node advances its clock at once, but
-    /// persists the new clock only at that point (see `reissue_operations`). If recovery ended earlier, a restart could
-    /// make the node reuse a lost stamp.
-    fn recovered(&mut self, _: u64, _: &mut Out) -> bool {
+    /// Recovery is complete only once this node has its own operations again. The node advances its clock earlier, but
+    /// persists it only then. If recovery ended earlier, a restart could make the node reuse a lost stamp.
+    fn recovered(&mut self, _: u64, out: &mut Out) -> bool {
+        self.advance_recovery(true, out);
+        self.copy_from(&Vec::from_iter(self.awaited()), out);
         self.is_recovery_complete()
     }
 }
@@ -446,7 +473,7 @@ impl Eventual {
             return Err(Refusal::NoMember);
         }
         if self.is_newcomer() {
-            return Err(match (self.pending_leaps > 0, self.members.len()) {
+            return Err(match (self.recovery.pending_leaps > 0, self.members.len()) {
                 (false, _) => Refusal::Newcomer,
                 (true, 1) => Refusal::Alone,
                 (true, _) => Refusal::Blank,
@@ -471,12 +498,14 @@ impl Eventual {
 
     /// Persists a local operation, and propagates it.
     fn issue_operation(&mut self, id: Option<Stamp>, text: Option<Arc<str>>, out: &mut Out) -> Stamp {
-        let previous = self.board.durable().versions.of(self.id);
-        let stamp = self.next_stamp();
+        let (covered, stamp) = (self.board.durable().versions.of(self.id), self.next_stamp());
+        // No version vector may cover a provisional operation.
+        let (previous, covered) =
+            if self.recovery.is_provisional { (stamp.clock, covered) } else { (covered, stamp.clock) };
         self.clock = self.clock.max(stamp.clock);
         let operation = Operation { id: id.unwrap_or(stamp), stamp, text };
         self.board.put(&operation, false);
-        self.board.cover(self.id, stamp.clock);
+        self.board.cover(self.id, covered);
         self.save(out);
         let have = self.progress();
         for to in self.members.others(self.id) {
@@ -512,7 +541,9 @@ impl Eventual {
                 // Cancels the running repairs. Completing them would advance the version vector past operations that
                 // this node has not received.
                 self.repairs.clear();
+                self.discard_sources();
             }
+            self.recovery.is_provisional = true;
             self.lost = self.lost.max(Some(own));
         }
         self.known.insert(from, have.clone());
@@ -526,10 +557,12 @@ impl Eventual {
         if let Err(reason) = self.validate(&operation) {
             return out.ignore(from, reason);
         }
-        if self.has_gap(from, previous) {
+        if previous == operation.stamp.clock {
+            self.board.put(&operation, false);
+            self.save(out);
+        } else if self.has_gap(from, previous) {
             return self.repair(from, out);
-        }
-        if !self.board.durable().versions.covers(operation.stamp) {
+        } else if !self.board.durable().versions.covers(operation.stamp) {
             self.board.put(&operation, false);
             self.board.cover(from, operation.stamp.clock);
             self.save(out);
@@ -549,11 +582,15 @@ impl Eventual {
         if text.as_ref().is_some_and(|text| text.len() > self.options.text_bytes) {
             return Err("the text is too long");
         }
-        let most = self.options.merged;
-        if self.board.len() >= self.options.entries * most || self.board.bytes() >= self.options.bytes * most {
+        if self.is_overfull() {
             return Err("the board exceeds the limit for merged operations");
         }
         Ok(())
+    }
+
+    fn is_overfull(&self) -> bool {
+        let most = self.options.merged;
+        self.board.len() >= self.options.entries * most || self.board.bytes() >= self.options.bytes * most
     }
 
     /// Whether every member is known to have everything that this node has.
@@ -662,90 +699,6 @@ impl Eventual {
         }
         everywhere
     }
-
-    // Recovery: a node that has lost state must never reuse a stamp, and all boards must become equal.
-
-    /// Whether this node must first receive the board from peers. A recovering node without other members waits for a
-    /// forced recovery.
-    pub(crate) fn is_newcomer(&self) -> bool {
-        self.newcomer.is_some() && (self.pending_leaps > 0 || self.members.len() > 1)
-    }
-
-    /// Records that a peer has sent its full state. Once enough peers have done so, this node accepts writes again.
-    fn on_full_state(&mut self, from: NodeId) {
-        let needed = crate::recovery::needed(&self.members);
-        let Some(received) = &mut self.newcomer else { return };
-        received.insert(from);
-        if received.iter().filter(|node| self.members.contains(**node)).count() >= needed {
-            self.newcomer = None;
-            // This node may have used stamps that its peers do not know. Advances the clock past those stamps, with one
-            // jump for each state loss.
-            let leap = std::mem::take(&mut self.pending_leaps) * STATE_LOSS_LEAP;
-            self.clock = self.clock.saturating_add(leap).min(MAX_CLOCK);
-        }
-    }
-
-    /// Whether `node` is no member, and this board has none of its operations.
-    pub(crate) fn is_new(&self, node: NodeId) -> bool {
-        !self.members.contains(node)
-            && self.board.durable().versions.of(node) == 0
-            && self.board.entries(None).all(|(id, entry)| id.server != node && entry.stamp.server != node)
-    }
-
-    /// Counts a peer to which this node [is new](Self::is_new) as if it had sent its full state, since it has no lost
-    /// operation to return. So that peer may fail as soon as this node is added. One peer must still send the board.
-    pub(crate) fn stop_awaiting(&mut self, peer: NodeId) {
-        self.newcomer.iter_mut().for_each(|received| _ = received.insert(peer));
-    }
-
-    /// The peers whose full state this member still waits for.
-    pub(crate) fn awaited(&self) -> impl Iterator<Item = NodeId> {
-        let received = self.newcomer.as_ref().filter(|_| self.is_member());
-        self.members.others(self.id).filter(move |peer| received.is_some_and(|received| !received.contains(peer)))
-    }
-
-    /// Whether this node may have lost operations of its own.
-    const fn may_have_lost_operations(&self) -> bool {
-        self.lost.is_some() || self.pending_leaps > 0
-    }
-
-    /// The highest clock of this node's own operations, according to the version vectors that its peers have reported.
-    fn own_clock_at_peers(&self) -> Option<u64> {
-        self.known.values().map(|have| have.versions.of(self.id)).max()
-    }
-
-    /// After a membership change, stops waiting for lost operations that only removed members knew.
-    fn abandon_unrecoverable(&mut self, out: &mut Out) {
-        if self.lost.is_some() {
-            self.lost = self.own_clock_at_peers().filter(|own| *own > self.board.durable().versions.of(self.id));
-            if !self.may_have_lost_operations() {
-                self.reissue_operations(out);
-            }
-        }
-    }
-
-    /// After recovery, gives new stamps to the operations that this node accepted before it detected its state loss.
-    /// Otherwise its next operation would advance the peers' version vectors past the old stamps, and the peers would
-    /// never request those operations.
-    fn reissue_operations(&mut self, out: &mut Out) {
-        let durable = self.board.durable();
-        let covered = durable.versions.of(self.id);
-        let is_unsent = |stamp: Stamp| stamp.server == self.id && stamp.clock > covered;
-        let unsent = durable.entries.iter().filter(|(_, entry)| is_unsent(entry.stamp));
-        for (id, text) in unsent.map(|(id, entry)| (*id, entry.text.clone())).collect::<Vec<_>>() {
-            self.issue_operation(Some(id), text, out);
-        }
-        // The advanced clock must survive a crash, or this node would reuse the lost stamps.
-        self.board.cover(self.id, self.clock);
-        self.save(out);
-    }
-
-    /// Whether a peer has the same version vector but a different board. In that case one of the two nodes has lost
-    /// state: its version vector includes operations that it no longer has.
-    fn has_diverged_from(&self, peer: NodeId) -> bool {
-        let mine = self.progress();
-        self.known.get(&peer).is_some_and(|have| have.versions == mine.versions && have.digest != mine.digest)
-    }
 }
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
@@ -785,21 +738,6 @@ impl Eventual {
         *members != self.members
     }
 
-    /// A joining node without a board must receive one before it accepts writes: see [`Refusal::Newcomer`].
-    fn await_board_if_blank(&mut self) {
-        let is_blank = self.board.durable().versions == VectorClock::default();
-        mutant!(NewcomerWrites => let is_blank = false);
-        self.newcomer = is_blank.then(BTreeSet::new);
-    }
-
-    /// After a possible state loss, a node rejects client writes until enough peers have sent their boards. See
-    /// [`crate::recovery`].
-    fn await_full_state(&mut self, losses: u64) {
-        self.newcomer = Some(BTreeSet::new());
-        self.pending_leaps = losses.clamp(1, MAX_STATE_LOSS_LEAPS);
-        mutant!(ForgottenVotes => self.newcomer = None);
-    }
-
     /// Whether this node needs a full state transfer from the peer before sending it anything: it was away longer than
     /// the peer retains tombstones, or has lost state.
     fn needs_full_state_from(&self, peer: NodeId) -> bool {
@@ -814,12 +752,6 @@ impl Eventual {
     fn lacks_own_operations(&self) -> bool {
         mutant!(NeverAstray => return false);
         self.lost.is_some()
-    }
-
-    /// Recovery lasts until the node has both the board and its own operations again.
-    fn is_recovery_complete(&self) -> bool {
-        mutant!(BoardRecoversEarly => return !self.is_newcomer());
-        !self.is_newcomer() && !self.may_have_lost_operations()
     }
 }
 

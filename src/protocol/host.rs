@@ -282,6 +282,7 @@ impl Host {
             if let Some(strong) = &self.strong {
                 protocol.meet(strong.log().members(), out);
                 protocol.set_quiet(strong.bully().is_quiet());
+                protocol.set_live(&|node| strong.bully().is_responsive(node));
             }
             protocol.on_tick(out);
         }

@@ -17,6 +17,9 @@
 //! share a stamp, even after a crash. Neighbour tables, finger tables and queries are volatile; a node rebuilds its
 //! routing state at startup.
 //!
+//! Only the hash table has replicas. A node copies its share of them when it recovers, joins the cluster, or takes over
+//! from a removed member. A key of [`flood`] or [`index`], and the index itself, have one copy by design.
+//!
 //! # Caveats
 //!
 //! None of the three is linearizable or uses quorums. Of the versions that a request finds, the one with the highest
@@ -57,6 +60,7 @@ pub use state::DurableState;
 use super::Out;
 use super::description::Description;
 use super::quorum::Members;
+use super::recovery::message::Page;
 use super::recovery::state::Part;
 use super::registry::{Protocol, Recoverable, Start, Steps};
 use super::types::{NodeId, RequestId, Value};
@@ -195,6 +199,17 @@ pub struct Item {
     pub version: Version,
 }
 
+impl Item {
+    /// Its approximate size, in bytes.
+    pub(crate) fn weight(&self) -> usize {
+        self.key.as_str().len() + self.version.bytes() + 64
+    }
+
+    pub(crate) fn is_valid(&self) -> bool {
+        self.version.value.iter().all(crate::answer::is_valid_value)
+    }
+}
+
 /// The messages of all overlays.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
@@ -213,9 +228,7 @@ impl Message {
     /// The approximate size of its keys and values, in bytes.
     pub(crate) fn weight(&self) -> usize {
         match self {
-            Self::Dht(chord::Message::Copies { items, .. }) => {
-                items.iter().map(|item| item.key.as_str().len() + item.version.bytes() + 64).sum()
-            }
+            Self::Dht(chord::Message::Copies { items, .. }) => items.iter().map(Item::weight).sum(),
             Self::Dht(chord::Message::Holding { have, .. }) => 256 * have.len(),
             Self::Index(index::Message::Claim { copies }) => {
                 copies.iter().map(|(key, _)| key.as_str().len() + 64).sum()
@@ -403,6 +416,10 @@ impl Steps for Overlay {
         self.flood.pace.set_quiet(is_quiet);
     }
 
+    fn set_live(&mut self, is_live: &dyn Fn(NodeId) -> bool) {
+        self.chord.set_live(is_live);
+    }
+
     fn set_initial_members(&mut self, initial: &Members) {
         initial.iter().take(1).for_each(|first| self.index.set_server(first));
     }
@@ -436,6 +453,12 @@ impl Recoverable for Overlay {
     fn set_recovering(&mut self, is_recovering: bool, _: u64) {
         self.recovering = is_recovering;
         self.chord.set_recovering(is_recovering);
+    }
+
+    fn inherit(&mut self, page: &Page, out: &mut Out) {
+        if let Page::Keys { rows, .. } = page {
+            self.chord.inherit(rows, out);
+        }
     }
 
     /// Advances the sequence numbers, so that none is reused.
@@ -541,6 +564,10 @@ impl Overlay {
             return done(request, Err(Failure::Refused(why)), out);
         }
         match which {
+            // The members would ignore this node, and it would form a ring of its own.
+            OverlayKind::Dht if !self.chord.is_member() => {
+                done(request, Err(Failure::Refused("it is not a member")), out)
+            }
             OverlayKind::Dht => self.chord.call(request, call, deadline_ticks, out),
             OverlayKind::Flood => self.flood.call(request, call, deadline_ticks, out),
             OverlayKind::Index => self.index.call(request, call, deadline_ticks, out),

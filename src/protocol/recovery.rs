@@ -83,6 +83,7 @@
 //! - A node that loses state twice in a row may recover while a message from between the losses, with a higher
 //!   incarnation, is still in flight. Its arrival looks like a rollback, and the node recovers again. If another node
 //!   of three is recovering at that moment, both wait for `synod recover`. No data is lost.
+//! - A node that starts on an empty directory by mistake and is readmitted there must recover again on its real one.
 //! - A single-node cluster has no peer to recover from.
 //! - Nodes of earlier versions send no boot ID, and their peers trust them.
 
@@ -239,6 +240,8 @@ pub struct Recovery {
     carries_progress: BTreeMap<NodeId, bool>,
     /// Whether inquiries request incomplete state too.
     is_forced: bool,
+    /// The peers that are running and can be called.
+    running: Vec<NodeId>,
 }
 
 impl Recovery {
@@ -264,6 +267,7 @@ impl Recovery {
             next_peer: 0,
             carries_progress: BTreeMap::new(),
             is_forced: false,
+            running: Vec::new(),
         };
         recovery.update_identity();
         recovery
@@ -598,26 +602,42 @@ impl Recovery {
         self.copying.insert(Part::Single);
     }
 
-    /// Discards the responses about Paxos instances and registers, because the acceptors have changed. If `copies` is
-    /// set, this node is a new acceptor, and requests that state although it has lost nothing.
+    /// Discards the responses about Paxos instances, registers and keys, because the acceptors have changed. If `copies`
+    /// is set, this node is a new acceptor, and requests that state although it has lost nothing. A copy of the keys
+    /// outlasts the handoff, because no quorum makes up for a node that lacks them.
     pub fn copy(&mut self, copies: bool) {
-        self.inquiries.retain(|part, _| !part.is_founders());
+        self.inquiries.retain(|part, _| !part.is_copied());
         self.copying.retain(|part| !part.is_founders());
-        self.copying.extend(Part::ALL.into_iter().filter(|part| copies && part.is_founders()));
+        self.copying.extend(Part::ALL.into_iter().filter(|part| copies && part.is_copied()));
     }
 
     /// Stops copying each intact part of the state once the responding nodes intersect every majority of the previous
     /// acceptors. Returns whether all parts are copied.
     pub(super) fn finish_copying(&mut self, previous: &Members) -> bool {
-        let Self { id, copying, inquiries, durable, .. } = self;
-        copying.retain(|part| {
-            let has =
-                |node: &NodeId| node == id || inquiries.get(part).is_some_and(|inquiry| inquiry.done.contains(node));
-            !part.is_founders()
-                || durable.forgotten.contains(part)
-                || previous.iter().filter(has).count() < previous.blocking()
-        });
-        self.requested_parts().all(|part| !part.is_founders())
+        for part in Part::ALL.into_iter().filter(|part| part.is_copied() && !self.durable.forgotten.contains(part)) {
+            let has = |node: &NodeId| *node == self.id || self.has_responded(part, *node);
+            if self.copying.contains(&part)
+                && previous.iter().filter(has).count() >= previous.blocking()
+                && !self.awaits_keys(part, previous)
+            {
+                self.copying.remove(&part);
+            }
+        }
+        self.requested_parts().all(|part| !part.is_copied())
+    }
+
+    fn has_responded(&self, part: Part, node: NodeId) -> bool {
+        self.inquiries.get(&part).is_some_and(|inquiry| inquiry.done.contains(&node))
+    }
+
+    /// A key has three copies at most, which a quorum may miss. So every running node must send its keys.
+    fn awaits_keys(&self, part: Part, nodes: &Members) -> bool {
+        part == Part::Overlay && self.running.iter().any(|it| nodes.contains(*it) && !self.has_responded(part, *it))
+    }
+
+    /// Sets the peers that are running and can be called.
+    pub(super) fn set_running(&mut self, running: Vec<NodeId>) {
+        self.running = running;
     }
 
     /// Records a node's report that it has the same initial members, and that the cluster has never held client data.
@@ -668,6 +688,7 @@ impl Recovery {
             }
             Some(Page::Single { rows, more: true }) => rows.last().map(|(instance, _)| Arc::from(instance.as_str())),
             Some(Page::Held { rows, more: true }) => rows.last().map(|(name, _)| name.clone()),
+            Some(Page::Keys { rows, more: true }) => rows.last().map(|item| Arc::from(item.key.as_str())),
             Some(Page::Log(log)) => {
                 inquiry.logs.insert(from, *log);
                 None
@@ -689,11 +710,12 @@ impl Recovery {
         let Some(inquiry) = self.inquiries.get(&part).filter(|_| self.wants(part)) else { return false };
         let intact = inquiry.done.difference(&inquiry.salvaged);
         intact.filter(|node| members.contains(**node) && **node != self.id).count() >= needed(members)
+            && !self.awaits_keys(part, members)
     }
 
     /// Whether all other nodes in `nodes` have responded completely, intact or not.
     pub(super) fn have_all_responded(&self, part: Part, nodes: &Members) -> bool {
-        nodes.others(self.id).all(|node| self.inquiries.get(&part).is_some_and(|inquiry| inquiry.done.contains(&node)))
+        nodes.others(self.id).all(|node| self.has_responded(part, node))
     }
 
     /// The intact logs in the responses.

@@ -372,6 +372,10 @@ impl Replica {
         self.log.set_latency(ticks);
     }
 
+    pub(super) fn set_unanswered(&mut self, ticks: impl Fn(NodeId) -> Option<u64>) {
+        self.bully.set_unanswered(ticks);
+    }
+
     /// Recovers the log from the reports of enough peers.
     pub(super) fn inherit<'a>(
         &mut self,

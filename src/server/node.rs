@@ -77,6 +77,9 @@ pub(crate) trait Transport: Send + Sync {
     /// The typical round trip to each peer that responds.
     fn round_trips(&self) -> BTreeMap<NodeId, Duration>;
 
+    /// For each peer that owes a response, how long this node has been calling it without getting any.
+    fn unanswered(&self) -> BTreeMap<NodeId, Duration>;
+
     /// The injected link fault, if any, for a response to `to`.
     fn link_fault(&self, to: NodeId) -> FaultAction;
 

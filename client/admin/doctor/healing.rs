@@ -66,7 +66,7 @@ impl<'a> Healing<'a> {
         let can_send = |it: &&Process| {
             Some(it.status.node) != receiver
                 && self.is_in_generation(it)
-                && (part == Part::Board || it.status.has(part))
+                && (matches!(part, Part::Board | Part::Overlay) || it.status.has(part))
         };
         let senders: BTreeSet<NodeId> = self.observation.own().filter(can_send).map(|it| it.status.node).collect();
         let suffice =

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::message::{Heartbeat, Rank};
+use super::unreachable::Calls;
 use crate::types::{Ballot, NodeId};
 
 /// After a peer's process has exited, its messages are dropped for this many ticks, because they may have been sent
@@ -46,6 +47,7 @@ pub(super) struct Peer {
     pub(super) failed_until: u64,
     /// Until this tick, the peer's messages are dropped, because they may predate its exit.
     dropped_until: u64,
+    pub(super) calls: Calls,
 }
 
 impl Peer {
@@ -89,7 +91,8 @@ impl Peer {
 
     /// Resets the state after the peer's process has exited.
     pub(super) fn record_exit(&mut self, now: u64) {
-        *self = Self { dead: true, dropped_until: now + IN_FLIGHT_TICKS, resigned: self.resigned, ..Self::default() };
+        let Self { resigned, calls, .. } = *self;
+        *self = Self { dead: true, dropped_until: now + IN_FLIGHT_TICKS, resigned, calls, ..Self::default() };
     }
 
     /// Whether the peer's last heartbeat reports a direct connection to the coordinator of `epoch` or a later one.
@@ -138,7 +141,7 @@ impl Peer {
     /// Whether this node and the peer are connected in both directions.
     pub(super) fn is_connected(&self, now: u64, silence: u64) -> bool {
         mutant!(HearsOneWay => return self.is_alive(now, silence));
-        self.receives_from_us && self.is_alive(now, silence)
+        self.receives_from_us && self.is_alive(now, silence) && !self.calls.is_unreachable
     }
 
     /// The epoch whose coordinator the peer has recently reported to be alive and directly connected.

@@ -20,6 +20,8 @@ pub(super) struct Repair {
     after: Option<Stamp>,
     /// The entries received in a full state transfer.
     received: BTreeSet<Stamp>,
+    /// The tick of the last page, or else of the first request.
+    pub(super) advanced_at: u64,
 }
 
 /// The peer's vectors, which this node adopts after the last page of a repair.
@@ -31,6 +33,8 @@ struct Target {
     forgotten: VectorClock,
     /// See [`Tell::era`].
     era: u64,
+    /// [`Tell::newcomer`] at the first page.
+    is_newcomer: bool,
 }
 
 impl Eventual {
@@ -40,12 +44,22 @@ impl Eventual {
         if !self.repairs.contains_key(&peer) {
             self.next_repair += 1;
             let (number, whole) = (self.next_repair, self.needs_full_state_from(peer) || self.has_diverged_from(peer));
-            let repair = Repair { number, whole, target: None, after: None, received: BTreeSet::new() };
+            let (received, advanced_at) = (BTreeSet::new(), self.now_ticks);
+            let repair = Repair { number, whole, target: None, after: None, received, advanced_at };
             self.repairs.insert(peer, repair);
         }
         let have = self.progress();
         if let Some(repair) = self.repairs.get(&peer) {
             out.send(peer, Message::Ask(Ask { have, repair: repair.number, whole: repair.whole, after: repair.after }));
+        }
+    }
+
+    /// Removed members take no turn in anti-entropy. One that has not responded may be too far behind to serve anything
+    /// but a full state transfer, and cannot catch up.
+    pub(super) fn repeat_requests_to_removed(&mut self, out: &mut Out) {
+        for peer in Vec::from_iter(self.repairs.keys().copied().filter(|peer| !self.members.contains(*peer))) {
+            self.repairs.entry(peer).and_modify(|repair| repair.whole |= repair.target.is_none());
+            self.repair(peer, out);
         }
     }
 
@@ -76,7 +90,7 @@ impl Eventual {
             operations.push(Operation { id, stamp: entry.stamp, text: entry.text.clone() });
         }
         let (repair, after, more) = (*repair, *after, rows.peek().is_some());
-        Tell { have, repair, after, era: self.era, whole, more, operations }
+        Tell { have, repair, after, era: self.era, whole, more, operations, newcomer: !self.is_source() }
     }
 
     pub(super) fn on_tell(&mut self, from: NodeId, tell: Tell, out: &mut Out) {
@@ -89,9 +103,14 @@ impl Eventual {
         if tell.after != repair.after || !follows {
             return out.ignore(from, "duplicate or out-of-order page");
         }
+        repair.advanced_at = self.now_ticks;
         let is_continued = repair.record_page(&tell, clock);
         if let Some(reason) = tell.operations.iter().find_map(|operation| self.validate(operation).err()) {
             self.repairs.remove(&from);
+            // A board that cannot grow must not hold up a recovery or a handoff.
+            if self.is_overfull() {
+                self.on_board(from, tell.repair, tell.newcomer, out);
+            }
             return out.ignore(from, reason);
         }
         tell.operations.iter().for_each(|operation| self.board.put(operation, tell.whole));
@@ -103,19 +122,16 @@ impl Eventual {
             self.save(out);
             self.repair(from, out);
         } else {
-            let was_recovering = self.may_have_lost_operations();
-            self.finish_repair(from);
-            self.save(out);
-            if was_recovering && !self.may_have_lost_operations() {
-                self.reissue_operations(out);
-            }
+            self.finish_repair(from, out);
         }
     }
 
     /// Completes a repair after its last page, by merging the peer's version vector into this node's.
-    fn finish_repair(&mut self, from: NodeId) {
-        let Some(Repair { whole, target: Some(target), received, .. }) = self.repairs.remove(&from) else { return };
-        let Target { versions, forgotten, .. } = target;
+    fn finish_repair(&mut self, from: NodeId, out: &mut Out) {
+        let Some(Repair { number, whole, target: Some(target), received, .. }) = self.repairs.remove(&from) else {
+            return;
+        };
+        let Target { versions, forgotten, is_newcomer, .. } = target;
         if whole {
             let durable = self.board.durable();
             // If the peer's version vector includes an entry's post, but the peer did not send the entry, then the peer
@@ -127,7 +143,8 @@ impl Eventual {
             self.lost = self.lost.filter(|&own| is_still_lost(own, versions.of(self.id)));
         }
         self.board.merge_vectors(&versions, &forgotten);
-        self.on_full_state(from);
+        self.save(out);
+        self.on_board(from, number, is_newcomer, out);
     }
 }
 
@@ -138,7 +155,8 @@ impl Repair {
         let Tell { have, era, whole, .. } = tell;
         let target = self.target.get_or_insert_with(|| {
             self.whole = *whole;
-            Target { versions: have.versions.capped(clock), forgotten: VectorClock::default(), era: *era }
+            let (versions, forgotten) = (have.versions.capped(clock), VectorClock::default());
+            Target { versions, forgotten, era: *era, is_newcomer: tell.newcomer }
         });
         // The peer may have collected tombstones since the first page. It no longer sends those deletes, so this node
         // adopts its latest `forgotten` vector.

@@ -38,7 +38,8 @@ pub struct Have {
 pub struct Spread {
     /// The sender's progress, including this operation.
     pub have: Have,
-    /// The clock of the sender's previous operation; 0 if there is none.
+    /// The clock of the sender's previous operation; 0 if there is none. A provisional operation, which no version
+    /// vector may cover yet, has its own clock here. Releases up to 0.4.0 see a gap, and fetch it in a repair.
     pub previous: u64,
     /// The operation.
     pub operation: Operation,
@@ -80,6 +81,9 @@ pub struct Tell {
     pub operations: Vec<Operation>,
     /// Whether more pages follow, which the receiver then requests.
     pub more: bool,
+    /// Whether the sender is still receiving the board itself. Releases up to 0.4.0 omit it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub newcomer: bool,
 }
 
 impl Message {

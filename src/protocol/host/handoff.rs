@@ -1,14 +1,17 @@
 //! The handoff: the log assigns the acceptors of instances and registers, and new acceptors copy the state of the previous
-//! ones. The leader's side is in `strong::membership`.
+//! ones, with the eventual board and their share of the hash table. The leader's side is in `strong::membership`.
 
 use super::{Host, Message, Out, Screening};
 use crate::cluster::Cluster;
-use crate::quorum::Configuration;
+use crate::eventual::Eventual;
+use crate::quorum::{Configuration, Members};
 use crate::recovery::{Message as Recovery, state::Part};
 use crate::types::NodeId;
 
 /// How often a new acceptor reports that it has copied the state, in ticks.
 const REPORT_TICKS: u64 = 3;
+/// How long a running acceptor may leave this node's calls without a response before no copy waits for it, in ticks.
+const UNANSWERED_TICKS: u64 = 100;
 
 /// The volatile state of the handoff; the recovery protocol tracks the copying.
 #[derive(Debug, Clone, Default)]
@@ -17,6 +20,8 @@ pub(super) struct Handoff {
     pub(super) assignment: u64,
     /// The last addition for which this node has begun to copy the acceptors' state: see `joining`.
     pub(super) addition: Option<u64>,
+    /// The acceptors that have not responded to any call for [`UNANSWERED_TICKS`].
+    unanswered: Vec<NodeId>,
 }
 
 impl Host {
@@ -46,7 +51,7 @@ impl Host {
         let is_for_acceptors = match message {
             Message::Paxos(_) => true,
             Message::Registered(message) => self.registered.part_of(message).is_some_and(Part::is_founders),
-            Message::Recovery(Recovery::Told(response)) => response.part.is_founders(),
+            Message::Recovery(Recovery::Told(response)) => response.part.is_copied(),
             _ => false,
         };
         if is_for_acceptors && theirs.view_number() < self.cluster().view_number() {
@@ -59,19 +64,36 @@ impl Host {
     /// On a new acceptor, reports to the leader once the previous acceptors' state is copied. After the handoff the
     /// node copies the instances once more, from the current acceptors; only then may it use the fast ballot.
     pub(super) fn tick_handoff(&mut self, out: &mut Out) {
-        if !self.decides() {
-            // Ends the copy for an addition that the leader has abandoned.
-            self.recovery.finish_copying(&self.paxos.acceptors().members);
-        } else if self.paxos.needs_copy() && self.recovery.finish_copying(&self.paxos.acceptors().members) {
+        // Also ends the copy for an addition that the leader has abandoned, and that of the keys after a handoff.
+        let is_handing_off = self.decides() && self.acceptors().previous.is_some();
+        if !is_handing_off && self.recovery.finish_copying(&self.paxos.acceptors().members) && self.paxos.needs_copy() {
             self.paxos.mark_copied();
         }
         let Configuration { members, previous: Some(previous) } = self.paxos.acceptors() else { return };
-        let number = self.cluster().view_number();
-        if members.contains(self.id)
-            && self.recovery.finish_copying(previous)
-            && self.clock.now_ticks.is_multiple_of(REPORT_TICKS)
-        {
+        if !members.contains(self.id) {
+            return;
+        }
+        let (number, running) = (self.cluster().view_number(), self.running_acceptors());
+        let has_state = self.recovery.finish_copying(previous);
+        let has_board = self.protocol_mut::<Eventual>().is_none_or(|board| board.copy_from(&running, out));
+        if has_state && has_board && self.clock.now_ticks.is_multiple_of(REPORT_TICKS) {
             self.strong.iter_mut().for_each(|strong| strong.report_copied(number, out));
         }
+    }
+
+    /// Sets for how many ticks this node's calls to each peer have had no response; `None` if all have one.
+    #[doc(hidden)]
+    pub fn set_unanswered(&mut self, ticks: impl Fn(NodeId) -> Option<u64>) {
+        let acceptors = self.acceptors().sets().flat_map(Members::iter);
+        let timeout = self.clock.timeout(UNANSWERED_TICKS);
+        self.handoff.unanswered = acceptors.filter(|node| ticks(*node) > Some(timeout)).collect();
+        self.strong.iter_mut().for_each(|strong| strong.set_unanswered(&ticks));
+    }
+
+    /// The other acceptors, previous ones included, that are running and can be called.
+    pub(super) fn running_acceptors(&self) -> Vec<NodeId> {
+        let is_running =
+            |node: &NodeId| self.admission.is_running(*node, self.clock) && !self.handoff.unanswered.contains(node);
+        self.acceptors().nodes().others(self.id).filter(is_running).collect()
     }
 }

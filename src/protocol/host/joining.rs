@@ -1,8 +1,8 @@
 //! A node becomes a member only once it has all state, because quorums may need its vote at once.
 //!
 //! While the leader sends it the log, the leader also repeats a `Compare` that numbers this addition. The node completes
-//! any recovery, and then copies the instances and registers from the acceptors: a learner, or a node that was started
-//! early, lacks those that were written since. `Compared` reports whether it is done.
+//! any recovery, and then copies the instances, registers and keys from the acceptors: a learner, or a node that was
+//! started early, lacks those that were written since. `Compared` reports whether it is done.
 //!
 //! Safety does not depend on this copy, but on the handoff that follows. So a node of an earlier release, which reports
 //! nothing, is added once it has the log.

@@ -75,6 +75,7 @@ impl Host {
         if !self.recovery.on_tick() {
             return;
         }
+        self.recovery.set_running(self.running_acceptors());
         let targets = Part::ALL.map(|part| match part {
             Part::Log if self.recovery.wants(part) => self.reachable(),
             part => configuration_of(self, part).nodes(),
@@ -238,7 +239,8 @@ impl Host {
         let is_bootstrap = Bootstrap::may_repeat(self);
         if is_bootstrap {
             self.adopt_contacts(out);
-            self.registered.each_mut().for_each(|protocol| protocol.founded());
+            // A cluster without votes may still have posts.
+            self.registered.each_mut().filter(|it| it.part() != Some(Part::Board)).for_each(|it| it.founded());
         }
         if lost.remove(&Part::Log) {
             self.advance(Part::Log, is_bootstrap, out);
@@ -277,6 +279,9 @@ impl Host {
             }
             // The pages of the other parts were merged as they arrived.
             (Transition::Readmit | Transition::Force(_), _) => {}
+        }
+        if let Some(strong) = &self.strong {
+            self.registered.of_part_mut(part).for_each(|protocol| protocol.meet(strong.log().members(), out));
         }
         let losses = self.losses();
         if self.registered.of_part_mut(part).all(|protocol| protocol.recovered(losses, out)) {

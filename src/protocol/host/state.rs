@@ -1,6 +1,8 @@
 //! The states of a node, as in `synod::guide::membership`.
 
 use super::Host;
+use crate::eventual::Eventual;
+use crate::recovery::state::Part;
 
 /// Only a voting node counts towards quorums.
 ///
@@ -49,11 +51,23 @@ impl Host {
     /// Whether this node *has its state*: the log, the Paxos instances and the registers. Only then does it count
     /// towards fault tolerance, so readiness, the addition of a member, the doctor and the alerts all depend on this.
     ///
-    /// The eventual board and the overlays are left out: they have no quorums, and only members recover the board.
+    /// The eventual board and the overlays have no quorums: see [`Host::has_copies`].
     #[doc(hidden)]
     #[must_use]
     pub fn has_state(&self) -> bool {
         mutant!(ReadyWithLogAlone => return self.state() == State::Voting);
         self.state() == State::Voting && self.recovery.durable().has_acceptor_state()
+    }
+
+    /// Whether this node has the eventual board and its share of the hash table. A ready member needs them, because an
+    /// operator may then wipe another node. A non-member holds neither.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_copies(&self) -> bool {
+        mutant!(ReadyWithoutBoard => return !self.recovery.is_lost(Part::Overlay));
+        let is_live = |peer| self.strong.as_ref().is_none_or(|strong| strong.bully().is_responsive(peer));
+        !self.current_members().contains(self.id)
+            || !self.recovery.is_lost(Part::Overlay)
+                && self.protocol::<Eventual>().is_none_or(|it| it.has_board(is_live))
     }
 }

@@ -402,4 +402,11 @@ mutants! {
     QuietPeersExpire: "suspects quiet followers that the coordinator reports as alive", Scripts;
     ProbeNeedsNoResponse: "trusts a quiet follower that does not respond to a probe", Scripts;
     QuietBesideEarlierRelease: "stops broadcasting heartbeats that an earlier release needs", Scripts;
+    UnreachableLeaderStays: "follows a leader that it cannot call", NodeSeeds;
+    ReadyWithoutBoard: "reports that it is ready while it still copies the eventual board", NodeSeeds;
+    KeysNotCopied: "is ready or ends a handoff without its share of the hash table", NodeSeeds;
+    NewcomerIsSource: "board: ends its recovery with the boards of peers that are recovering too", Scripts;
+    CoversUnseenPosts: "board: claims all its earlier posts before every peer has returned them", Scripts;
+    DhtTrustsFormingRing: "reports a key as missing although the ring omits its owners", Overlays;
+    LossSavedAtOnce: "records a peer's state loss although too few members run to readmit it", Scripts;
 }

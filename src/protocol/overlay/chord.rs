@@ -73,8 +73,8 @@
 //!   her counterexamples, but is not a proof.
 //! - There is no consensus: while there are two rings, or while a slow node is suspected, a key may have two sets of
 //!   owners. When they merge, the highest stamp wins. Until then a get may miss a version written on the other side.
-//! - Under churn, a get may occasionally miss an existing key, because stale successor lists name owners that do not
-//!   hold it. The key reappears once the lists stabilise.
+//! - Under churn, stale successor lists may name owners that do not hold a key. A node that knows the cluster's members
+//!   then reads the right ones too (`share.rs`); any other misses the key until the lists stabilise.
 //! - All owners of a key may have been down when it was set or removed. Until they have compared their copies with
 //!   their successors, which takes seconds at most, a get returns their stale state, even for a removed key.
 //! - A removal is stored as a tombstone version, which takes the space of a key.
@@ -82,6 +82,7 @@
 
 mod lookup;
 mod message;
+mod share;
 mod storage;
 mod table;
 #[cfg(test)]
@@ -105,7 +106,6 @@ use super::{DurableState, Failure, Namespace};
 use crate::Out;
 pub use crate::compat::in_overlay_chord::*;
 use crate::overlay::{Answer, Record, done};
-use crate::quorum::Members;
 use crate::types::{NodeId, RequestId};
 
 /// The interval in which each virtual node stabilises, in ticks.
@@ -173,6 +173,7 @@ pub struct Chord {
     me: NodeId,
     /// The members at which this node starts a lookup when it does not use its own routing tables, for example to join.
     contacts: Vec<NodeId>,
+    cluster: share::Cluster,
     options: Options,
     phase: Phase,
     /// The virtual nodes in the order of the ring.
@@ -232,6 +233,7 @@ impl Chord {
         Self {
             me,
             contacts,
+            cluster: share::Cluster::default(),
             options,
             phase: initial_phase(durable),
             virtuals: virtuals.collect(),
@@ -262,13 +264,6 @@ impl Chord {
         self.items.is_empty() && self.numbers.is_blank() && wants_to_join
     }
 
-    /// Sets the members of the cluster.
-    pub fn meet(&mut self, members: &Members) {
-        if !members.others(self.me).eq(self.contacts.iter().copied()) {
-            self.contacts = members.others(self.me).collect();
-        }
-    }
-
     /// Sets whether this node may have lost keys. While the flag is set, the node never reports that a key does not
     /// exist.
     pub(super) const fn set_recovering(&mut self, recovering: bool) {
@@ -278,6 +273,7 @@ impl Chord {
     /// Handles a message from a member.
     pub fn on_message(&mut self, from: NodeId, message: Message, out: &mut Out) {
         self.pace.wake_if(!message.is_upkeep());
+        self.observe(from, &message);
         // A node that sends a message is alive.
         if from != self.me && !matches!(message, Message::Leaving {} | Message::Outside { .. }) {
             self.suspects.remove(&from);

@@ -112,7 +112,7 @@ pub fn points_of(node: NodeId, virtual_nodes: u32) -> Vec<Point> {
     points
 }
 
-/// The complete ring, which only the simulation and the tests of Chord know.
+/// A complete ring. No lookup relies on one.
 #[derive(Debug, Clone, Default)]
 pub struct Ring {
     points: BTreeMap<Position, NodeId>,

@@ -9,6 +9,7 @@ use super::state::{BootId, Part};
 pub use crate::compat::in_recovery_message::*;
 use crate::log::members::Membership;
 use crate::log::message::LogSummary;
+use crate::overlay::Item;
 use crate::paxos::learner;
 use crate::paxos::state::InstanceState;
 use crate::register::state::Timestamped;
@@ -171,6 +172,7 @@ impl Message {
             Some(Page::Held { rows, .. }) => {
                 rows.iter().map(|(name, held)| name.len() + held.value.as_str().len() + 128).sum()
             }
+            Some(Page::Keys { rows, .. }) => rows.iter().map(Item::weight).sum(),
             _ => 0,
         };
         rows + learned.map(|known| known.value.as_str().len() + 128).sum::<usize>()
@@ -275,6 +277,13 @@ pub enum Page {
     Log(Box<Log>),
     /// No content: this part of the state has its own recovery protocol, or the peer only needs to see the inquiry.
     Nothing,
+    /// The keys of the hash table that the requester owns, in the order of the ring.
+    Keys {
+        /// The keys with their versions.
+        rows: Vec<Item>,
+        /// Whether more follow.
+        more: bool,
+    },
 }
 
 /// The maximum number of rows per page.
@@ -372,6 +381,8 @@ struct Members {
     instances: Option<Vec<InstanceRow>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     registers: Option<Vec<HeldRow>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    keys: Option<Vec<Item>>,
     #[serde(skip_serializing_if = "Option::is_none", with = "encoded")]
     previous: Option<Arc<Membership>>,
     #[serde(skip_serializing_if = "Option::is_none", with = "encoded")]
@@ -417,6 +428,7 @@ impl From<InquiryResponse> for Members {
                 let (length, committed, hash) = (Some(length), Some(committed), Some(hash.cast_signed()));
                 Self { promised, accepted, length, committed, hash, members, previous, flag: Some(false), ..fields }
             }
+            Some(Page::Keys { rows, more }) => Self { keys: Some(rows), flag: Some(more), ..fields },
             Some(Page::Nothing) => Self { flag: Some(false), ..fields },
         }
     }
@@ -426,7 +438,7 @@ impl TryFrom<Members> for InquiryResponse {
     type Error = &'static str;
 
     fn try_from(mut members: Members) -> Result<Self, &'static str> {
-        let missing = "a struct member is missing";
+        let missing = "a struct member is missing or invalid";
         let (part, incarnation) = members.part.zip(members.incarnation).ok_or(missing)?;
         let (after, learned, is_salvaged) = (members.name.clone(), members.learned.take(), members.salvaged);
         let referral = members.unused.map(|is_unused| {
@@ -447,6 +459,9 @@ fn page(members: Members, more: bool) -> Option<Page> {
     }
     if let Some(rows) = members.registers {
         return Some(Page::Held { rows: rows.into_iter().map(|row| (row.name, row.held)).collect(), more });
+    }
+    if let Some(rows) = members.keys {
+        return rows.iter().all(Item::is_valid).then_some(Page::Keys { rows, more });
     }
     let (Some(length), Some(hash)) = (members.length, members.hash) else { return Some(Page::Nothing) };
     let holds = LogSummary { accepted: members.accepted, length, committed: members.committed? };

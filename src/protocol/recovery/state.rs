@@ -149,7 +149,7 @@ pub enum Part {
     Register,
     /// The eventual board.
     Board,
-    /// The numbers that the overlays have assigned.
+    /// The numbers that the overlays have assigned, and the node's share of the hash table.
     Overlay,
 }
 
@@ -161,6 +161,11 @@ impl Part {
     #[must_use]
     pub const fn is_founders(self) -> bool {
         matches!(self, Self::Single | Self::Register)
+    }
+
+    /// Whether a node copies this part from the acceptors, in a recovery, an addition or a handoff.
+    pub(crate) const fn is_copied(self) -> bool {
+        self.is_founders() || matches!(self, Self::Overlay)
     }
 
     /// The name on disk, in messages and in output.
@@ -188,7 +193,7 @@ impl Part {
             }
             Self::Register => "quorum registers: writes that this node acknowledged may be lost",
             Self::Board => "the eventual board: this node's posts are lost, and their IDs may be reused",
-            Self::Overlay => "overlays: two versions of a key may get the same stamp",
+            Self::Overlay => "overlays: keys may be lost, and two versions of a key may get the same stamp",
         }
     }
 }

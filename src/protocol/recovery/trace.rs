@@ -26,6 +26,7 @@ impl Message {
                 None => format!("state '{part}' is unavailable: also recovering"),
                 Some(Page::Single { rows, .. }) => format!("{} instances", rows.len()),
                 Some(Page::Held { rows, .. }) => format!("{} registers", rows.len()),
+                Some(Page::Keys { rows, .. }) => format!("{} keys", rows.len()),
                 Some(Page::Log(log)) => format!("a log of {} entries", log.holds.length),
                 Some(Page::Nothing) => format!("nothing to send for '{part}'"),
             },

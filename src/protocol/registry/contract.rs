@@ -40,6 +40,10 @@ pub trait Steps: fmt::Debug {
     #[doc(hidden)]
     fn set_quiet(&mut self, _is_quiet: bool) {}
 
+    /// Sets which other members have sent a message recently. Called like [`Steps::meet`].
+    #[doc(hidden)]
+    fn set_live(&mut self, _is_live: &dyn Fn(NodeId) -> bool) {}
+
     /// The node has learned the initial members.
     fn set_initial_members(&mut self, _initial: &Members) {}
 

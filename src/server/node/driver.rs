@@ -382,9 +382,11 @@ impl Driver {
             return;
         }
         let (round_trips, sync) = (self.peers.round_trips(), self.syncs.typical());
-        let latency = |trip: Duration| u64::try_from((trip + sync).as_millis() / TICK.as_millis()).unwrap_or(u64::MAX);
+        let in_ticks = |time: Duration| u64::try_from(time.as_millis() / TICK.as_millis()).unwrap_or(u64::MAX);
+        let (latency, unanswered) = (|trip: Duration| in_ticks(trip + sync), self.peers.unanswered());
         self.host.set_latency(latency(round_trips.values().copied().max().unwrap_or_default()));
         self.host.set_peer_latencies(|peer| round_trips.get(&peer).copied().map(latency));
+        self.host.set_unanswered(|peer| unanswered.get(&peer).copied().map(in_ticks));
         for _ in 0..ticks {
             self.host.on_tick(&mut self.out);
             self.host.supervise(&mut self.out);
@@ -888,6 +890,7 @@ impl Driver {
             problems: self.batch_queues.problems.lock().clone(),
             clock: self.clocks.now().clone(),
             commit_stall: TICK * self.commit_stall.ticks,
+            has_copies: self.host.has_copies(),
         }
     }
 

@@ -75,6 +75,8 @@ pub struct Snapshot {
     pub clock: Stamp,
     /// How long this leader has had uncommitted entries without advancing its commit index. Zero on a follower.
     pub commit_stall: Duration,
+    /// Whether the node has the eventual board and its share of the hash table, or needs none as a non-member.
+    pub has_copies: bool,
 }
 
 /// The state that a node may have lost, and the progress of its recovery: see [`synod_protocol::recovery`].

@@ -177,15 +177,17 @@ fn eventual() -> Vec<Message> {
     let deleted = Operation { text: None, ..operation.clone() };
     let (after, era, repair) = (Some(id), 1 << 61, 7);
     let operations = vec![operation.clone(), deleted.clone()];
-    let end = Tell { have: blank.clone(), repair, after: None, era, whole: false, operations: vec![], more: false };
+    let first = Tell { have: have.clone(), repair, after, era, whole: true, operations, more: true, newcomer: false };
+    let end = Tell { have: blank.clone(), after: None, whole: false, operations: vec![], more: false, ..first };
     let messages = [
         Eventual::Ask(Ask { have: blank, repair, whole: false, after: None }),
         Eventual::Ask(Ask { have: have.clone(), repair, whole: true, after }),
         Eventual::Have(have.clone()),
         Eventual::Spread(Spread { have: have.clone(), previous: 0, operation }),
         Eventual::Spread(Spread { have: have.clone(), previous: 8, operation: deleted }),
-        Eventual::Tell(Tell { have, repair, after, era, whole: true, operations, more: true }),
-        Eventual::Tell(end),
+        Eventual::Tell(first),
+        Eventual::Tell(end.clone()),
+        Eventual::Tell(Tell { newcomer: true, ..end }),
     ];
     messages.map(Message::from).into()
 }
@@ -298,6 +300,7 @@ fn recovery() -> Vec<Message> {
         told(Part::Log, Some(Page::Log(Box::new(no_log)))),
         told(Part::Board, Some(Page::Nothing)),
         told(Part::Overlay, None),
+        told(Part::Overlay, Some(Page::Keys { rows: overlays::items(), more: true })),
         Recovery::Told(InquiryResponse { referral, ..response(Part::Log, None) }),
         Recovery::Inquire(Inquiry {
             part: Part::Single,

@@ -52,6 +52,7 @@ struct Connections {
 
 impl Connections {
     fn push(&self, outgoing: Outgoing) {
+        self.peer.on_call();
         let is_for_election = matches!(outgoing.message, Message::Bully(_));
         if is_for_election { &self.elections } else { &self.others }.push(outgoing);
     }
@@ -304,6 +305,10 @@ impl Transport for Peers {
             Some((*node, connections.peer.round_trip()? + self.links().delay_to(*node)))
         };
         self.connections.read().iter().filter_map(of).collect()
+    }
+
+    fn unanswered(&self) -> BTreeMap<NodeId, Duration> {
+        self.connections.read().iter().filter_map(|(node, both)| Some((*node, both.peer.unanswered()?))).collect()
     }
 
     fn link_fault(&self, to: NodeId) -> FaultAction {

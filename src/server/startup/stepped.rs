@@ -203,6 +203,10 @@ impl Transport for TimedTransport {
         self.peers.round_trips()
     }
 
+    fn unanswered(&self) -> BTreeMap<NodeId, Duration> {
+        self.peers.unanswered()
+    }
+
     fn link_fault(&self, to: NodeId) -> FaultAction {
         self.peers.link_fault(to)
     }

@@ -42,19 +42,22 @@ pub(super) fn answer(nodes: &Nodes, request: &Request<'_>) -> Option<Reply> {
     Some(reply.with_header("Cache-Control", "no-store"))
 }
 
-/// The node is ready if it has its state, it knows the leader, it has applied all committed entries that
+/// The node is ready if it has its state and its copies, it knows the leader, it has applied all committed entries that
 /// it knows of, it can confirm a linearizable read, and the leader can commit.
 fn is_ready(nodes: &Nodes) -> Result<(), String> {
     let handle = &nodes.handle;
     if handle.in_flight.is_draining() {
         return Err("this node is stopping".to_owned());
     }
-    let Snapshot { strong, members, commit_stall, problems, memory, .. } = status(handle)?;
+    let Snapshot { strong, members, commit_stall, problems, memory, has_copies, .. } = status(handle)?;
     if let Some(problem) = problems.iter().find(|problem| problem.refuses) {
         return Err(format!("this node refuses calls ({}); run 'synod doctor'", problem.name));
     }
     if memory.has_state != Some(true) {
         return Err("this node's state is empty or corrupt, and not yet recovered".to_owned());
+    }
+    if !has_copies {
+        return Err("this node is still copying the eventual board or its share of the hash table".to_owned());
     }
     let Some(log) = strong else { return Ok(()) };
     let Some(leader) = log.leader else {

@@ -6,6 +6,7 @@ use crate::Out;
 use crate::durable::InstanceState;
 use crate::eventual::Eventual;
 use crate::host::{Host, bootstrap};
+use crate::overlay::Overlay;
 use crate::paxos::learner;
 use crate::recovery::Message as Recovery;
 use crate::recovery::message::{Inquiry, InquiryResponse, Page, Referral};
@@ -25,7 +26,7 @@ pub(super) fn respond(host: &Host, from: NodeId, inquiry: Inquiry, out: &mut Out
     let sends_page = responds && may_send_open_instances(learned.as_deref());
     let page = match log {
         Some(log) if is_salvaged => Some(Page::Log(Box::new(log.salvage()))),
-        _ => sends_page.then(|| page(host, part, after.as_deref(), learned.is_some())).flatten(),
+        _ => sends_page.then(|| page(host, from, part, after.as_deref(), learned.is_some())).flatten(),
     };
     // Responses about instances carry a referral too, because a new acceptor may lack the addresses of the initial
     // members.
@@ -44,10 +45,14 @@ pub(super) fn respond(host: &Host, from: NodeId, inquiry: Inquiry, out: &mut Out
     out.send(from, Recovery::Told(response));
 }
 
-fn page(host: &Host, part: Part, after: Option<&str>, omits_learned: bool) -> Option<Page> {
+fn page(host: &Host, to: NodeId, part: Part, after: Option<&str>, omits_learned: bool) -> Option<Page> {
     match part {
         Part::Single => Some(instance_page(host, after, omits_learned)),
         Part::Log => host.log().map_or(Some(Page::Nothing), |log| log.report().map(|log| Page::Log(Box::new(log)))),
+        Part::Overlay => {
+            let share = |overlay: &Overlay| overlay.chord().share(to, &host.acceptors().members, after);
+            Some(host.protocol().map_or(Page::Nothing, share))
+        }
         part => {
             let owner = host.registered.each().find(|protocol| protocol.part() == Some(part));
             Some(owner.map_or(Page::Nothing, |protocol| protocol.page(after)))
@@ -58,10 +63,10 @@ fn page(host: &Host, part: Part, after: Option<&str>, omits_learned: bool) -> Op
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// Whether this part of the state is intact, so that the node may send it to a recovering peer. The eventual board
-/// always counts as intact: it has no votes, and its own protocol tracks which peers are complete.
+/// and the overlays always count as intact: they have no votes, and every copy that a node still has is needed.
 fn is_intact(host: &Host, part: Part) -> bool {
     mutant!(ForgetfulTells => return true);
-    part == Part::Board || !host.recovery.is_lost(part)
+    matches!(part, Part::Board | Part::Overlay) || !host.recovery.is_lost(part)
 }
 
 /// Builds a page with the promises and acceptances of the instances. Decided instances are left out if their values

@@ -172,7 +172,7 @@ impl Readmission {
 /// The nodes that form the quorums for a part of the state. For the log, these are the members named in the most
 /// up-to-date response, not this node's contacts. A joint configuration has both member sets.
 pub(super) fn configuration_of(host: &Host, part: Part) -> Configuration {
-    if part.is_founders() {
+    if part.is_copied() {
         return host.acceptors().clone();
     }
     let ids = |set: &Option<Arc<Membership>>| set.as_deref().map(Membership::members).cloned();

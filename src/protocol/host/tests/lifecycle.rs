@@ -58,6 +58,26 @@ pub(crate) fn recovery_counts_current_members_not_contacts() {
 }
 
 #[test]
+pub(crate) fn a_majority_that_starts_on_empty_directories_by_mistake_loses_nothing() {
+    for (members, mistaken) in [(&THREE[..], &[1, 2][..]), (&[1, 2, 3, 4, 5], &[1, 2, 3])] {
+        let mut cluster = HostCluster::of(members, 1);
+        assert!(cluster.put(1, "acknowledged"));
+        cluster.run(50);
+        cluster.stop(mistaken);
+        cluster.run(200);
+        let disks = cluster.disks.clone();
+        mistaken.iter().for_each(|id| cluster.wipe(*id));
+        mistaken.iter().for_each(|id| cluster.boot(*id, members));
+        cluster.run(300);
+        cluster.stop(mistaken);
+        mistaken.iter().for_each(|id| cluster.replace_disk(node(*id), disks[&node(*id)].clone()));
+        mistaken.iter().for_each(|id| cluster.boot(*id, members));
+        cluster.run(300);
+        assert!(members.iter().all(|id| cluster.votes(*id) && has_one_key(&cluster, *id)));
+    }
+}
+
+#[test]
 pub(crate) fn node_with_a_corrupt_entry_sends_no_log_state() {
     let mut cluster = grown_cluster();
     cluster.wipe(1);

@@ -235,7 +235,32 @@ impl Chord {
             operation.state = State::Pausing(now + RETRY_TICKS);
             return;
         }
-        self.on_versions_read(id, &owners, newest, &stale, room, out);
+        if newest.is_some() || !self.reads_more(id, &owners, out) {
+            self.on_versions_read(id, &owners, newest, &stale, room, out);
+        }
+    }
+
+    /// The owners that were read lack the key. If the ring is still forming, reads further nodes or waits for them, and
+    /// returns `true`.
+    fn reads_more(&mut self, id: u64, read: &[NodeId], out: &mut Out) -> bool {
+        let Some(Operation { task: Task::Client { call, .. }, .. }) = self.operations.get(&id) else { return false };
+        let (key, at) = (call.key().clone(), call.key().position());
+        let omitted = self.omitted_owners(at, read);
+        let waits = !matches!(call, Call::Set { .. }) && self.awaits_owners(at, read);
+        let Some(operation) = self.operations.get_mut(&id).filter(|_| waits || !omitted.is_empty()) else {
+            return false;
+        };
+        operation.last_error = "the owners of the key are down, or have not joined the ring yet";
+        match &mut operation.state {
+            State::Asking { owners, until, .. } if !omitted.is_empty() => {
+                omitted.iter().for_each(|&owner| out.send(owner, Message::Fetch { id, key: key.clone() }));
+                operation.messages += 2 * omitted.len();
+                owners.extend(omitted);
+                *until = self.now + TIMEOUT_TICKS;
+            }
+            state => *state = State::Pausing(self.now + RETRY_TICKS),
+        }
+        true
     }
 
     /// Continues an operation after all owners have reported their versions.
@@ -476,7 +501,7 @@ impl Chord {
     }
 
     /// Stores a version if it is newer than the stored one; returns whether it, or a newer one, is now stored.
-    fn store_if_newer(&mut self, item: Item, out: &mut Out) -> bool {
+    pub(super) fn store_if_newer(&mut self, item: Item, out: &mut Out) -> bool {
         if item.version.stamp.counter > Stamp::MAX_COUNTER {
             return false;
         }

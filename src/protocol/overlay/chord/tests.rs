@@ -13,6 +13,7 @@ use super::{Chord, Message, PERIOD_TICKS, Phase, storage::LEASE_TICKS};
 use crate::overlay::net::{Net, Outcome, id};
 use crate::overlay::ring::{Position, Ring};
 use crate::overlay::{Call, Failure, Key, MAX_HOPS, Message as Any, Options};
+use crate::quorum::Members;
 use crate::registry::Message as Registered;
 use crate::types::{NodeId, Value};
 use crate::{Effect, Message as AnyMessage, Out};
@@ -188,6 +189,35 @@ pub(crate) fn keys_survive_a_restart_of_all_nodes() {
     await_stable_ring(&mut net);
     assert_eq!(get(&mut net, 4, "a").unwrap(), "1");
     assert_eq!(get(&mut net, 4, "b"), None);
+}
+
+/// The nodes start one after another, and each key is read while they join.
+pub(crate) fn a_forming_ring_reports_no_key_as_missing() {
+    let (mut net, names) = (cluster(7, 3), Vec::from_iter((0..20).map(|number| format!("key {number}"))));
+    await_stable_ring(&mut net);
+    names.iter().for_each(|name| _ = set(&mut net, 1, name, "kept").unwrap());
+    let members = Members::new((1..=7).map(id)).unwrap();
+    members.iter().for_each(|node| net.crash(node));
+    let mut requests = Vec::new();
+    for started in members.iter() {
+        net.start(started);
+        for node in members.iter().filter(|node| *node <= started) {
+            net.step(node, |chord, _| {
+                chord.meet(&members);
+                chord.set_live(&|peer| peer <= started);
+            });
+            for name in &names {
+                let request = net.name();
+                net.step(node, |chord, out| chord.call(request, Call::Get { key: key(name) }, 1000, out));
+                requests.push(request);
+            }
+        }
+        net.run(15);
+    }
+    net.run(1000);
+    for request in requests {
+        assert_eq!(net.take(request).unwrap().unwrap().value, Some(value("kept")));
+    }
 }
 
 pub(crate) fn leaving_node_hands_off_its_keys() {
@@ -550,6 +580,7 @@ crate::overlay::script::tables! {
     keys_survive_the_crash_of_two_owners
     key_handoff_resumes_after_a_crash
     keys_survive_a_restart_of_all_nodes
+    a_forming_ring_reports_no_key_as_missing
     leaving_node_hands_off_its_keys
     split_rings_merge
     node_joins_only_after_locating_all_positions

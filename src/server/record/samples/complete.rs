@@ -126,6 +126,7 @@ kinds! {
     Message::Recovery(Recovery::Inquire(_)),
     Message::Recovery(Recovery::Told(InquiryResponse { page: Some(Page::Single { .. }), .. })),
     Message::Recovery(Recovery::Told(InquiryResponse { page: Some(Page::Held { .. }), .. })),
+    Message::Recovery(Recovery::Told(InquiryResponse { page: Some(Page::Keys { .. }), .. })),
     Message::Recovery(Recovery::Told(InquiryResponse { page: Some(Page::Log(_)), .. })),
     Message::Recovery(Recovery::Told(InquiryResponse { page: Some(Page::Nothing), .. })),
     Message::Recovery(Recovery::Told(InquiryResponse { page: None, .. })),

@@ -27,10 +27,13 @@ fn removed_version() -> Version {
     Version { stamp: stamp(), value: None }
 }
 
+pub(super) fn items() -> Vec<Item> {
+    [set(), removed_version()].map(|version| Item { key: key(), version }).into()
+}
+
 pub(super) fn dht() -> Vec<Message> {
     let (id, key, to, point) = (ID, key(), AT, Point { at: AT, node: node() });
     let points = vec![point, point];
-    let of = |version| Item { key: key.clone(), version };
     let messages = [
         chord::Message::Find { id, target: AT, upkeep: true, silent: vec![] },
         chord::Message::Find { id, target: AT, upkeep: false, silent: vec![node()] },
@@ -46,7 +49,7 @@ pub(super) fn dht() -> Vec<Message> {
         chord::Message::Fetch { id, key: key.clone() },
         chord::Message::Held { id, version: Some(set()), room: true, unsure: false },
         chord::Message::Held { id, version: None, room: false, unsure: true },
-        chord::Message::Copies { id: None, items: vec![of(set()), of(removed_version())] },
+        chord::Message::Copies { id: None, items: items() },
         chord::Message::Copies { id: Some(id), items: vec![] },
         chord::Message::Copied { id, kept: true },
         chord::Message::Compare { from: Position(0), to, digest: AT },

@@ -32,6 +32,8 @@ const STALE: Duration = Duration::from_secs(5);
 struct Timing {
     round_trips: LatencyEstimator,
     last: Option<Instant>,
+    /// When this node first called the peer after the peer's last response.
+    unanswered_since: Option<Instant>,
     /// The delay that an injected link fault added to the peer's last response.
     delay: Duration,
 }
@@ -86,7 +88,17 @@ impl Reachability {
         timing.last.filter(|last| clock::since(*last) < STALE).map(|_| timing.round_trips.typical() + timing.delay)
     }
 
+    pub(in crate::rpc) fn on_call(&self) {
+        self.timing.lock().unanswered_since.get_or_insert_with(clock::now);
+    }
+
+    /// How long this node has been calling the peer without getting any response.
+    pub(in crate::rpc) fn unanswered(&self) -> Option<Duration> {
+        self.timing.lock().unanswered_since.map(clock::since)
+    }
+
     pub(super) fn on_response(&self) {
+        self.timing.lock().unanswered_since = None;
         self.address.confirm();
         let mut logged = self.logged.lock();
         if logged.is_down && logged.back.allows(clock::now()) {

@@ -1,0 +1,198 @@
+//! Copies the board to a node that has joined or lost its state, and from a member that is being removed.
+//!
+//! A version vector that covers a post which the node lacks means that the post was deleted, and the peers then delete
+//! it too. Any member may hold the last copy of a post. So a node recovers in two stages:
+//!
+//! 1. It is a *newcomer*, and rejects writes, until it has the boards of as many peers as a readmission needs. Peers that
+//!    are newcomers too cannot end this stage, unless they are all there is.
+//! 2. It is *provisional* until it has the boards of all peers. It accepts writes, but its version vector does not
+//!    cover them, because it would also cover the node's earlier operations.
+//!
+//! The node is ready in the second stage, while it lacks no running peer's board. The stages are not persisted, so a
+//! restart repeats them. A node that restarts with its log is then as ready as if it were in the second stage.
+//!
+//! A board counts only if it was requested after the last state loss of any peer. Otherwise a post could move to a peer
+//! that was read already, from one that is wiped before it is read.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::state::Stamp;
+use super::{Eventual, MAX_CLOCK, STATE_LOSS_LEAP};
+use crate::Out;
+use crate::clock::VectorClock;
+use crate::types::NodeId;
+
+/// The maximum number of [`STATE_LOSS_LEAP`] clock advances at once; together they stay below [`super::MAX_LEAP`].
+const MAX_STATE_LOSS_LEAPS: u64 = 200;
+
+/// How long a handoff waits for a running peer's next page, in ticks. A removed node may not know the requester.
+const STALL_TICKS: u64 = 300;
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Recovery {
+    is_newcomer: bool,
+    pub(super) is_provisional: bool,
+    /// Whether the node is recovering its log too, so that it may not know the members yet.
+    pub(super) awaits_readmission: bool,
+    /// Whether the process started with an intact log.
+    pub(super) has_log: bool,
+    /// The peers that have sent a message recently.
+    pub(super) live: Vec<NodeId>,
+    /// The number of state losses that the clock has not yet been advanced for.
+    pub(super) pending_leaps: u64,
+    /// The peers whose board this node has, each with whether the peer [was a source](Eventual::is_source).
+    sources: BTreeMap<NodeId, bool>,
+    /// Repairs up to this number began too early to count.
+    last_outdated_repair: u64,
+    /// The peers to which this node [is new](Eventual::is_new).
+    strangers: BTreeSet<NodeId>,
+}
+
+impl Eventual {
+    /// Whether this node must first receive the board from peers. A recovering node without other members waits for a
+    /// forced recovery.
+    pub(crate) fn is_newcomer(&self) -> bool {
+        self.recovery.is_newcomer && (self.recovery.pending_leaps > 0 || self.members.len() > 1)
+    }
+
+    /// Whether a peer may rely on this node's board to end its first stage.
+    pub(super) fn is_source(&self) -> bool {
+        !self.is_newcomer() || self.recovery.has_log
+    }
+
+    /// Whether this member has all posts that it can get from the peers that are live.
+    pub(crate) fn has_board(&self, is_live: impl Fn(NodeId) -> bool) -> bool {
+        let Recovery { is_provisional, sources, .. } = &self.recovery;
+        let has_all = || self.members.others(self.id).all(|peer| sources.contains_key(&peer) || !is_live(peer));
+        !self.is_newcomer() && !is_provisional || self.is_member() && self.is_source() && has_all()
+    }
+
+    /// Whether `node` is no member, and this board has none of its operations.
+    pub(crate) fn is_new(&self, node: NodeId) -> bool {
+        !self.members.contains(node)
+            && self.board.durable().versions.of(node) == 0
+            && self.board.entries(None).all(|(id, entry)| id.server != node && entry.stamp.server != node)
+    }
+
+    /// Records that this node [is new](Self::is_new) to a peer. If it is to enough of them, it has no lost operation to
+    /// wait for, so a peer may fail as soon as this node is added. One peer must still send the board.
+    pub(crate) fn stop_awaiting(&mut self, peer: NodeId) {
+        self.recovery.strangers.insert(peer);
+    }
+
+    /// The peers whose board this member still waits for.
+    pub(crate) fn awaited(&self) -> impl Iterator<Item = NodeId> {
+        let Recovery { is_newcomer, is_provisional, sources, strangers, live, .. } = &self.recovery;
+        let waits = self.is_member() && (*is_newcomer || *is_provisional);
+        let awaits_all = *is_newcomer || strangers.len() < self.members.blocking().min(self.members.len() - 1);
+        let is_awaited = move |peer: &NodeId| !sources.contains_key(peer) && (awaits_all || live.contains(peer));
+        self.members.others(self.id).filter(move |peer| waits && is_awaited(peer))
+    }
+
+    /// Requests the boards of these peers, which need not be members. Returns whether this node has all that they serve.
+    pub(crate) fn copy_from(&mut self, peers: &[NodeId], out: &mut Out) -> bool {
+        let mut has_all = self.is_source();
+        for &peer in peers {
+            if self.recovery.sources.contains_key(&peer) {
+                continue;
+            }
+            if !self.repairs.contains_key(&peer) {
+                self.repair(peer, out);
+            }
+            has_all &= self.repairs.get(&peer).is_some_and(|repair| repair.advanced_at + STALL_TICKS < self.now_ticks);
+        }
+        has_all
+    }
+
+    /// Counts only the boards that are requested from now on.
+    pub(super) fn discard_sources(&mut self) {
+        self.recovery.sources.clear();
+        self.recovery.last_outdated_repair = self.next_repair;
+    }
+
+    /// Records that the repair with this number has received a peer's board.
+    pub(super) fn on_board(&mut self, from: NodeId, repair: u64, is_newcomer: bool, out: &mut Out) {
+        if repair > self.recovery.last_outdated_repair {
+            self.recovery.sources.insert(from, !is_newcomer);
+            self.advance_recovery(!self.recovery.awaits_readmission, out);
+        }
+    }
+
+    /// Ends the stages for which enough peers have sent their boards; the second one only if `knows_members`.
+    pub(super) fn advance_recovery(&mut self, knows_members: bool, out: &mut Out) {
+        if self.recovery.is_newcomer && self.has_enough_boards() {
+            self.recovery.is_newcomer = false;
+            // This node may have used stamps that its peers do not know. Advances the clock past those stamps, with one
+            // jump for each state loss.
+            let leap = std::mem::take(&mut self.recovery.pending_leaps) * STATE_LOSS_LEAP;
+            self.clock = self.clock.saturating_add(leap).min(MAX_CLOCK);
+        }
+        if self.recovery.is_provisional && knows_members && self.is_member() && self.has_own_operations() {
+            self.recovery.is_provisional = false;
+            // This also makes the advanced clock survive a crash.
+            self.board.cover(self.id, self.clock);
+            self.save(out);
+        }
+    }
+
+    /// The highest clock of this node's own operations, according to the version vectors that its peers have reported.
+    pub(super) fn own_clock_at_peers(&self) -> Option<u64> {
+        self.known.values().map(|have| have.versions.of(self.id)).max()
+    }
+
+    /// Whether a peer has the same version vector but a different board. In that case one of the two nodes has lost
+    /// state: its version vector includes operations that it no longer has. While a member's operations are provisional,
+    /// they may explain the difference instead.
+    pub(super) fn has_diverged_from(&self, peer: NodeId) -> bool {
+        let mine = self.progress();
+        let is_provisional = |stamp: Stamp| !mine.versions.covers(stamp) && self.members.contains(stamp.server);
+        self.known.get(&peer).is_some_and(|have| have.versions == mine.versions && have.digest != mine.digest)
+            && !self.board.entries(None).any(|(_, entry)| is_provisional(entry.stamp))
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
+
+impl Eventual {
+    /// A joining node without a board must receive one before it accepts writes: see [`super::Refusal::Newcomer`].
+    pub(super) fn await_board_if_blank(&mut self) {
+        let is_blank = self.board.durable().versions == VectorClock::default();
+        mutant!(NewcomerWrites => let is_blank = false);
+        self.recovery.is_newcomer = is_blank;
+    }
+
+    /// After a possible state loss, a node rejects client writes until enough peers have sent their boards. See
+    /// [`crate::recovery`].
+    pub(super) fn await_boards(&mut self, losses: u64) {
+        mutant!(ForgottenVotes => return);
+        self.discard_sources();
+        let Recovery { is_newcomer, is_provisional, pending_leaps, strangers, .. } = &mut self.recovery;
+        (*is_newcomer, *is_provisional, *pending_leaps) = (true, true, losses.clamp(1, MAX_STATE_LOSS_LEAPS));
+        strangers.clear();
+        self.recovery.has_log = false;
+    }
+
+    /// The first stage needs as many boards as a readmission, and one from a source. Without any source, all boards that
+    /// exist must do.
+    fn has_enough_boards(&self) -> bool {
+        let Recovery { sources, strangers, .. } = &self.recovery;
+        let is_source = |peer: &NodeId| sources.get(peer) == Some(&true);
+        mutant!(NewcomerIsSource if sources.len() >= crate::recovery::needed(&self.members) => return true);
+        let peers = || self.members.others(self.id);
+        let count = peers().filter(|peer| sources.contains_key(peer) || strangers.contains(peer)).count();
+        peers().any(|peer| is_source(&peer)) && count >= crate::recovery::needed(&self.members)
+            || !sources.is_empty() && peers().all(|peer| sources.contains_key(&peer))
+    }
+
+    /// The second stage needs every peer that may hold an operation of this node.
+    fn has_own_operations(&self) -> bool {
+        mutant!(CoversUnseenPosts => return !self.recovery.is_newcomer && self.lost.is_none());
+        !self.recovery.is_newcomer && self.lost.is_none() && self.awaited().next().is_none()
+    }
+
+    /// Recovery lasts until the node has both the board and its own operations again.
+    pub(super) fn is_recovery_complete(&self) -> bool {
+        mutant!(BoardRecoversEarly => return !self.is_newcomer());
+        !self.is_newcomer() && !self.recovery.is_provisional
+    }
+}
