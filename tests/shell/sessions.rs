@@ -206,7 +206,7 @@ fn a_node_refuses_another_nodes_data_directory() {
     nodes.kill(2);
     let data = nodes.data_of(2);
     let ran = Ran::run(&mut nodes.command(1, nodes.ports.at(1), &data), "");
-    ran.assert_exit(3);
+    ran.assert_exit(2);
     ran.assert_stderr(&[&nodes.ports.at(2).to_string()]);
 }
 

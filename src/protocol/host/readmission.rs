@@ -14,7 +14,7 @@ use crate::cluster::{Cluster, Stored};
 use crate::durable::InstanceState;
 use crate::eventual::Eventual;
 use crate::recovery::message::{InquiryResponse, Page, Referral, Verdict};
-use crate::recovery::state::Part;
+use crate::recovery::state::{BootId, Part};
 use crate::recovery::{Disposition, Message as Recovery, Status};
 use crate::types::{Instance, NodeId};
 
@@ -107,6 +107,11 @@ impl Host {
         let is_notice = matches!(message, Message::Recovery(message) if message.is_rollback_notice());
         if from == self.id || is_notice && !self.recovery.counts(from, identity) {
             return Ok(());
+        }
+        if self.is_premature(from, identity.life, message) {
+            // The election has no votes, and shows operators that the sender is running.
+            let reason = "the sender has lost its state, and too few members are running to readmit it";
+            return matches!(message, Message::Bully(_)).then_some(()).ok_or(reason);
         }
         let mut renewed = Vec::new();
         let disposition = self.recovery.hear(from, identity, &mut renewed, out);
@@ -317,6 +322,29 @@ impl From<Recovery> for Message {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Host {
+    /// Whether a message reports the loss of a member's whole state while too few members run to readmit it. Its directory
+    /// may only be elsewhere, after a wrong `--data` or before its disk is mounted. Once a peer has saved the new
+    /// incarnation, that directory counts as rolled back, which could leave too few intact members for good.
+    fn is_premature(&self, from: NodeId, life: BootId, message: &Message) -> bool {
+        mutant!(LossSavedAtOnce => return false);
+        let known = self.recovery.peer(from);
+        let is_news = known.is_first_hand() && BootId::has_lost_all_between(known.life.incarnation, life.incarnation);
+        let Some(strong) = self.strong.as_ref().filter(|strong| is_news && strong.is_member()) else { return false };
+        let cannot_wait = match message {
+            Message::Recovery(Recovery::Inquire(inquiry)) => inquiry.is_forced,
+            // Other members have readmitted it.
+            Message::Bully(message) => message.shows_log(),
+            _ => false,
+        };
+        let members = strong.log().members();
+        let runs = |node: &NodeId| *node == self.id || self.admission.is_running(*node, self.clock);
+        members.contains(from)
+            && members.others(from).filter(runs).count() < members.blocking()
+            // A newer log may have fewer members.
+            && !(cannot_wait || strong.bully().has_newer_peer() || bootstrap::is_unused(self))
+            && self.state() == State::Voting
+    }
+
     /// Voids the earlier votes of nodes that have a new incarnation. This must happen even if the reporting message is
     /// ignored: the incarnation is already saved, so no later message would report it as new.
     fn void_earlier_incarnations(&mut self, renewed: Vec<NodeId>, disposition: Disposition) {

@@ -4,9 +4,12 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use synod_testkit::sample_or_full;
+
 use crate::support::cluster::{Cluster, THREE};
 use crate::support::nodes::SYNOD;
 use crate::support::releases::{binary_of, earlier_binary};
+use crate::support::wait_for;
 
 const SEAL: [&str; 2] = ["--seal", "disk/seals"];
 
@@ -40,8 +43,7 @@ fn assert_serves_as_before(cluster: &mut Cluster) {
 }
 
 #[track_caller]
-fn assert_misplaced_seals_are_refused(program: PathBuf) {
-    let mut cluster = stopped(program);
+fn assert_misplaced_seals_are_refused(mut cluster: Cluster) {
     cluster.run("mv disk unmounted && mkdir disk");
     assert_refused(&mut cluster, &SEAL, "mount its disk");
     assert_refused(&mut cluster, &["--seal", "disk"], "mount its disk");
@@ -54,18 +56,32 @@ fn assert_misplaced_seals_are_refused(program: PathBuf) {
 
 #[test]
 fn a_misplaced_seal_is_refused() {
-    assert_misplaced_seals_are_refused(SYNOD.into());
+    assert_misplaced_seals_are_refused(stopped(SYNOD.into()));
 }
 
 #[test]
 fn a_misplaced_seal_is_refused_after_an_upgrade() {
-    assert_misplaced_seals_are_refused(earlier_binary());
+    assert_misplaced_seals_are_refused(stopped(earlier_binary()));
 }
 
 /// That release did not mark a directory whose seal is external.
 #[test]
 fn a_misplaced_seal_is_refused_after_an_upgrade_from_0_3_0() {
-    assert_misplaced_seals_are_refused(binary_of("d66019c"));
+    // The sample does not build that release. The next one wrote the same files, apart from the marker.
+    let cluster = stopped(if sample_or_full(true, false) { earlier_binary() } else { binary_of("d66019c") });
+    cluster.run("rm -f */seal.external");
+    assert_misplaced_seals_are_refused(cluster);
+}
+
+#[test]
+fn a_seal_that_was_moved_to_a_wrong_directory_is_named() {
+    let mut cluster = Cluster::with_data(3, &[]);
+    cluster.kill(&THREE);
+    cluster.start(&THREE, &THREE, &["--seal", "typo"]);
+    cluster.kill(&THREE);
+    assert_refused(&mut cluster, &SEAL, "The last start used \"typo/seal-");
+    cluster.run("mkdir disk && mv typo disk/seals");
+    assert_serves_as_before(&mut cluster);
 }
 
 #[test]
@@ -91,6 +107,24 @@ fn starts_before_the_data_disks_are_mounted_are_harmless() {
     }
     cluster.run("rm -r 1 2 3 && mv unmounted/* .");
     assert_serves_as_before(&mut cluster);
+}
+
+#[test]
+fn starts_of_a_majority_on_empty_directories_are_harmless() {
+    for flags in [&[][..], &["--join"], &SEAL] {
+        let mut cluster = Cluster::with_data(3, if flags == SEAL { flags } else { &[] });
+        cluster.kill(&[1, 2]);
+        cluster.run("mkdir unmounted && mv 1 2 unmounted");
+        cluster.start(&[1, 2], &THREE, flags);
+        for node in [1, 2] {
+            wait_for("the node to assume a loss", || cluster.status(node)["memory"]["incarnation"] != 0);
+        }
+        cluster.assert_no_read(3, "k", Duration::from_millis(500));
+        cluster.kill(&[1, 2]);
+        cluster.run("rm -r 1 2 && mv unmounted/* .");
+        cluster.start(&[1, 2], &THREE, flags);
+        cluster.assert_intact(&THREE);
+    }
 }
 
 #[test]
