@@ -21,6 +21,7 @@
 //! - **Aimed faults** follow when a node enters a state such as recovery, state transfer or a membership change. Its
 //!   recent messages are duplicated, a write fails, or it is made leader right after a repair. Several leaders in a row
 //!   may be cut off before their first commit.
+//! - **A drill** may follow the liveness check: a firewall in front of one node, or the replacement of every disk.
 //! - **A disaster** ends the run: several disks lose state at once, recoverably or not, and only safety is checked. In one
 //!   run of four a forced recovery replaces it, after which the cluster must work again with what the survivor had.
 //!
@@ -40,6 +41,7 @@ mod clients;
 mod corruption;
 pub mod coverage;
 mod disk;
+mod drills;
 mod echo;
 mod forced;
 mod liveness;

@@ -44,6 +44,9 @@ pub const KNOWN: &[Mutant] = &[
     Mutant::RowLostWhole,
     Mutant::AnyCallerIsMember,
     // Elections and recovery.
+    Mutant::UnreachableLeaderStays,
+    Mutant::ReadyWithoutBoard,
+    Mutant::KeysNotCopied,
     Mutant::LatePromiseReplacesVote,
     Mutant::CommitsAsPromisesTell,
     Mutant::EarlierAnswersCount,

@@ -10,6 +10,7 @@ use std::collections::VecDeque;
 use std::mem;
 
 use synod_history::{self as history, History, Kind, Op, check_alone};
+use synod_protocol::eventual::state::Stamp;
 
 use self::board::BoardWrites;
 use self::unreplicated::Unreplicated;
@@ -122,6 +123,11 @@ impl Clients {
 
     pub(super) fn has_task(&self, task: Task) -> bool {
         self.all.iter().any(|client| client.tasks.contains(&task))
+    }
+
+    /// Whether the deletion of this post was requested.
+    pub(super) fn is_doomed(&self, post: Stamp) -> bool {
+        self.board.doomed.contains(&post)
     }
 
     pub(super) fn dismiss(&mut self, client: usize) {

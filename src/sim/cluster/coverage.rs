@@ -82,6 +82,8 @@ conditions! {
     LiveWithDamage: "liveness holds with a recovering member in the majority",
     Live: "liveness holds with all nodes up",
     NotLive: "liveness is not promised: too few intact members",
+    ServesBesideFirewall: "a majority serves while a firewall blocks one node",
+    DisksReplaced: "posts and keys survive the replacement of every disk",
     Disaster: "safety holds throughout a disaster",
     UndetectableDisaster: "a disaster ends at an undetectable fault",
     SecondBootstrap: "ended early: wiped nodes bootstrap again",

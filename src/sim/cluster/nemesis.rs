@@ -37,6 +37,7 @@ actions! {
     Pause: "fault: pause",
     Partition: "fault: partition",
     Isolate: "fault: isolation",
+    Firewall: "fault: connections blocked in one direction",
     Depose: "fault: a busy leader is cut off",
     Churn: "fault: several leaders in a row are cut off",
     Flaky: "fault: flaky connections",
@@ -180,6 +181,7 @@ impl World {
             Action::Pause => self.machines[at].process.iter_mut().for_each(|process| process.paused_until = until),
             Action::Partition => self.cut(at, &Shape::ALL, lasts),
             Action::Isolate => self.cut(at, &[Shape::Isolated, Shape::Deaf, Shape::Mute, Shape::Halves], lasts),
+            Action::Firewall => _ = self.raise_firewall(at, until),
             Action::Depose => self.depose(),
             Action::Churn => {
                 self.short_epochs.0 = self.dice.between(2, 5);
@@ -317,6 +319,7 @@ impl World {
             return self.copy_directory(at);
         }
         self.crash(at, Crash::Process)?;
+        self.witness_posts();
         let earlier = matches!(action, Action::Stale | Action::Rollback)
             .then(|| self.dice.choose(&self.machines[at].copies))
             .flatten();

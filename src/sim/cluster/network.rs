@@ -34,6 +34,7 @@ pub(super) struct Network {
     /// Until when each machine's connections fail often.
     pub(super) flaky_until: Vec<u64>,
     filters: Vec<Filter>,
+    pub(super) firewalls: Vec<Firewall>,
     /// Late responses to calls that have already failed. Each is stored with the earliest time at which it may be
     /// misdelivered to another call.
     late: Vec<(u64, Packet)>,
@@ -65,6 +66,17 @@ impl Filter {
         (is_between(route.caller, route.callee) || is_between(route.callee, route.caller))
             && self.methods.iter().any(|method| method.find(body).is_some())
     }
+}
+
+/// Blocks the connections that some machines open to others. Unlike a cut, it lets the responses to calls in the
+/// opposite direction pass.
+#[derive(Debug)]
+pub(super) struct Firewall {
+    pub(super) callers: Vec<usize>,
+    pub(super) callees: Vec<usize>,
+    /// Whether it refuses a connection; otherwise it drops the packets.
+    pub(super) refuses: bool,
+    pub(super) until: u64,
 }
 
 fn finders(methods: &[&str]) -> Vec<Finder<'static>> {
@@ -127,6 +139,7 @@ impl Network {
             flaky_until: vec![0; machines],
             distances: (0..machines).map(|_| dice.between(nearest, setup.latency / 2)).collect(),
             filters: Vec::new(),
+            firewalls: Vec::new(),
             late: Vec::new(),
             exchanges: BTreeMap::new(),
             next_exchange: 0,
@@ -240,6 +253,18 @@ impl World {
         }
     }
 
+    /// Blocks the connections to a machine, or less often those from it, for all or some of its peers. Returns whether
+    /// for all.
+    pub(super) fn raise_firewall(&mut self, at: usize, until: u64) -> bool {
+        let (is_total, is_inbound, refuses) = (!self.dice.one_in(3), !self.dice.one_in(4), self.dice.one_in(2));
+        let peers: Vec<usize> = (0..self.machines.len()).filter(|_| is_total || self.dice.one_in(2)).collect();
+        let (callers, callees) = if is_inbound { (peers, vec![at]) } else { (vec![at], peers) };
+        let wall = Firewall { callers, callees, refuses, until };
+        self.log(|_| format!("by machine index: {wall:?}"));
+        self.network.firewalls.push(wall);
+        is_total
+    }
+
     /// Makes the seed's unreliable methods fail on all links, until the fault phase ends.
     pub(super) fn impair_methods(&mut self) {
         let (machines, until) = (self.machines.len(), self.fault_phase_end);
@@ -347,6 +372,16 @@ impl World {
         let (from, to) = if packet.kind == Kind::Request { (caller, callee) } else { (callee, caller) };
         let is_awaited = self.network.exchanges.contains_key(&exchange);
         let machine = &self.machines[to];
+        self.network.firewalls.retain(|wall| wall.until > self.now);
+        let blocks = |wall: &&Firewall| wall.callers.contains(&caller) && wall.callees.contains(&callee);
+        if let Some(wall) = self.network.firewalls.iter().find(blocks).filter(|_| packet.kind == Kind::Request) {
+            if wall.refuses {
+                self.fail(route, LinkError::Refused);
+            } else if is_awaited {
+                self.after(RETRANSMISSION, Event::Network(NetworkEvent::Arrive(packet)));
+            }
+            return;
+        }
         if self.network.cuts.is_cut(from, to) || !machine.has_power {
             if machine.has_power && !self.dice.per_thousand(self.faults.blackhole) {
                 self.fail(route, LinkError::Broken);

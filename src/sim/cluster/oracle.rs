@@ -50,7 +50,7 @@ pub(super) struct Oracle {
     /// bootstrap may reuse epochs and indexes.
     replicas: Option<Replicas>,
     /// The epochs that have begun since the first client write. They must be unique even if `replicas` is `None`.
-    epochs: BTreeSet<Ballot>,
+    pub(super) epochs: BTreeSet<Ballot>,
     pub(super) instances: instances::Instances,
     /// For each register, the nodes that were asked to write it. Each node maps to the number of its state losses
     /// before its first write.

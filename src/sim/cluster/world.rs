@@ -153,6 +153,7 @@ impl World {
         }
         self.check_liveness()?;
         self.check_transfers()?;
+        self.play_drill()?;
         if self.is_settled() && self.dice.one_in(4) { self.play_forced_recovery() } else { self.play_disaster() }
     }
 

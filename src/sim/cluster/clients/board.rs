@@ -17,7 +17,9 @@ use crate::workload::{Request, tag};
 pub(super) struct BoardWrites {
     acknowledged: Vec<Write>,
     /// The entries whose deletion was requested.
-    doomed: BTreeSet<Stamp>,
+    pub(super) doomed: BTreeSet<Stamp>,
+    /// For each machine, the entries that it had whenever another one's disk failed.
+    witnessed: BTreeSet<(usize, Stamp)>,
 }
 
 #[derive(Debug, Clone)]
@@ -53,13 +55,25 @@ impl World {
         Some(posts.map(|(id, stamp, text)| (id, (stamp, text.to_string()))).collect())
     }
 
+    /// Records the posts that a recovery must not delete.
+    pub(crate) fn witness_posts(&mut self) {
+        for at in self.oracle.members().iter().map(index).collect::<Vec<_>>() {
+            let ids = self.board_of(at).into_iter().flat_map(BTreeMap::into_keys);
+            self.clients.board.witnessed.extend(ids.map(|id| (at, id)));
+        }
+    }
+
     /// Checks the converged boards. A write is synced on one node only, so it may be lost if that node is wiped or
     /// removed.
     pub(crate) fn check_board(&mut self) -> Verdict {
-        let (members, BoardWrites { acknowledged, doomed }) = (self.oracle.members(), &self.clients.board);
+        let (members, BoardWrites { acknowledged, doomed, witnessed }) = (self.oracle.members(), &self.clients.board);
         let Some(board) = members.iter().find_map(|member| self.board_of(index(member))) else { return Ok(()) };
         let is_durable =
             |by: Stamp| members.contains(by.server) && self.oracle.nodes[index(by.server)].last_fault.is_none();
+        for &(at, id) in witnessed.iter().filter(|(_, id)| !doomed.contains(id) && !board.contains_key(id)) {
+            let is_intact = members.contains(node_id(at)) && self.oracle.nodes[at].last_fault.is_none();
+            ensure(!is_intact, rule::POSTS_KEPT, || format!("node {} had the post {id}", node_id(at)))?;
+        }
         let mut is_overwritten = false;
         for write in acknowledged.iter().filter(|write| is_durable(write.id) && is_durable(write.stamp)) {
             let entry = board.get(&write.id);

@@ -28,3 +28,6 @@ pub(crate) const NO_FALSE_ALARM: &str = "nodes with one history report no diverg
 pub(crate) const READY: &str = "a node that reports its state has the log, the instances and the registers";
 pub(crate) const JOINS: &str = "a node becomes a member only after it has had all state";
 pub(crate) const TRUE_FAULT: &str = "a definite fault is true of a state that was committed during the call";
+pub(crate) const CALLABLE: &str = "a majority whose members can call each other serves, under a leader that stays";
+pub(crate) const COPIES_KEPT: &str = "a ready member has the eventual board and its share of the hash table";
+pub(crate) const POSTS_KEPT: &str = "a post on an intact member stays until a client deletes it";
