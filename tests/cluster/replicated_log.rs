@@ -3,6 +3,7 @@
 //! - [`crashes`]: repeated SIGKILL of the leader, and of all nodes at once, under load.
 //! - [`pauses`]: the leader is paused (SIGSTOP) for longer than an election and a lock's TTL.
 //! - [`partitions`]: the leader is cut off from the majority.
+//! - [`firewalls`]: the leader can call the others, but they cannot call it.
 //! - [`failover`]: the leader is killed, stopped and cut off, one after the other, under load.
 //! - [`workloads`]: the same faults with Jepsen's workloads.
 //! - [`corruption`]: a node's persistent state is wiped, corrupted, swapped or rolled back.
@@ -19,6 +20,7 @@ mod crashes;
 #[cfg(target_os = "linux")]
 mod disk_full;
 pub(crate) mod failover;
+mod firewalls;
 #[cfg(target_os = "linux")]
 mod fsync;
 pub(crate) mod load;

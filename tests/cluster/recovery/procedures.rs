@@ -14,6 +14,7 @@ use serde_json::json;
 use synod_testkit::sample_or_full;
 
 use self::deployment::{ALL, Deployment, LEARNER, SPARE, Variant};
+use super::writes::Kind;
 use crate::support::cluster::THREE;
 use crate::support::nodes::SYNOD;
 use crate::support::releases::earlier_binary;
@@ -29,7 +30,7 @@ type Procedure = (&'static str, fn(&mut Deployment), Option<Variant>);
 
 const PROCEDURES: &[Procedure] = &[
     ("replace_disks", replace_disks, Some(SEALED_JOINED)),
-    ("replace_live_machines", replace_live_machines, None),
+    ("replace_live_machines", replace_live_machines, Some(INITIAL)),
     ("replace_dead_machine", replace_dead_machine, Some(INITIAL)),
     ("add_before_removing_dead_machine", add_before_removing_dead_machine, None),
     ("promote_learner", promote_learner, None),
@@ -197,6 +198,8 @@ fn back_up_and_wipe(deployment: &mut Deployment) {
 }
 
 fn restore(deployment: &mut Deployment, command: &str) {
+    // A backup has no overlays.
+    deployment.ledger.acknowledged.lock().retain(|(kind, _)| *kind != Kind::DhtKey);
     deployment.cluster.run(command);
     deployment.start_as_members(&THREE);
     deployment.join(LEARNER);

@@ -1,13 +1,16 @@
-//! "Ready", "healthy" and "a member" cover the decisions as well as the replicated log.
+//! "Ready", "healthy" and "a member" cover the decisions, posts and keys as well as the replicated log.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use serde_json::{Value as Json, json};
-use synod::protocol::faults::MEMBER;
+use synod::protocol::faults::{CHANGING, MEMBER, NEWCOMER_SILENT};
 
 use super::writes::{JOURNAL, Kind, PAGE};
 use crate::support::cluster::{Cluster, THREE};
 use crate::support::nodes::{fault, is_ready};
+use crate::support::proxy::Proxy;
 use crate::support::{until, wait_for, wait_for_count};
 
 /// Enough that copying them takes many round trips.
@@ -21,6 +24,69 @@ fn a_wiped_node_is_ready_only_with_all_decisions() {
     cluster.wait_until_ready(&[3]);
     assert!(has_state(&cluster, 3));
     assert_eq!(count_decisions(&cluster, 3), 3 * DECISIONS);
+}
+
+#[test]
+fn a_wiped_node_is_ready_only_with_all_posts_and_keys() {
+    let mut cluster = Cluster::bootstrap(3, &THREE);
+    cluster.wait_until_ready(&THREE);
+    cluster.post_many(&THREE, DECISIONS);
+    cluster.write_many(1, Kind::DhtKey, DECISIONS);
+    // No vote is lost in a cluster with only posts and keys, so it survives even the loss of two disks.
+    for wiped in [&[1, 2][..], &[3], &[1], &[2]] {
+        let node = wiped[0];
+        cluster.wipe(wiped);
+        cluster.start(wiped, &THREE, &[]);
+        cluster.wait_until_ready(wiped);
+        assert_eq!(cluster.count_posts(node), 3 * DECISIONS);
+        let keys: usize = cluster
+            .database(node)
+            .query_row("SELECT count(*) FROM overlay", [], |row| row.get::<_, u16>(0))
+            .unwrap()
+            .into();
+        assert_eq!(keys, DECISIONS);
+    }
+}
+
+/// Their boards stay provisional, because the dead member may hold some of their posts.
+#[test]
+fn members_that_were_wiped_beside_a_dead_one_serve_also_after_a_restart() {
+    let (all, running) = ([1, 2, 3, 4, 5], [1, 2, 3, 4]);
+    let mut cluster = Cluster::bootstrap(5, &all);
+    cluster.put(1, "k", "v");
+    cluster.wait_until_voting(&all);
+    cluster.post_many(&all, 1);
+    cluster.kill(&[5]);
+    for node in running {
+        cluster.wipe(&[node]);
+        cluster.start(&[node], &all, &[]);
+        cluster.wait_until_ready(&[node]);
+    }
+    cluster.kill(&running);
+    cluster.start(&running, &all, &[]);
+    cluster.wait_until_ready(&running);
+    running.into_iter().for_each(|node| _ = cluster.retry::<Json>(node, "board.eventual.post", &("provisional",)));
+    cluster.start(&[5], &all, &[]);
+    cluster.wait_until_voting(&all);
+    all.into_iter().for_each(|node| wait_for_count("posts", 9, || cluster.count_posts(node)));
+}
+
+#[test]
+fn a_starting_cluster_never_reports_a_key_of_the_hash_table_as_missing() {
+    let all = [1, 2, 3, 4, 5];
+    let mut cluster = Cluster::bootstrap(5, &all);
+    cluster.wait_until_ready(&all);
+    let names = cluster.write_many(1, Kind::DhtKey, 40);
+    cluster.kill(&all);
+    let get = |name| json!({ "methodName": "dht.get", "params": [name, { "deadline_ms": 500 }], "independent": true });
+    for node in all {
+        cluster.start(&[node], &all, &[]);
+        let results: Vec<Json> = cluster.retry(node, "system.multicall", &(Vec::from_iter(names.iter().map(get)),));
+        for (name, result) in names.iter().zip(results) {
+            assert!(result[0]["value"] == *name || result["faultCode"].is_i64(), "{name} on node {node}: {result}");
+        }
+    }
+    cluster.assert_kept(5, Kind::DhtKey, &names);
 }
 
 #[test]
@@ -64,6 +130,35 @@ fn removing_a_node_cancels_its_pending_addition_or_promotion() {
         // Members change one at a time, so a change that was still pending would complete before this one.
         cluster.add(1, 5);
         assert_eq!(["members", "learners"].map(|role| is_listed(&cluster, role, 4)), [false; 2], "{method}");
+    }
+}
+
+#[test]
+fn a_cancellation_succeeds_at_every_stage_and_both_callers_learn_of_it() {
+    for (is_learner, blocked) in [(true, ">log.accept<"), (false, ">log.accept<"), (false, ">recovery.compare<")] {
+        let mut cluster = Cluster::with_data(5, &[]);
+        cluster.start(&[4, 5], &THREE, &["--join"]);
+        wait_for("the node's own recovery", || has_state(&cluster, 4));
+        cluster.put(1, "missed", "by the new node");
+        let is_open = Arc::new(AtomicBool::new(false));
+        let passes = is_open.clone();
+        let proxy = Proxy::start(cluster.address(4), move |request, forward| {
+            (passes.load(Ordering::SeqCst) || !request.contains(blocked)).then(forward)?
+        });
+        let follower = cluster.leader(1) % 3 + 1;
+        let params = json!([4, proxy.address, { "learner": is_learner }]);
+        let (refusal, removal) = thread::scope(|scope| {
+            let add = || Some(fault(cluster.call::<Json>(1, "cluster.add", &params)));
+            let add = scope
+                .spawn(move || until("the end of the addition", || add().filter(|it| it.code != NEWCOMER_SILENT.code)));
+            let removal: Json = cluster.retry(follower, "cluster.remove", &(4,));
+            (add.join().unwrap(), removal)
+        });
+        assert_eq!(removal["message"], "The addition of 4 was cancelled.");
+        assert!(refusal.code == CHANGING.code && refusal.string.contains("cancelled"), "{refusal}");
+        is_open.store(true, Ordering::SeqCst);
+        cluster.add(1, 5);
+        assert_eq!(["members", "learners"].map(|role| is_listed(&cluster, role, 4)), [false; 2], "{blocked}");
     }
 }
 

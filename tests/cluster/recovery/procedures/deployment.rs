@@ -42,14 +42,16 @@ pub(super) struct Deployment {
     pub(super) members: Vec<u32>,
     pub(super) options: BTreeMap<u32, Options>,
     has_seal: bool,
+    /// The number of eventual posts.
+    posts: usize,
 }
 
 impl Deployment {
     pub(super) fn new(Variant { has_joined, has_seal, .. }: Variant, program: PathBuf) -> Self {
         let mut cluster = Cluster::new(MACHINES);
         cluster.program = program;
-        let mut this =
-            Self { ledger: Ledger::default(), cluster, members: Vec::new(), options: BTreeMap::new(), has_seal };
+        let (members, options, posts) = (Vec::new(), BTreeMap::new(), THREE.len() * sample_or_full(4, 8) * PAGE);
+        let mut this = Self { ledger: Ledger::default(), cluster, members, options, has_seal, posts };
         this.start_as_members(if has_joined { &[REMOVED] } else { &THREE });
         this.cluster.put(this.members[0], "first", "write");
         if has_joined {
@@ -59,8 +61,10 @@ impl Deployment {
         this.join(LEARNER);
         this.cluster.wait_for_handoff(&THREE);
         this.cluster.wait_until_voting(&THREE);
+        this.cluster.post_many(&THREE, posts / THREE.len());
+        let many = sample_or_full(4, 8) * PAGE;
         for (kind, count) in
-            [(Kind::Decision, sample_or_full(4, 8) * PAGE), (Kind::Key, 20), (Kind::Register, PAGE + 20)]
+            [(Kind::Decision, many), (Kind::Key, 20), (Kind::Register, PAGE + 20), (Kind::DhtKey, many)]
         {
             let names = this.cluster.write_many(1, kind, count);
             this.ledger.acknowledged.lock().extend(names.into_iter().map(|name| (kind, name)));
@@ -75,6 +79,8 @@ impl Deployment {
         let Self { cluster, members, ledger, .. } = self;
         cluster.wait_until_ready(members);
         cluster.wait_until_ready(&[LEARNER]);
+        members.iter().for_each(|&machine| assert_eq!(cluster.count_posts(machine), self.posts, "machine {machine}"));
+        cluster.assert_kept(members[0], Kind::DhtKey, &ledger.names(Kind::DhtKey));
         ledger.wait_for_progress();
         for kind in [Kind::Decision, Kind::Key] {
             members.iter().for_each(|&machine| cluster.assert_kept(machine, kind, &ledger.names(kind)));
