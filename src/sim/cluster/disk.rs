@@ -192,12 +192,14 @@ impl Image {
         counts(self).into_iter().zip(counts(other)).any(|(own, other)| own > other)
     }
 
-    /// Replaces the contents of a directory.
+    /// Replaces the contents of a directory, except for the marker of the seal's location, which never changes here.
     pub(super) fn write_to(&self, dir: &Path) -> io::Result<()> {
+        let marker = ["seal.internal", "seal.external"].map(|name| dir.join(name)).into_iter().find(|it| it.exists());
         if dir.exists() {
             fs::remove_dir_all(dir)?;
         }
         fs::create_dir(dir)?;
+        marker.map(File::create).transpose()?;
         self.0.iter().try_for_each(|(name, bytes)| fs::write(dir.join(name), bytes))
     }
 

@@ -37,7 +37,6 @@ actions! {
     Pause: "fault: pause",
     Partition: "fault: partition",
     Isolate: "fault: isolation",
-    Firewall: "fault: connections blocked in one direction",
     Depose: "fault: a busy leader is cut off",
     Churn: "fault: several leaders in a row are cut off",
     Flaky: "fault: flaky connections",
@@ -180,8 +179,8 @@ impl World {
             Action::PowerFailure => self.announce_power_failure(at),
             Action::Pause => self.machines[at].process.iter_mut().for_each(|process| process.paused_until = until),
             Action::Partition => self.cut(at, &Shape::ALL, lasts),
+            Action::Isolate if self.dice.one_in(3) => _ = self.raise_firewall(at, until),
             Action::Isolate => self.cut(at, &[Shape::Isolated, Shape::Deaf, Shape::Mute, Shape::Halves], lasts),
-            Action::Firewall => _ = self.raise_firewall(at, until),
             Action::Depose => self.depose(),
             Action::Churn => {
                 self.short_epochs.0 = self.dice.between(2, 5);

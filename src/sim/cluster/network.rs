@@ -260,7 +260,7 @@ impl World {
         let peers: Vec<usize> = (0..self.machines.len()).filter(|_| is_total || self.dice.one_in(2)).collect();
         let (callers, callees) = if is_inbound { (peers, vec![at]) } else { (vec![at], peers) };
         let wall = Firewall { callers, callees, refuses, until };
-        self.log(|_| format!("by machine index: {wall:?}"));
+        self.log(|_| format!("{wall:?}, with machines counted from 0"));
         self.network.firewalls.push(wall);
         is_total
     }

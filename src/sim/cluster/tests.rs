@@ -52,11 +52,11 @@ fn case(options: &str) -> Option<Case> {
     Some(Case { seed, branches: parts.map(|part| part.parse().ok()).collect::<Option<_>>()? })
 }
 
-/// Returns 12 variants of a case, which share its set-up and fault mix but draw different random events.
+/// Returns 100 variants of a case, which share its set-up and fault mix but draw different random events.
 #[cfg(feature = "testing")]
 fn branches(options: &str) -> Vec<String> {
     let Some(Case { seed, .. }) = options.strip_prefix("--seed ").and_then(case) else { return Vec::new() };
-    (1..=12).map(|branch| Case { seed, branches: vec![Branch { at_ms: 1, seed: branch }] }.to_string()).collect()
+    (1..=100).map(|branch| Case { seed, branches: vec![Branch { at_ms: 1, seed: branch }] }.to_string()).collect()
 }
 
 /// Cases that reach rare states. `tests/refresh` finds others when the random draws change.
