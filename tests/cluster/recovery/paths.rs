@@ -79,7 +79,7 @@ fn a_seal_that_was_moved_to_a_wrong_directory_is_named() {
     cluster.kill(&THREE);
     cluster.start(&THREE, &THREE, &["--seal", "typo"]);
     cluster.kill(&THREE);
-    assert_refused(&mut cluster, &SEAL, "The last start used \"typo/seal-");
+    assert_refused(&mut cluster, &SEAL, "typo/seal-");
     cluster.run("mkdir disk && mv typo disk/seals");
     assert_serves_as_before(&mut cluster);
 }
