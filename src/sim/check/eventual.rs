@@ -257,7 +257,9 @@ impl Subject for Boards {
         let seen = stamps.map(|stamp| (stamp.server, stamp.clock)).chain(stored.versions.iter());
         let highest = seen.filter(|(server, _)| *server != who.node).map(|(_, clock)| clock).max().unwrap_or(0);
         let stamp = spread.operation.stamp;
-        ensure(stamp.clock >= highest && stamp.clock > spread.previous, rule::ABOVE, || {
+        // A provisional operation names no predecessor, and its sender must not cover it.
+        let previous = if spread.previous == stamp.clock { spread.have.versions.of(who.node) } else { spread.previous };
+        ensure(stamp.clock >= highest && stamp.clock > previous, rule::ABOVE, || {
             format!("{} stamps {}, but has seen {highest}", who.node, spread.operation.stamp)
         })
     }

@@ -1,7 +1,7 @@
 //! Decisions, keys, registers and posts in bulk. Each is written once, with its name as the value.
 
 use serde_json::{Value as Json, json};
-use synod::protocol::faults::{UNAVAILABLE, UNKNOWN};
+use synod::protocol::faults::{NOT_CONFIRMED, NOT_REACHED, UNAVAILABLE, UNKNOWN};
 
 use crate::support::cluster::Cluster;
 use crate::support::{wait_for, wait_for_count};
@@ -67,7 +67,7 @@ impl Cluster {
         .for_each(|(name, result)| assert_eq!(result["value"], *name, "{kind:?} on machine {machine}"));
     }
 
-    /// Returns each name with the result of its call. Repeats only the calls that find no leader or quorum in time.
+    /// Returns each name with the result of its call. Repeats only the calls that find no leader, quorum or owner in time.
     fn call_for_each<'a>(
         &self,
         machine: u32,
@@ -83,7 +83,8 @@ impl Cluster {
                 let responses: Vec<Json> = self.call(machine, "system.multicall", &(calls,)).unwrap();
                 assert_eq!(responses.len(), pending.len());
                 for (name, mut response) in std::mem::take(&mut pending).into_iter().zip(responses) {
-                    if (UNAVAILABLE.code..=UNKNOWN.code).any(|code| response["faultCode"] == code) {
+                    let mut timeouts = (UNAVAILABLE.code..=UNKNOWN.code).chain([NOT_REACHED.code, NOT_CONFIRMED.code]);
+                    if timeouts.any(|code| response["faultCode"] == code) {
                         pending.push(name);
                     } else {
                         assert!(response.is_array(), "{:?} on machine {machine}: {response}", call(name));
