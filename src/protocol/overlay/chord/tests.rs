@@ -218,6 +218,28 @@ pub(crate) fn a_forming_ring_reports_no_key_as_missing() {
     for request in requests {
         assert_eq!(net.take(request).unwrap().unwrap().value, Some(value("kept")));
     }
+
+    // A node that is alone in its ring reads the owners as soon as they run, before they have joined. Read repair has
+    // spread the earlier keys, so this needs others.
+    let (mut net, names) = (cluster(7, 3), Vec::from_iter((0..20).map(|number| format!("other key {number}"))));
+    await_stable_ring(&mut net);
+    names.iter().for_each(|name| _ = set(&mut net, 1, name, "kept").unwrap());
+    members.iter().for_each(|node| net.crash(node));
+    net.start(id(1));
+    net.run(1000);
+    members.others(id(1)).for_each(|node| net.start(node));
+    let requests = Vec::from_iter(names.iter().map(|_| net.name()));
+    net.step(id(1), |chord, out| {
+        chord.meet(&members);
+        chord.set_live(&|_| true);
+        for (name, request) in names.iter().zip(&requests) {
+            chord.call(*request, Call::Get { key: key(name) }, 15, out);
+        }
+    });
+    net.run(20);
+    for request in requests {
+        assert_eq!(net.take(request).unwrap().unwrap().value, Some(value("kept")));
+    }
 }
 
 pub(crate) fn leaving_node_hands_off_its_keys() {
