@@ -45,7 +45,7 @@ pub(super) struct Recovery {
     /// Repairs up to this number began too early to count.
     last_outdated_repair: u64,
     /// The peers to which this node [is new](Eventual::is_new).
-    strangers: BTreeSet<NodeId>,
+    new_to: BTreeSet<NodeId>,
 }
 
 impl Eventual {
@@ -77,14 +77,14 @@ impl Eventual {
     /// Records that this node [is new](Self::is_new) to a peer. If it is to enough of them, it has no lost operation to
     /// wait for, so a peer may fail as soon as this node is added. One peer must still send the board.
     pub(crate) fn stop_awaiting(&mut self, peer: NodeId) {
-        self.recovery.strangers.insert(peer);
+        self.recovery.new_to.insert(peer);
     }
 
     /// The peers whose board this member still waits for.
     pub(crate) fn awaited(&self) -> impl Iterator<Item = NodeId> {
-        let Recovery { is_newcomer, is_provisional, sources, strangers, live, .. } = &self.recovery;
+        let Recovery { is_newcomer, is_provisional, sources, new_to, live, .. } = &self.recovery;
         let waits = self.is_member() && (*is_newcomer || *is_provisional);
-        let awaits_all = *is_newcomer || strangers.len() < self.members.blocking().min(self.members.len() - 1);
+        let awaits_all = *is_newcomer || new_to.len() < self.members.blocking().min(self.members.len() - 1);
         let is_awaited = move |peer: &NodeId| !sources.contains_key(peer) && (awaits_all || live.contains(peer));
         self.members.others(self.id).filter(move |peer| waits && is_awaited(peer))
     }
@@ -166,20 +166,20 @@ impl Eventual {
     pub(super) fn await_boards(&mut self, losses: u64) {
         mutant!(ForgottenVotes => return);
         self.discard_sources();
-        let Recovery { is_newcomer, is_provisional, pending_leaps, strangers, .. } = &mut self.recovery;
+        let Recovery { is_newcomer, is_provisional, pending_leaps, new_to, .. } = &mut self.recovery;
         (*is_newcomer, *is_provisional, *pending_leaps) = (true, true, losses.clamp(1, MAX_STATE_LOSS_LEAPS));
-        strangers.clear();
+        new_to.clear();
         self.recovery.has_log = false;
     }
 
     /// The first stage needs as many boards as a readmission, and one from a source. Without any source, all boards that
     /// exist must do.
     fn has_enough_boards(&self) -> bool {
-        let Recovery { sources, strangers, .. } = &self.recovery;
+        let Recovery { sources, new_to, .. } = &self.recovery;
         let is_source = |peer: &NodeId| sources.get(peer) == Some(&true);
         mutant!(NewcomerIsSource if sources.len() >= crate::recovery::needed(&self.members) => return true);
         let peers = || self.members.others(self.id);
-        let count = peers().filter(|peer| sources.contains_key(peer) || strangers.contains(peer)).count();
+        let count = peers().filter(|peer| sources.contains_key(peer) || new_to.contains(peer)).count();
         peers().any(|peer| is_source(&peer)) && count >= crate::recovery::needed(&self.members)
             || !sources.is_empty() && peers().all(|peer| sources.contains_key(&peer))
     }
