@@ -324,7 +324,7 @@ impl From<Recovery> for Message {
 impl Host {
     /// Whether a message reports the loss of a member's whole state while too few members run to readmit it. Its directory
     /// may only be elsewhere, after a wrong `--data` or before its disk is mounted. Once a peer has saved the new
-    /// incarnation, that directory counts as rolled back, which could leave too few intact members for good.
+    /// incarnation, that directory counts as rolled back, which could permanently leave too few intact members.
     fn is_premature(&self, from: NodeId, life: BootId, message: &Message) -> bool {
         mutant!(LossSavedAtOnce => return false);
         let known = self.recovery.peer(from);
