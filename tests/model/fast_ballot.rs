@@ -3,15 +3,17 @@
 //!
 //! Views, classic ballots, recovery and handoff are those of [`crate::handoff`]. This model adds the following rules.
 //!
-//! 1. View n has the *fast ballot* `0.n`, below every classic ballot and ordered by view. It has no phase 1 and no
-//!    owner, so it may carry several values. Phase 1 adopts any of them on a tie; a node that inherits keeps its own.
+//! 1. View n has two *fast ballots*, below every classic ballot and ordered by view. The *quorum* of the lower one is all
+//!    acceptors, and that of the higher one is the *fixed quorum*, the majority with the highest IDs. They have no phase 1
+//!    and no owner, so each may carry several values. Phase 1 adopts any of them on a tie; a node that inherits keeps its own.
 //! 2. An acceptor of a view that is not joint may offer a value if it has no state and is *complete*: the view is the
 //!    first, or it has copied in this view from enough acceptors, itself included, to intersect every majority.
-//! 3. An acceptor accepts an offer of its own view if it has no state, or if it has itself accepted the same proposal
-//!    and promised nothing higher.
-//! 4. The value is chosen when all acceptors of the view have accepted it. An offer ends when its proposer learns of a
-//!    new incarnation of one of them.
-//! 5. A node inherits a fast acceptance only if it is an acceptor in the view of the answer.
+//! 3. An acceptor of the quorum accepts an offer of its own view if it has no state, or if it has itself accepted the same
+//!    proposal and promised nothing higher.
+//! 4. The value is chosen when the whole quorum has accepted it. An offer ends when its proposer learns of a new
+//!    incarnation of an acceptor.
+//! 5. A node inherits a fast acceptance only if it is an acceptor in the view of the answer, and one of that view only if
+//!    it is in the ballot's quorum.
 //! 6. A node that has learned v in ballot b keeps nothing else. It reports (b, v) to a Prepare above b, accepts v in a
 //!    classic ballot from b on, refuses offers, and passes the decision on to nodes that recover or copy.
 //! 7. A decision need not be durable, until the node takes an answer for a recovery or for copying.
@@ -75,6 +77,10 @@ enum Defect {
     OfferSurvivesWipe,
     /// A node that is not an acceptor copies fast-ballot votes when it recovers.
     NonMemberInherits,
+    /// A node outside the fixed quorum copies that quorum's votes when it recovers.
+    OutsiderInherits,
+    /// The fixed quorum uses the same ballot as all acceptors, whose offers may still be around.
+    QuorumsShareBallot,
     /// An acceptor that has learned the chosen value omits it from its promises.
     LearnedReportsNothing,
     /// An acceptor that has learned the chosen value also accepts it in ballots below the one that chose it.
@@ -98,6 +104,8 @@ struct Scenario {
     views: &'static [&'static [NodeId]],
     /// The number of fast-ballot proposals: at most 5.
     offers: u8,
+    /// The numbers of those that go to the fixed quorum.
+    fixed: &'static [u8],
     /// The number of classic ballots: at most 5. The durability check needs none.
     ballots: u8,
     wipes: u8,
@@ -136,8 +144,8 @@ struct State {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Ballot {
-    /// The fast ballot of the configuration with this index.
-    Fast(u8),
+    /// A fast ballot of the configuration with this index.
+    Fast { view: u8, is_fixed: bool },
     /// The classic ballot with this number.
     Classic(u8),
 }
@@ -310,8 +318,9 @@ impl Scenario {
     }
 
     fn fast_proposal(&self, offer: u8, view: u8) -> Proposal {
-        let ballot = Ballot::Fast(if self.has_bug(Defect::BallotLacksView) { 0 } else { view });
-        Proposal { ballot, value: offered_value(offer) }
+        let view = if self.has_bug(Defect::BallotLacksView) { 0 } else { view };
+        let is_fixed = self.fixed.contains(&offer) && !self.has_bug(Defect::QuorumsShareBallot);
+        Proposal { ballot: Ballot::Fast { view, is_fixed }, value: offered_value(offer) }
     }
 
     fn proposer_actions(&self, state: &State, actions: &mut Vec<Action>) {
@@ -420,12 +429,13 @@ impl Scenario {
         let (offer, acceptor) = (state.offers[number].as_mut()?, &mut state.acceptors[to]);
         let (proposal, members) =
             (self.fast_proposal(number, offer.view), self.fast_configuration(offer.view)?.nodes());
+        let quorum = if self.fixed.contains(&number) { fixed_quorum(members) } else { members };
         let Votes::Open { promised, accepted, is_inherited } = acceptor.votes else { return None };
         let is_blank = accepted.is_none() && (promised.is_none() || self.has_bug(Defect::OfferIgnoresPromise));
         let is_repeated = (promised, accepted) == (Some(proposal.ballot), Some(proposal))
             && (!is_inherited || self.relaxation == Some(Relaxation::InheritedVotes));
         let is_stale = acceptor.view > offer.view && !self.has_bug(Defect::OfferIgnoresNewView);
-        if acceptor.is_recovering || is_stale || !(is_blank || is_repeated) {
+        if acceptor.is_recovering || is_stale || !quorum.contains(to) || !(is_blank || is_repeated) {
             return None;
         }
         acceptor.enter_view(offer.view);
@@ -442,7 +452,7 @@ impl Scenario {
             return Some(());
         }
         offer.voters = offer.voters.with(to);
-        if offer.voters == members || (self.has_bug(Defect::MajoritySuffices) && offer.voters.is_majority_of(members)) {
+        if offer.voters == quorum || (self.has_bug(Defect::MajoritySuffices) && offer.voters.is_majority_of(members)) {
             *offer = Offer { view: offer.view, has_succeeded: true, ..Offer::default() };
             state.choose(proposal.value);
         }
@@ -548,12 +558,8 @@ impl Scenario {
             return;
         }
         acceptor.read_header(view, &response.incarnations);
-        // Rule 5: only acceptors copy fast-ballot votes.
-        if let Votes::Open { accepted, .. } = &mut response.votes
-            && !configuration.nodes().contains(node)
-            && !self.has_bug(Defect::NonMemberInherits)
-        {
-            accepted.take_if(|accepted| matches!(accepted.ballot, Ballot::Fast(_)));
+        if let Votes::Open { accepted, .. } = &mut response.votes {
+            accepted.take_if(|accepted| !self.may_inherit(node, view, accepted.ballot));
         }
         // State from an older configuration is merged too, but its sender does not count towards the quorum.
         acceptor.inherit(response.votes, self.has_bug(Defect::InheritsWithoutSync));
@@ -579,6 +585,21 @@ impl Scenario {
         }
     }
 
+    /// Rule 5.
+    fn may_inherit(&self, node: NodeId, view: u8, ballot: Ballot) -> bool {
+        let acceptors = self.configuration(view).nodes();
+        match ballot {
+            Ballot::Classic(_) => true,
+            Ballot::Fast { .. } if !acceptors.contains(node) => self.has_bug(Defect::NonMemberInherits),
+            Ballot::Fast { view: of, is_fixed } => {
+                !is_fixed
+                    || of != view
+                    || fixed_quorum(acceptors).contains(node)
+                    || self.has_bug(Defect::OutsiderInherits)
+            }
+        }
+    }
+
     fn is_durable(&self, state: &State) -> bool {
         let Some(chosen) = state.chosen else { return true };
         let configuration = self.configuration(state.view);
@@ -590,6 +611,11 @@ impl Scenario {
                 || !configuration.is_quorum(intact.select(|node| ballot(node) <= ballot(highest)))
         })
     }
+}
+
+/// The majority with the highest IDs.
+fn fixed_quorum(acceptors: Set) -> Set {
+    acceptors.select(|node| !acceptors.select(|higher| higher > node).is_majority_of(acceptors))
 }
 
 fn offered_value(offer: u8) -> bool {
@@ -659,7 +685,7 @@ impl Votes {
         if ballot > accepted.map(|proposal| proposal.ballot) {
             // Only the fast ballot reads `is_inherited`, so it stays unset for other ballots, to reduce the state
             // space.
-            (*accepted, *is_inherited) = (peer_accepted, matches!(ballot, Some(Ballot::Fast(_))));
+            (*accepted, *is_inherited) = (peer_accepted, matches!(ballot, Some(Ballot::Fast { .. })));
         }
     }
 }
@@ -676,6 +702,7 @@ const fn in_views(views: &'static [&'static [NodeId]]) -> Scenario {
     Scenario {
         views,
         offers: 2,
+        fixed: &[],
         ballots: 1,
         wipes: 0,
         crashes: 0,
@@ -858,6 +885,69 @@ fn accepting_a_lower_ballot_after_learning_loses_the_chosen_value() {
 #[test]
 fn not_syncing_a_copied_decision_chooses_two_values() {
     refute(Scenario { defect: Some(Defect::InheritsWithoutSync), ..JUMP });
+}
+
+// The fixed quorum.
+
+/// Both offers go to the fixed quorum, or only one, as around the raise of the cluster version.
+fn verify_fixed(scenario: Scenario) {
+    verify(Scenario { fixed: &[1, 2], ..scenario });
+    verify(Scenario { fixed: &[1], ..scenario });
+}
+
+/// Node 1 is outside the quorum, and node 3 inside.
+const FIVE_WITH_TWO_WIPES: Scenario =
+    Scenario { fixed: &[1, 2], ballots: 0, wipes: 2, faulty: &[1, 3], ..in_views(&[&[1, 2, 3, 4, 5]]) };
+/// Node 2 leaves the quorum, and node 4 enters it.
+const QUORUM_MOVES: Scenario = in_views(&[&[1, 2, 3], &[2, 3, 4], &[2, 3, 4]]);
+
+#[test]
+fn fixed_quorum_of_three_is_safe_with_a_wipe_and_learners() {
+    verify_fixed(Scenario { wipes: 1, crashes: 1, faulty: &[1, 2], learners: &[1, 2], ..THREE });
+}
+
+#[test]
+fn fixed_quorum_of_three_is_safe_with_two_wipes_and_a_late_response() {
+    verify_fixed(Scenario { ballots: 0, wipes: 2, delays: 1, faulty: &[1, 2], ..THREE });
+}
+
+#[test]
+fn fixed_quorum_of_five_is_safe_with_two_wipes() {
+    verify(FIVE_WITH_TWO_WIPES);
+}
+
+#[test]
+fn fixed_quorum_is_safe_while_acceptors_join_and_leave() {
+    verify_fixed(Scenario { learners: &[1], ..GROW });
+    verify_fixed(Scenario { learners: &[1], ..SHRINK });
+    verify_fixed(JOIN_AND_WIPE);
+    verify_fixed(Scenario { ballots: 0, ..QUORUM_MOVES });
+}
+
+#[test]
+#[ignore = "large"]
+fn fixed_quorum_is_safe_with_wipes_during_a_handoff() {
+    verify_fixed(Scenario { ballots: 0, wipes: 1, ..QUORUM_MOVES });
+    verify_fixed(Scenario { ballots: 0, wipes: 2, faulty: &[1, 2], ..SHRINK });
+    verify_fixed(Scenario { ballots: 0, wipes: 1, ..ONE_OF_THREE_RETURNS });
+}
+
+#[test]
+#[ignore = "large"]
+fn fixed_quorum_is_safe_with_more_offers_ballots_and_wipes() {
+    verify(Scenario { offers: 3, fixed: &[1, 2], ballots: 0, wipes: 1, ..THREE });
+    verify_fixed(Scenario { ballots: 2, wipes: 1, faulty: &[2], ..THREE });
+    verify_fixed(Scenario { faulty: &[1, 2, 3], ..FOUR_WITH_TWO_WIPES });
+}
+
+#[test]
+fn copying_a_vote_out_of_the_fixed_quorum_loses_the_chosen_value() {
+    refute(Scenario { defect: Some(Defect::OutsiderInherits), violated: DURABILITY, ..FIVE_WITH_TWO_WIPES });
+}
+
+#[test]
+fn sharing_one_fast_ballot_between_two_quorums_chooses_two_values() {
+    refute(Scenario { defect: Some(Defect::QuorumsShareBallot), fixed: &[1], ..THREE });
 }
 
 // Counterexamples to agreement that are too deep for a quick search.
