@@ -277,7 +277,12 @@ impl Host {
             // A joining node copies every learned value before it becomes an acceptor, so it must shrink its cache too.
             self.paxos.free_space(out);
         }
-        self.strong.iter_mut().for_each(|strong| strong.on_tick(out));
+        if let Some(strong) = &mut self.strong {
+            if !self.options.lab && self.paxos.decided_count() > 0 {
+                strong.ensure_version();
+            }
+            strong.on_tick(out);
+        }
         for protocol in self.registered.each_mut() {
             if let Some(strong) = &self.strong {
                 protocol.meet(strong.log().members(), out);

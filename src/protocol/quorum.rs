@@ -34,6 +34,11 @@ impl Members {
         self.iter().filter(move |&id| id != me)
     }
 
+    /// The majority with the highest IDs.
+    pub(crate) fn highest_majority(&self) -> Self {
+        Self(self.0[self.len().saturating_sub(self.majority())..].into())
+    }
+
     /// The number of members.
     #[must_use]
     #[allow(clippy::len_without_is_empty, reason = "a cluster is never empty")]

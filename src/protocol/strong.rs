@@ -609,6 +609,13 @@ impl Replica {
         }
     }
 
+    /// On the leader, raises the version of a cluster that is in use without any command.
+    pub(crate) fn ensure_version(&mut self) {
+        if self.log.leads().is_some() && self.versions().lacks_first_command() {
+            self.propose(Action::Expire);
+        }
+    }
+
     /// On a new leader, sets the deadlines of the existing sessions and marks them as idle, once the entries of earlier
     /// epochs are applied. Returns whether the deadlines are set.
     fn inherit_sessions(&mut self) -> bool {

@@ -9,6 +9,7 @@ use super::{Host, Message, Out, Screening, Sender, State};
 use crate::cluster::{Cluster, ClusterId, Stored};
 use crate::log::members::Membership;
 use crate::recovery::Message as Recovery;
+use crate::service::command::V10;
 use crate::types::NodeId;
 
 /// The volatile part of the cluster's identity; the recovery protocol persists the [`Cluster`] itself.
@@ -210,9 +211,18 @@ impl Host {
         self.paxos.set_acceptors(acceptors, self.cluster().view_number(), out);
     }
 
-    /// Updates Paxos with the current limits (instance count and bytes), and with whether the cluster is still
+    /// Sends later Offers to the fixed quorum, as a node with a log does once the cluster version is raised.
+    #[doc(hidden)]
+    pub const fn use_fixed_quorum(&mut self) {
+        self.paxos.use_fixed_quorum();
+    }
+
+    /// Updates Paxos with the cluster's version, its limits (instance count and bytes), and whether it is still
     /// bootstrapping.
     pub(super) fn update_paxos(&mut self) {
+        if self.has_fast_votes() {
+            self.use_fixed_quorum();
+        }
         self.paxos.set_bootstrapping(self.log().is_some_and(|log| log.durable().accepted.is_none()));
         self.strong.iter().for_each(|strong| self.paxos.set_byte_limit(strong.services().instance_byte_limit()));
         let limit = self.strong.as_ref().and_then(|strong| strong.services().instance_limit());
@@ -236,6 +246,15 @@ impl Host {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Host {
+    /// Whether this node may use the fixed quorum and the vote file. Releases up to 0.4.0 know neither, so they wait until
+    /// no member can be downgraded. A lab shows the textbook's messages, and keeps every vote in its database.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_fast_votes(&self) -> bool {
+        mutant!(FastVotesBeforeRaise => return !self.is_lab());
+        !self.is_lab() && self.strong.as_ref().is_some_and(|strong| strong.services().version() >= V10)
+    }
+
     /// Rejects a message from another cluster, so that votes of two clusters are never counted together.
     fn check_cluster_id(&mut self, from: NodeId, theirs: &Cluster) -> Screening {
         mutant!(ClustersMix => return Ok(()));

@@ -36,6 +36,8 @@ pub enum Finder {
     TransferSeeds,
     /// The seeded simulation runs of whole nodes.
     NodeSeeds,
+    /// The store's tests of power failures and corruption.
+    Store,
 }
 
 macro_rules! mutants {
@@ -65,7 +67,7 @@ macro_rules! mutants {
 
 use Finder::{
     ElectionSeeds, Elections, LogSeeds, LogSeedsByDisk, MemberSeeds, NodeSeeds, OverlaySeeds, Overlays, Recovery,
-    Scripts, Seeds, SeedsByDisk, TransferSeeds, Weak, WeakSeeds,
+    Scripts, Seeds, SeedsByDisk, Store, TransferSeeds, Weak, WeakSeeds,
 };
 
 mutants! {
@@ -409,4 +411,18 @@ mutants! {
     CoversUnseenPosts: "board: claims all its earlier posts before every peer has returned them", Scripts;
     DhtTrustsFormingRing: "reports a key as missing although the ring omits its owners", Overlays;
     LossSavedAtOnce: "records a peer's state loss although too few members run to readmit it", Scripts;
+    FastQuorumsShareBallot: "uses one fast ballot for all acceptors and for the fixed quorum", Seeds;
+    FixedQuorumFollowsProposer: "sends Offers to another majority than its peers do", Seeds;
+    InheritsOutsideFixedQuorum: "copies an acceptance of the fixed quorum although it is outside that quorum", Scripts;
+    SendsOutsideFixedQuorum: "sends an acceptance of the fixed quorum to a recovering node outside that quorum", Scripts;
+    VotesOutsideFixedQuorum: "accepts an Offer to the fixed quorum although it is outside that quorum", Scripts;
+    FastVotesBeforeRaise: "uses the fixed quorum and the vote file before the cluster version is raised", Scripts;
+    VoteFileOvertakesDatabase: "syncs only the vote file although the database has unsynced writes", Store;
+    VoteFileReusedEarly: "reuses the vote file before the database has synced its votes", Store;
+    VoteFileUnsealed: "omits the batches of the vote file from the seal", Store;
+    VoteFileSealVouchesForDatabase: "seals the batches of the vote file with the digest of the database", Store;
+    VoteFileKeepsBase: "ends a lap of the vote file without a trace in the batch counts", Store;
+    VoteFileOfAnyDatabase: "replays a vote file that continues another state of the database", Store;
+    VoteFileAcceptsStaleLap: "replays the records that an earlier lap has left in the vote file", Store;
+    VoteFileEndsAtCorruption: "takes a corrupt record in the middle of the vote file for a torn tail", Store;
 }

@@ -16,7 +16,7 @@ use crate::eventual::tests::{scripts as eventual, state_loss as board};
 use crate::host::tests::{self as host, instances, lifecycle, state_loss};
 use crate::log::tests as log;
 use crate::log::tests::{changes, recovering, replicas, state_transfer};
-use crate::paxos::tests::{acceptor, archive, catch_up, fast_ballot, learning, proposing, scripts};
+use crate::paxos::tests::{acceptor, archive, catch_up, fast_ballot, fixed_quorum, learning, proposing, scripts};
 use crate::service::kv::history::tests as history;
 use crate::service::locks::tests as locks;
 use crate::service::sessions::tests as sessions;
@@ -48,6 +48,10 @@ const TABLES: &[(&str, fn())] = &[
     ("offer_after_wipe", fast_ballot::an_offer_ends_when_an_acceptor_loses_its_state),
     ("offer_after_rollback", fast_ballot::recovery_replaces_an_own_fast_acceptance),
     ("copied_offer", fast_ballot::only_acceptors_copy_a_fast_acceptance),
+    ("copied_fixed_offer", fixed_quorum::only_the_fixed_quorum_copies_its_acceptances_of_the_current_view),
+    ("outside_fixed_quorum", fixed_quorum::a_node_outside_the_quorum_accepts_only_offers_to_all_acceptors),
+    ("withheld_offer", instances::a_vote_of_the_fixed_quorum_is_sent_only_to_that_quorum),
+    ("raised_version", instances::the_first_decision_raises_the_version_and_starts_the_fixed_quorum),
     ("archived_acceptor", archive::an_archived_instance_responds_as_if_it_had_accepted_the_value),
     ("stale_cursor", catch_up::cursor_is_invalid_after_peer_renumbers_values),
     ("late_page", catch_up::page_for_earlier_incarnation_does_not_move_cursor),

@@ -81,7 +81,8 @@ impl Proposer {
     pub(super) fn unresponsive(&self, members: &Members) -> Vec<NodeId> {
         match &self.phase {
             Phase::Preparing { promised, .. } => promised.missing(members),
-            Phase::Accepting { accepted, .. } | Phase::Offering { accepted, .. } => accepted.missing(members),
+            Phase::Accepting { accepted, .. } => accepted.missing(members),
+            Phase::Offering { accepted, quorum, .. } => accepted.missing(quorum),
             Phase::Queued | Phase::BackingOff => self.clients.silent.clone(),
         }
     }

@@ -141,7 +141,7 @@ impl Paxos {
             paxos.tick_polling(out);
             paxos.tick_readers(out);
         });
-        self.send_outbox(|_| true, out);
+        self.tick_outbox(out);
         self.free_space(out);
     }
 

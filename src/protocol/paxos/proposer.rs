@@ -39,7 +39,7 @@ pub(super) enum Phase {
     /// The backoff between two ballots.
     BackingOff,
     /// Not in the paper: the [fast ballot](super::fast_ballot) counts the votes for the Offer with this tag.
-    Offering { ballot: Ballot, value: Value, tag: u64, accepted: Tally },
+    Offering { ballot: Ballot, value: Value, tag: u64, quorum: Members, accepted: Tally },
 }
 
 impl Paxos {

@@ -13,6 +13,7 @@ pub(crate) mod archive;
 mod batch;
 pub(crate) mod catch_up;
 pub(crate) mod fast_ballot;
+pub(crate) mod fixed_quorum;
 mod format;
 pub(crate) mod learning;
 mod liveness;

@@ -33,7 +33,9 @@ use crate::types::NodeId;
 use crate::values::MAX_VALUE_BYTES;
 
 /// The newest version of this format that this program knows. It also knows all earlier ones.
-pub const VERSION: u8 = 9;
+pub const VERSION: u8 = 10;
+/// The version from which nodes use the fixed fast quorum and the vote file. It adds no action.
+pub(crate) const V10: u8 = 10;
 /// The version that adds retired prefixes of Paxos instances, and the limit on their bytes.
 pub(super) const V9: u8 = 9;
 /// The version that adds deletes by prefix, and puts that keep a key's lifetime.

@@ -10,7 +10,8 @@
 //!   later entries are applied. From then on no call waits, even while members are down.
 //! - A new cluster has no earlier version to downgrade to, and should not need all its members to open the first
 //!   session. So its first command, whatever it does, has the newest version, unless a member has reported an older
-//!   one.
+//!   one. If its clients use only Paxos instances, the leader appends that command itself, once all members have
+//!   reported the newest version.
 //! - Until the version is raised, any node may be downgraded. A node that is downgraded later, or joins with an older
 //!   version, finds entries that it does not support. It stores them and votes, but it does not apply them, serve
 //!   linearizable reads or lead until it is upgraded.
@@ -100,6 +101,13 @@ impl Versions<'_> {
     /// Whether all members support the newest version, but the log has only commands of earlier ones.
     pub(super) fn needs_version_raise(&self) -> bool {
         self.should_raise_version() && !matches!(self.first_command(), FirstCommand::Pending)
+    }
+
+    /// Whether the log has no command, and all members have reported the newest version.
+    pub(super) fn lacks_first_command(&self) -> bool {
+        self.services.version() < VERSION
+            && self.bully.member_older_than(VERSION).is_none()
+            && matches!(self.first_command(), FirstCommand::Pending)
     }
 
     /// Converts a command before it is appended. The command gets its legacy form while a member needs that form. It
@@ -280,6 +288,13 @@ mod tests {
         };
         assert_eq!((version_at(first), version_at(first + 1)), (VERSION, 1));
         assert_eq!(follower(&[], Some(VERSION - 1)).versions().first_version(), 0);
+    }
+
+    #[test]
+    fn a_cluster_without_commands_is_raised_only_after_every_member_has_reported_its_version() {
+        for (second, is_due) in [(None, false), (Some(VERSION - 1), false), (Some(VERSION), true)] {
+            assert_eq!(follower(&[], second).versions().lacks_first_command(), is_due, "{second:?}");
+        }
     }
 
     #[test]

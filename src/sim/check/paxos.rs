@@ -48,7 +48,7 @@ mod rule {
 /// Limits the instances of a run, so that no node reaches its instance limit.
 const MAX_TURNS: u64 = 20;
 
-/// The fast ballot, which is constant because the membership never changes in these runs.
+/// The fast ballot of all acceptors, which is constant because the membership never changes in these runs.
 const FAST_BALLOT: Ballot = Ballot { round: 0, node: NodeId::GUEST };
 
 type InstanceKey = (u64, Instance);
@@ -355,8 +355,8 @@ impl Subject for Paxos {
                 Message::Accept { instance, ballot, value } => {
                     self.instance_record(who.generation, instance).accept(who.node, *ballot, value, majority)
                 }
-                Message::Offer { instance, value, .. } => {
-                    self.instance_record(who.generation, instance).offer(who.node, value)
+                Message::Offer { instance, ballot, value, .. } => {
+                    self.instance_record(who.generation, instance).offer(who.node, *ballot, value)
                 }
                 Message::Promise { instance, ballot, accepted: None } => {
                     ensure(!self.held(who.node, who.generation, instance).is_archived, rule::ARCHIVED, || {

@@ -21,6 +21,7 @@ conditions! {
     Decided: "a value is chosen",
     DecidedOnNarrowLink: "a value of 1 MB is chosen at 10 Mbit/s",
     FastAfterChange: "a fast ballot succeeds after a membership change",
+    FixedQuorum: "the fixed quorum chooses a value",
     Evicted: "learned values leave the cache",
     PagedCatchUp: "a catch-up takes several pages",
     Retired: "retired instances are deleted",

@@ -47,7 +47,12 @@ impl Kill {
             Finder::OverlaySeeds => (&[Protocol::Overlay], 0..3),
             Finder::WeakSeeds => (&[Protocol::Eventual, Protocol::Register], 0..1),
             Finder::Recovery => (&[Protocol::Paxos, Protocol::Log], 7..8),
-            Finder::Scripts | Finder::Elections | Finder::Weak | Finder::Overlays | Finder::NodeSeeds => (&[], 0..0),
+            Finder::Scripts
+            | Finder::Elections
+            | Finder::Weak
+            | Finder::Overlays
+            | Finder::NodeSeeds
+            | Finder::Store => (&[], 0..0),
         };
         ranges.map(move |range| Self { mutant, protocols, range })
     }

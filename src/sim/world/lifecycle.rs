@@ -70,7 +70,11 @@ impl World {
         let strong = self.replicated.map(|replicated| replicated.options);
         let registry = self.subjects[0].registry();
         let options = HostOptions { lab, paxos, strong, registry };
-        let host = Host::new(node.id, self.members.clone(), options, node.disk.durable().clone(), hasher.finish());
+        let mut host = Host::new(node.id, self.members.clone(), options, node.disk.durable().clone(), hasher.finish());
+        // Without a log there is no cluster version. In half of these runs, a node's second start stands for the raise.
+        if is_current && (self.seed % 3 == 2 || node.starts > 1) {
+            host.use_fixed_quorum();
+        }
         node.known_peers = self.members.iter().chain(host.addresses().unwrap_or_default().into_keys()).collect();
         let (generation, incarnation) = (host.generation(), host.identity().life.incarnation);
         let who = NodeIdentity { node: node.id, starts: node.starts, generation, incarnation };

@@ -103,13 +103,43 @@ pub(crate) fn response_from_before_a_crash_does_not_complete_a_handoff() {
 }
 
 #[test]
+pub(crate) fn the_first_decision_raises_the_version_and_starts_the_fixed_quorum() {
+    let mut cluster = HostCluster::of(&THREE, 1);
+    cluster.run(300);
+    assert!(cluster.log(3).is_unused() && !cluster.host(3).has_fast_votes());
+    assert_eq!(chosen_in(&mut cluster, 1, 0), Ballot { round: 0, node: NodeId::GUEST });
+    cluster.run(100);
+    let length = cluster.log(3).durable().length();
+    for id in THREE {
+        assert!(cluster.host(id).has_fast_votes());
+        assert_eq!(chosen_in(&mut cluster, id, id.into()), ballot(0, 1), "node {id}");
+    }
+    assert_eq!(cluster.log(3).durable().length(), length);
+}
+
+#[test]
+pub(crate) fn a_vote_of_the_fixed_quorum_is_sent_only_to_that_quorum() {
+    let mut durable = Durable::default();
+    durable.recovery.heard = THREE.map(|id| (node(id), PeerState::default())).into();
+    let mut lost = durable.clone();
+    lost.recovery.forgotten.insert(recovery::state::Part::Single);
+    durable.apply(&Record::Accept { instance: name_of(1), ballot: ballot(0, 1), value: Value::new("unchosen") });
+    for (id, is_sent) in [(1, false), (2, true)] {
+        let mut recovering = production(id, lost.clone(), 2);
+        let inquiries = effects(&mut recovering, Host::on_tick);
+        let response = format!("{:?}", deliver(&recovering, inquiries, &mut production(3, durable.clone(), 1)));
+        assert!(response.contains("i1") && response.contains("unchosen") == is_sent, "{response}");
+    }
+}
+
+#[test]
 fn fast_ballot_resumes_in_a_new_view_once_instances_are_copied() {
     let mut cluster = HostCluster::of(&THREE, 1);
     cluster.run(300);
     assert_eq!(chosen_in(&mut cluster, 1, 0), Ballot { round: 0, node: NodeId::GUEST });
     cluster.add(4, 1);
     cluster.run(400);
-    let fast = ballot(0, cluster.host(1).cluster().view_number().try_into().unwrap());
+    let fast = ballot(0, u32::try_from(cluster.host(1).cluster().view_number()).unwrap() + 1);
     for id in 1..=4 {
         assert_eq!(chosen_in(&mut cluster, id, id.into()), fast, "node {id}");
     }

@@ -37,7 +37,7 @@ const ENTRY_BYTES: usize = 256;
 /// The number of recent digests that are kept for comparison with a lagging peer.
 const KEPT_DIGESTS: usize = 4096;
 
-/// Read access to a node's archive. It includes all written records, whether synced or not.
+/// Read access to a node's archive. It includes the records up to [`Source::last`], whether synced or not.
 ///
 /// A failed read returns nothing. The driver must then stop before it carries out any effect of that step.
 pub trait Source: fmt::Debug + Send + Sync {

@@ -3,8 +3,8 @@
 //!
 //! Requests wait in an outbox until [`Paxos::flush`]. That only delays them, so they still follow the records that they
 //! depend on. Those to the node itself leave last, so that its own acceptor syncs while the others do. The Commits of
-//! fast ballots wait for the next request or tick, because no client waits for them. So does Chosen, a Commit that names
-//! the value by its hash, for an acceptor that has voted for it.
+//! fast ballots wait for the next request or tick, because no client waits for them; on a busy node, up to 50 ms. So does
+//! Chosen, a Commit that names the value by its hash, for an acceptor that has voted for it.
 //!
 //! A peer gets batches only after its Learn or Learned has shown that it understands them.
 
@@ -26,6 +26,8 @@ use crate::{Effect, Message as HostMessage, Out};
 /// A batch is closed once it reaches this many messages, or this many bytes of values.
 const MAX_MESSAGES: usize = 1024;
 const MAX_BYTES: usize = 512 << 10;
+/// While proposals are running, Commits leave at least this often. Most of them are for the nodes outside the fast quorum.
+const COMMIT_TICKS: u64 = 5;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Batches {
@@ -68,6 +70,14 @@ impl Paxos {
             message => matches!(message, Message::Chosen { .. }),
         };
         self.send_outbox(|messages| !messages.iter().all(may_wait), out);
+    }
+
+    pub(super) fn tick_outbox(&mut self, out: &mut Out) {
+        if self.proposers.is_empty() || self.now_ticks.is_multiple_of(COMMIT_TICKS) {
+            self.send_outbox(|_| true, out);
+        } else {
+            self.flush(out);
+        }
     }
 
     pub(in crate::paxos) fn send_outbox(&mut self, is_due: impl Fn(&[Message]) -> bool, out: &mut Out) {

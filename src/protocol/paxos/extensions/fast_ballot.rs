@@ -1,27 +1,38 @@
-//! The fast ballot: a value is chosen in one round trip if every acceptor accepts it. Source: Lamport, "Fast Paxos"
-//! (2006), with all acceptors as the fast quorum.
+//! The fast ballot: a value is chosen in one round trip if a *fast quorum* accepts it. Sources: Lamport, "Fast Paxos"
+//! (2006); Howard, Charapko and Mortier, "Fast Flexible Paxos" (2021).
 //!
 //! Round 0 is below every other ballot, so it needs no phase 1. It has no owner: a production node
-//! ([`crate::paxos::Options::fast`]) sends an Offer of its client's value to all acceptors, and each accepts the first
-//! Offer of an instance that is new to it. After a refusal or a short timeout, the proposer continues with classic
-//! ballots.
+//! ([`crate::paxos::Options::fast`]) sends an Offer of its client's value to the fast quorum, and each of its acceptors
+//! accepts the first Offer of an instance that is new to it. After a refusal or a short timeout, the proposer continues
+//! with classic ballots.
 //!
-//! Their phase 1 is unchanged. If a value was chosen in round 0, every acceptor has it, so the promises report no other
-//! value in that ballot. If they report different values, none was chosen, and any may be adopted.
+//! A fast ballot has only one quorum, and no other node votes in it. So phase 1 is unchanged. If a value was chosen in
+//! round 0, every majority has a node that reports it, and none that reports another value in that ballot. If the
+//! promises report different values, none was chosen, and any may be adopted.
+//!
+//! | ballot in view n | its quorum | used |
+//! |---|---|---|
+//! | `0.n` | all acceptors | until the cluster version is raised |
+//! | `0.(n+1)` | the *fixed quorum*: the majority with the highest IDs | afterwards |
+//!
+//! Nodes learn of the raise at different times, so both ballots may run at once. A node outside the fixed quorum may then
+//! hold an unchosen value of `0.n`, which the higher number outranks. No view needs that number: a joint view lies
+//! between any two views that have fast ballots.
 //!
 //! # Membership changes and state loss
 //!
-//! "Every acceptor has it" needs more rules. `tests/model` checks all but the last.
+//! "No other value in that ballot" needs more rules. `tests/model` checks all but the last.
 //!
-//! - The fast ballot of view n is `0.n`. A node that rejoins with an old, unchosen Offer cannot outrank a later one.
+//! - Each view has its own fast ballots. A node that rejoins with an old, unchosen Offer cannot outrank a later one.
 //! - A new acceptor may lack a value that was chosen in an earlier view, and an Offer that it accepted would outrank
 //!   that value. So after a membership change a node sends no Offer until it has copied the instances of a majority.
 //! - A wiped acceptor may accept a second value in one fast ballot, and a copy of the first would tie with it. So an
-//!   Offer ends when its proposer learns of a new incarnation, and only acceptors copy a fast acceptance.
+//!   Offer ends when its proposer learns of a new incarnation. Only acceptors copy a fast acceptance, and one of the
+//!   current view only if they are in its quorum.
 //! - A rolled-back node may accept an Offer before it finds out. Recovery replaces that acceptance by a peer's.
 //!
-//! The fast ballot needs the slowest acceptor. While one is down, late, or more than twice as far away as a majority,
-//! proposers use classic ballots.
+//! An Offer needs the slowest acceptor of its quorum. While one is down, late, or more than twice as far away as the
+//! fastest majority, proposers use classic ballots.
 
 use std::collections::BTreeSet;
 
@@ -33,8 +44,8 @@ use crate::quorum::{Members, Tally};
 use crate::types::{Ballot, Instance, NodeId, Value};
 use crate::{Event, Out, Record};
 
-/// An Offer times out after twice the round trip to a majority, plus this many ticks. The margin is longer than a
-/// normal disk sync.
+/// An Offer times out this many ticks after two round trips to the fastest majority. The margin is longer than a normal
+/// disk sync.
 const OFFER_TICKS: u64 = 5;
 
 /// What decides whether this node may use the fast ballot.
@@ -45,6 +56,8 @@ pub(super) struct Readiness {
     /// Whether this node has copied the instances from a majority of the acceptors since the current view began.
     has_copied: bool,
     is_bootstrapping: bool,
+    /// Whether this node's Offers go to the fixed quorum.
+    is_fixed: bool,
     /// The members that did not vote in time in a fast ballot, and have sent no message since.
     silent: BTreeSet<NodeId>,
 }
@@ -74,14 +87,14 @@ impl Readiness {
 impl Paxos {
     /// Starts a proposer's first ballot: the fast one if possible.
     pub(super) fn start_first_ballot(&mut self, instance: &Instance, out: &mut Out) {
-        match self.fast_ballot().filter(|_| self.may_offer(instance)) {
-            Some(ballot) => self.offer(instance, ballot, out),
+        match self.offered_ballot().filter(|(_, quorum)| self.may_offer(instance, quorum)) {
+            Some((ballot, quorum)) => self.offer(instance, ballot, quorum, out),
             None => self.start_ballot(instance, out),
         }
     }
 
-    /// Offers the client's value to all acceptors.
-    fn offer(&mut self, instance: &Instance, ballot: Ballot, out: &mut Out) {
+    /// Offers the client's value to the fast quorum.
+    fn offer(&mut self, instance: &Instance, ballot: Ballot, quorum: Members, out: &mut Out) {
         let Some(proposer) = self.proposers.get_mut(instance) else { return };
         let Some(value) = proposer.clients.value().cloned() else { return };
         // After a crash this node may offer a different value in the same ballot. A random tag identifies this Offer,
@@ -89,11 +102,17 @@ impl Paxos {
         let tag = self.rng.random();
         proposer.attempts += 1;
         proposer.clients.record_sent(ballot, &value);
-        let phase = Phase::Offering { ballot, value: value.clone(), tag, accepted: Tally::default() };
-        proposer.enter(phase, self.now_ticks, self.ext.latency.majority);
         out.notify(Event::Proposing { instance: instance.clone(), ballot });
-        for to in self.members.iter() {
+        for to in quorum.iter() {
             out.send(to, Message::Offer { instance: instance.clone(), ballot, value: value.clone(), tag });
+        }
+        let is_majority = quorum.len() < self.members.len();
+        let phase = Phase::Offering { ballot, value, tag, quorum, accepted: Tally::default() };
+        proposer.enter(phase, self.now_ticks, self.ext.latency.majority);
+        if is_majority {
+            // No other majority will respond and show how long a round trip takes now.
+            let until_ticks = self.now_ticks + self.ext.latency.classic_ballot() + OFFER_TICKS;
+            proposer.timer.until_ticks = proposer.timer.until_ticks.min(until_ticks);
         }
     }
 
@@ -104,7 +123,7 @@ impl Paxos {
         let before = self.state(&instance);
         let is_duplicate = before.as_ref() == Some(&after);
         let accepted = !self.ext.recovering
-            && self.fast_ballot() == Some(ballot)
+            && self.votes_in(ballot)
             && (is_duplicate || is_new(before.as_ref()) && self.has_capacity_for(&instance));
         if accepted && !is_duplicate {
             self.instances.insert(instance.clone(), after);
@@ -114,11 +133,11 @@ impl Paxos {
         out.send(from, Message::Vote { instance, tag, accepted });
     }
 
-    /// Counts a vote. The value is chosen once all acceptors have accepted; one refusal starts a classic ballot.
+    /// Counts a vote. The value is chosen once the fast quorum has accepted; one refusal starts a classic ballot.
     pub(super) fn on_vote(&mut self, from: NodeId, instance: &Instance, tag: u64, is_accepted: bool, out: &mut Out) {
         let Some(proposer) = self.proposers.get_mut(instance) else { return };
-        let Phase::Offering { ballot, value, tag: running, accepted } = &mut proposer.phase else { return };
-        if !vote_counts(tag, *running) || !self.members.contains(from) {
+        let Phase::Offering { ballot, value, tag: running, quorum, accepted } = &mut proposer.phase else { return };
+        if !vote_counts(tag, *running) || !quorum.contains(from) {
             return;
         }
         if !is_accepted {
@@ -126,7 +145,7 @@ impl Paxos {
         }
         let had_majority = accepted.is_majority(&self.members);
         accepted.add(from);
-        if is_fast_quorum(accepted, &self.members) {
+        if is_fast_quorum(accepted, quorum) {
             let (ballot, value, voters) = (*ballot, value.clone(), std::mem::take(accepted));
             self.commit(instance, ballot, &value, &voters, out);
         } else if !had_majority && accepted.is_majority(&self.members) {
@@ -134,15 +153,19 @@ impl Paxos {
         }
     }
 
-    /// Falls back to classic ballots when a peer's process has exited. An Offer needs every acceptor's vote, so none
-    /// can succeed until that peer returns.
+    /// Falls back to classic ballots when the process of a peer in the fast quorum has exited. No Offer can succeed
+    /// until that peer returns.
     pub(crate) fn disconnected(&mut self, peer: NodeId, out: &mut Out) {
         if !self.options.fast || !self.members.contains(peer) {
             return;
         }
-        self.set_batching(peer, false, false);
+        if !self.ext.fast.is_fixed {
+            // The peer may return with a release that has no batches.
+            self.set_batching(peer, false, false);
+        }
         self.ext.fast.mark_silent([peer]);
-        let offering = self.proposers.iter().filter(|(_, proposer)| matches!(proposer.phase, Phase::Offering { .. }));
+        let needs_peer = |phase: &Phase| matches!(phase, Phase::Offering { quorum, .. } if quorum.contains(peer));
+        let offering = self.proposers.iter().filter(|(_, proposer)| needs_peer(&proposer.phase));
         let offering: Vec<Instance> = offering.map(|(instance, _)| instance.clone()).collect();
         self.batched(out, |paxos, out| offering.iter().for_each(|instance| paxos.start_ballot(instance, out)));
     }
@@ -150,7 +173,7 @@ impl Paxos {
     /// Whether this node must still copy the instances of a majority before it may offer in this view.
     pub(crate) fn needs_copy(&self) -> bool {
         let lacks_copy = self.ext.fast.is_after_handoff() && !self.ext.fast.has_copied;
-        lacks_copy && self.fast_ballot().is_some() && self.members.contains(self.id)
+        lacks_copy && self.offered_ballot().is_some() && self.members.contains(self.id)
     }
 
     /// Records that this node has copied the instances of a majority in this view.
@@ -165,13 +188,32 @@ impl Paxos {
         self.ext.fast.is_bootstrapping = is_bootstrapping;
     }
 
-    fn may_offer(&self, instance: &Instance) -> bool {
+    /// Sends later Offers to the fixed quorum.
+    pub(crate) const fn use_fixed_quorum(&mut self) {
+        self.ext.fast.is_fixed = true;
+    }
+
+    /// The ballot and the quorum of this node's Offers.
+    pub(super) fn offered_ballot(&self) -> Option<(Ballot, Members)> {
+        let ballot = self.fast_ballot(self.ext.fast.is_fixed).filter(|_| self.options.fast)?;
+        Some((ballot, if self.ext.fast.is_fixed { self.fixed_quorum() } else { self.members.clone() }))
+    }
+
+    /// The quorum of a fast ballot of the current view; `None` for any other ballot.
+    pub(super) fn fast_quorum(&self, ballot: Ballot) -> Option<Members> {
+        if self.fast_ballot(false) == Some(ballot) {
+            return Some(self.members.clone());
+        }
+        (self.fast_ballot(true) == Some(ballot)).then(|| self.fixed_quorum())
+    }
+
+    fn may_offer(&self, instance: &Instance, quorum: &Members) -> bool {
         let is_responsive = |peer| self.ext.batches.are_supported_by(peer) && self.ext.fast.is_responsive(peer);
         self.is_voter()
             && self.has_earlier_values()
             && !self.ext.fast.is_bootstrapping
             && self.ext.latency.favours_fast_ballot()
-            && self.members.others(self.id).all(is_responsive)
+            && quorum.others(self.id).all(is_responsive)
             && !self.instances.contains_key(instance)
     }
 }
@@ -179,13 +221,30 @@ impl Paxos {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Paxos {
-    /// The fast ballot of the current view. `None` if the view is joint, or if the view's number does not fit into the
-    /// ballot's node ID.
-    fn fast_ballot(&self) -> Option<Ballot> {
+    /// The current view's fast ballot for the fixed quorum, or for all acceptors. `None` if the view is joint, or if its
+    /// number does not fit into the ballot's node ID.
+    fn fast_ballot(&self, is_fixed: bool) -> Option<Ballot> {
         let view = self.ext.fast.view;
         mutant!(FastBallotIgnoresView => let view = 0);
-        let node = if view == 0 { NodeId::GUEST } else { NodeId::new(u32::try_from(view).ok()?)? };
-        (self.options.fast && self.acceptors.previous.is_none()).then_some(Ballot { round: 0, node })
+        mutant!(FastQuorumsShareBallot => let is_fixed = false);
+        let number = u32::try_from(view).ok()?.checked_add(is_fixed.into())?;
+        let node = if number == 0 { NodeId::GUEST } else { NodeId::new(number)? };
+        self.acceptors.previous.is_none().then_some(Ballot { round: 0, node })
+    }
+
+    /// Only its quorum votes in a fast ballot.
+    fn votes_in(&self, ballot: Ballot) -> bool {
+        let quorum = self.fast_quorum(ballot).filter(|_| self.options.fast);
+        mutant!(VotesOutsideFixedQuorum => return quorum.is_some());
+        quorum.is_some_and(|quorum| quorum.contains(self.id))
+    }
+
+    /// The same majority on every node. The highest IDs include the usual leader, at which clients tend to call.
+    fn fixed_quorum(&self) -> Members {
+        mutant!(FixedQuorumFollowsProposer if self.members.iter().next() == Some(self.id) => {
+            return Members::new(self.members.iter().take(self.members.majority())).unwrap_or_else(|| self.members.clone());
+        });
+        self.members.highest_majority()
     }
 
     /// Whether this node has the values of earlier views. It must copy a majority's instances before it offers, or its
@@ -209,14 +268,14 @@ fn vote_counts(tag: u64, running: u64) -> bool {
     tag == running
 }
 
-/// The fast ballot needs the votes of all acceptors. Acceptors may accept different values in this ballot, so a
-/// majority is not enough.
-fn is_fast_quorum(accepted: &Tally, acceptors: &Members) -> bool {
-    mutant!(FastMajority => return accepted.is_majority(acceptors));
-    acceptors.iter().all(|node| accepted.contains(node))
+/// An Offer needs every vote of its quorum. Acceptors may accept different values in a fast ballot, so a majority of that
+/// quorum is not enough.
+fn is_fast_quorum(accepted: &Tally, quorum: &Members) -> bool {
+    mutant!(FastMajority => return accepted.is_majority(quorum));
+    quorum.iter().all(|node| accepted.contains(node))
 }
 
-/// Whether this is the fast ballot of some view.
+/// Whether this is a fast ballot of some view.
 #[must_use]
 pub const fn is_fast(ballot: Ballot) -> bool {
     ballot.round == 0

@@ -50,6 +50,7 @@ impl Paxos {
             peer.decided.iter().for_each(|(ballot, value)| self.decide(instance, *ballot, value, out));
             return;
         }
+        let accepted = peer.accepted.clone().filter(|(ballot, _)| self.may_inherit(*ballot));
         let acceptor = self.instances.entry(instance.clone()).or_default();
         if let Some(ballot) = peer.promised
             && acceptor.lacks_promise(ballot)
@@ -57,8 +58,7 @@ impl Paxos {
             acceptor.promised = Some(ballot);
             out.save(Record::Promise { instance: instance.clone(), ballot });
         }
-        if let Some((ballot, value)) = peer.accepted.clone()
-            && may_inherit(ballot, self.members.contains(self.id))
+        if let Some((ballot, value)) = accepted
             && (Some(ballot) > acceptor.accepted_ballot() || (self.ext.recovering && acceptor.holds_own_offer()))
         {
             acceptor.inherit(ballot, value.clone());
@@ -75,10 +75,24 @@ impl Paxos {
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
-/// Only an acceptor may copy a peer's acceptance of the fast ballot; [`super::fast_ballot`] explains why.
-fn may_inherit(ballot: Ballot, is_acceptor: bool) -> bool {
-    mutant!(NonMemberInheritsOffer => return true);
-    !is_fast(ballot) || is_acceptor
+impl Paxos {
+    /// Only an acceptor may copy a peer's acceptance of a fast ballot. While that ballot may still choose a value, only
+    /// its quorum may. [`super::fast_ballot`] explains why.
+    fn may_inherit(&self, ballot: Ballot) -> bool {
+        mutant!(NonMemberInheritsOffer => return true);
+        let quorum = self.fast_quorum(ballot);
+        mutant!(InheritsOutsideFixedQuorum => let quorum = None);
+        !is_fast(ballot) || quorum.as_ref().unwrap_or(&self.members).contains(self.id)
+    }
+
+    /// Removes an acceptance that `peer` must not copy, because a release up to 0.4.0 would not check that.
+    pub(crate) fn withhold_from(&self, peer: NodeId, state: &mut InstanceState) {
+        mutant!(SendsOutsideFixedQuorum => return);
+        let is_outside = |ballot| self.fast_quorum(ballot).is_some_and(|quorum| !quorum.contains(peer));
+        state
+            .accepted
+            .take_if(|(ballot, _)| state.decided.is_none() && self.members.contains(peer) && is_outside(*ballot));
+    }
 }
 
 impl Proposer {

@@ -2,8 +2,9 @@
 //!
 //! - A phase times out after 400 ms plus three round trips to a majority. The timeout grows by 1.3 s per MiB in flight,
 //!   and with each expiry, by at most 6 s. Values above 8 KiB are queued, with about 1 MiB in flight.
-//! - The fast ballot ends if an acceptor takes more than twice as long as a majority, plus 50 ms. Later proposals skip it
-//!   until that acceptor responds again, and for as long as its round trip is more than twice the majority's, plus 20 ms.
+//! - An Offer ends if an acceptor of its quorum takes more than twice as long as the fastest majority, plus 50 to 70 ms.
+//!   Later proposals use classic ballots until that acceptor responds again, and for as long as its round trip is more
+//!   than twice the majority's, plus 20 ms.
 
 use std::collections::VecDeque;
 
@@ -32,12 +33,18 @@ pub(super) struct Latency {
     pub(super) slowest: u64,
     /// The round trip to the slowest acceptor of the fastest majority.
     pub(super) majority: u64,
+    /// The round trip to the slowest acceptor of the fast quorum.
+    fast_quorum: u64,
 }
 
 impl Latency {
-    /// Whether one round trip to all acceptors is as fast as two to a majority.
+    /// The duration of a classic ballot: two round trips to a majority.
+    pub(super) const fn classic_ballot(self) -> u64 {
+        2 * self.majority + JITTER_TICKS
+    }
+
     pub(super) const fn favours_fast_ballot(self) -> bool {
-        self.slowest <= 2 * self.majority + JITTER_TICKS
+        self.fast_quorum <= self.classic_ballot()
     }
 }
 
@@ -86,8 +93,8 @@ impl Paxos {
             } else if proposer.end_ticks(bytes, &self.members) <= now {
                 match &proposer.phase {
                     Phase::Queued | Phase::BackingOff => self.start_ballot(&instance, out),
-                    Phase::Offering { accepted, .. } => {
-                        self.ext.fast.mark_silent(accepted.missing(&self.members));
+                    Phase::Offering { accepted, quorum, .. } => {
+                        self.ext.fast.mark_silent(accepted.missing(quorum));
                         self.start_ballot(&instance, out);
                     }
                     Phase::Preparing { .. } | Phase::Accepting { .. } => {
@@ -146,7 +153,7 @@ impl Paxos {
 
     /// Sets one latency for all peers.
     pub(crate) const fn set_latency(&mut self, ticks: u64) {
-        self.ext.latency = Latency { slowest: ticks, majority: ticks };
+        self.ext.latency = Latency { slowest: ticks, majority: ticks, fast_quorum: ticks };
     }
 
     /// Sets the latency of each peer that responds.
@@ -159,7 +166,9 @@ impl Paxos {
             all.sort_unstable();
             all.get(members.majority() - 1).copied().unwrap_or(slowest)
         });
-        self.ext.latency = Latency { slowest, majority: majorities.max().unwrap_or(slowest) };
+        let fast_quorum = self.offered_ballot().and_then(|(_, quorum)| quorum.others(self.id).filter_map(&of).max());
+        let (majority, fast_quorum) = (majorities.max().unwrap_or(slowest), fast_quorum.unwrap_or(slowest));
+        self.ext.latency = Latency { slowest, majority, fast_quorum };
     }
 }
 

@@ -24,30 +24,30 @@ fn deliver_votes(paxos: &mut Paxos, voters: &[u32], tag: u64) -> bool {
 }
 
 /// Proposes in an instance, and returns the node's first ballot.
-fn first_ballot(paxos: &mut Paxos, name: &str) -> String {
+pub(super) fn first_ballot(paxos: &mut Paxos, name: &str) -> String {
     request(paxos, name, "A");
     paxos.running_ballot(&name.parse().unwrap()).unwrap().to_string()
 }
 
 /// The response to an Offer of 'A' in this ballot.
-fn response(paxos: &mut Paxos, of: &str) -> Vec<String> {
+pub(super) fn response(paxos: &mut Paxos, of: &str) -> Vec<String> {
     let offer = Message::Offer { instance: Instance::default(), ballot: ballot(of), value: value("A"), tag: 7 };
     shown(&receive(paxos, 8001, offer))
 }
 
-const ACCEPTS: &str = "→ 8001 Vote yes";
-const REFUSES: &str = "→ 8001 Vote no";
+pub(super) const ACCEPTS: &str = "→ 8001 Vote yes";
+pub(super) const REFUSES: &str = "→ 8001 Vote no";
 
-fn acceptance(of: &str, text: &str) -> Record {
+pub(super) fn acceptance(of: &str, text: &str) -> Record {
     Record::Accept { instance: Instance::default(), ballot: ballot(of), value: value(text) }
 }
 
 /// A peer's state after it has accepted a value.
-fn peer_with(of: &str, text: &str) -> InstanceState {
+pub(super) fn peer_with(of: &str, text: &str) -> InstanceState {
     disk([acceptance(of, text)]).instances.remove(&Instance::default()).unwrap()
 }
 
-fn in_view(number: u64, acceptors: impl Into<Configuration>) -> Paxos {
+pub(super) fn in_view(number: u64, acceptors: impl Into<Configuration>) -> Paxos {
     let mut paxos = connected(Durable::default());
     turn(&mut paxos, |paxos, out| paxos.set_acceptors(acceptors.into(), number, out));
     paxos
@@ -232,7 +232,7 @@ pub(crate) fn learners_do_not_count_fast_acceptances() {
 pub(crate) fn each_view_has_its_own_fast_ballot() {
     let mut paxos = in_view(7, members(3));
     assert_eq!(response(&mut paxos, "0.0"), [REFUSES]);
-    assert_eq!(response(&mut paxos, "0.8"), [REFUSES]);
+    assert_eq!(response(&mut paxos, "0.9"), [REFUSES]);
     assert_eq!(response(&mut paxos, "0.7"), ["saves acceptance 0.7 'A'", ACCEPTS]);
 
     let mut joint = in_view(7, Configuration { members: members(3), previous: Some(members(2)) });

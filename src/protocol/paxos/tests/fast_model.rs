@@ -23,8 +23,8 @@ use crate::types::{RequestId, Value};
 struct Production(Paxos);
 
 impl Subject for Production {
-    /// A client proposes this value.
-    type Input = &'static str;
+    /// A client proposes this value; the flag is whether the node uses the fixed quorum.
+    type Input = (&'static str, bool);
     type Response = (Ballot, Value);
     type Shown = ();
 
@@ -46,12 +46,15 @@ impl Subject for Production {
         }
     }
 
-    fn on_input(&mut self, text: &&'static str, out: &mut Out) {
+    fn on_input(&mut self, &(text, is_fixed): &Self::Input, out: &mut Out) {
+        if is_fixed {
+            self.0.use_fixed_quorum();
+        }
         self.0.propose(RequestId(1), proposal(text), u64::MAX, out);
         self.0.send_outbox(|_| true, out);
     }
 
-    fn may(&self, _: &&'static str) -> bool {
+    fn may(&self, _: &Self::Input) -> bool {
         self.0.running() == 0
     }
 
@@ -105,12 +108,13 @@ const WITNESSES: &[Named<Production>] = &[
     ("the second value is chosen", |_, state| learned(state).contains(&Value::new("B"))),
 ];
 
-/// Node 8000 proposes 'A'. Then another node proposes 'B', or 8000 itself after a crash.
-fn two_clients(second: u32) -> World<Production> {
+/// Node 8000 proposes 'A'. Then another node proposes 'B', or 8000 itself after a crash. `fixed` says which of the
+/// two uses the fixed quorum.
+fn two_clients(second: u32, fixed: [bool; 2]) -> World<Production> {
     let mut world = World::new(members(3).iter().collect());
     let client =
         |to, input, after_crash| ExternalInput { to: node(to), input, times: 1, after_crash, after_loss: false };
-    world.inputs = vec![client(8000, "A", false), client(second, "B", second == 8000)];
+    world.inputs = vec![client(8000, ("A", fixed[0]), false), client(second, ("B", fixed[1]), second == 8000)];
     (world.mortals, world.crashes) = (vec![node(8000)], u8::from(second == 8000));
     (world.properties, world.sights) = (SAFETY.to_vec(), WITNESSES.to_vec());
     world
@@ -123,21 +127,26 @@ fn explore_all(world: World<Production>) {
 /// Only node 8001 may fall back to a classic ballot. If both proposers could, the model would have many millions of
 /// states.
 pub(crate) fn two_proposers() {
-    let mut world = two_clients(8001);
-    world.within = |state| state.nodes[0].subject.0.running_ballot(&Instance::default()).is_none_or(is_fast);
-    explore_all(world);
+    for fixed in [[false, false], [true, true], [false, true]] {
+        let mut world = two_clients(8001, fixed);
+        world.within = |state| state.nodes[0].subject.0.running_ballot(&Instance::default()).is_none_or(is_fast);
+        explore_all(world);
+    }
 }
 
 pub(crate) fn a_proposer_offers_again_after_a_crash() {
-    explore_all(two_clients(8000));
+    [[false, false], [true, true], [false, true]].into_iter().for_each(|fixed| explore_all(two_clients(8000, fixed)));
 }
 
 pub(crate) fn the_model_finds_mutants() {
     crate::mutants::quiet();
-    for (mutant, second) in
-        [(Mutant::FastMajority, 8001), (Mutant::ArchiveHidesValue, 8001), (Mutant::LateVoteCounts, 8000)]
-    {
-        let mut world = two_clients(second);
+    for (mutant, second, fixed) in [
+        (Mutant::FastMajority, 8001, [false, false]),
+        (Mutant::ArchiveHidesValue, 8001, [false, false]),
+        (Mutant::LateVoteCounts, 8000, [false, false]),
+        (Mutant::FastQuorumsShareBallot, 8001, [false, true]),
+    ] {
+        let mut world = two_clients(second, fixed);
         world.mutant = Some(mutant);
         let checker = world.checker().finish_when(HasDiscoveries::AnyOf([DURABILITY].into())).spawn_bfs().join();
         assert!(checker.discovery(DURABILITY).is_some(), "{mutant:?}");

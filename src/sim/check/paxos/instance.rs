@@ -7,7 +7,7 @@ use synod_protocol::paxos::fast_ballot::is_fast;
 use synod_protocol::quorum::Members;
 use synod_protocol::types::{Ballot, Instance, NodeId, Value};
 
-use super::{Verdict, ensure, rule, shown};
+use super::{FAST_BALLOT, Verdict, ensure, rule, shown};
 
 /// The state of one instance in one generation.
 #[derive(Debug, Clone, Default)]
@@ -17,8 +17,8 @@ pub(super) struct InstanceRecord {
     /// The values whose proposals failed definitely.
     pub(super) refused: BTreeSet<Value>,
     pub(super) ballots: BTreeMap<Ballot, Run>,
-    /// The values of the fast ballot.
-    pub(super) offers: BTreeMap<Value, Acceptances>,
+    /// The values of the fast ballots.
+    pub(super) offers: BTreeMap<(Ballot, Value), Acceptances>,
     pub(super) chosen: Option<Value>,
 }
 
@@ -126,9 +126,9 @@ impl InstanceRecord {
         Ok(())
     }
 
-    /// Records that a node proposes a value in the fast ballot.
-    pub(super) fn offer(&mut self, node: NodeId, value: &Value) -> Verdict {
-        self.offers.entry(value.clone()).or_default();
+    /// Records that a node proposes a value in a fast ballot.
+    pub(super) fn offer(&mut self, node: NodeId, ballot: Ballot, value: &Value) -> Verdict {
+        self.offers.entry((ballot, value.clone())).or_default();
         ensure(self.proposed.contains(value), rule::PROPOSED, || {
             format!("no client proposed {value}, which {node} offers")
         })
@@ -138,8 +138,10 @@ impl InstanceRecord {
     /// since lost their state.
     pub(super) fn choose_from_report(&mut self, value: &Value, members: &Members) -> Verdict {
         let counted = |run: &Run| run.value.as_ref() == Some(value) && run.acceptances.ever.len() >= members.majority();
-        let is_unanimous = self.offers.get(value).is_some_and(|offer| offer.ever.len() == members.len());
-        if is_unanimous || self.ballots.values().any(counted) {
+        let mut offers = self.offers.iter().filter(|((_, offered), _)| offered == value);
+        if offers.any(|((ballot, _), offer)| is_fast_quorum(&offer.ever, *ballot, members))
+            || self.ballots.values().any(counted)
+        {
             ensure(!self.refused.contains(value), rule::ANSWER, || {
                 format!("{value} is chosen, but its client got a definite failure")
             })?;
@@ -152,9 +154,12 @@ impl InstanceRecord {
     /// value.
     pub(super) fn accepted(&mut self, node: NodeId, ballot: Ballot, value: &Value, members: &Members) -> Verdict {
         let is_quorum = if is_fast(ballot) {
-            let count = self.offers.get_mut(value).map(|offer| offer.add(node));
-            ensure(count.is_some(), rule::PROPOSED, || format!("{node} accepted {value}, which no node offered"))?;
-            count == Some(members.len())
+            let offer = self.offers.get_mut(&(ballot, value.clone()));
+            ensure(offer.is_some(), rule::PROPOSED, || format!("{node} accepted {value}, which no node offered"))?;
+            offer.is_some_and(|offer| {
+                offer.add(node);
+                is_fast_quorum(&offer.held, ballot, members)
+            })
         } else {
             let run = self.ballots.entry(ballot).or_default();
             ensure(run.value.as_ref() == Some(value), rule::ONE_VALUE, || {
@@ -174,4 +179,10 @@ impl InstanceRecord {
         self.chosen = Some(value.clone());
         Ok(())
     }
+}
+
+/// The first fast ballot needs all members, and the second the majority with the highest IDs.
+fn is_fast_quorum(voters: &BTreeSet<NodeId>, ballot: Ballot, members: &Members) -> bool {
+    let outside = if ballot == FAST_BALLOT { 0 } else { members.len() - members.majority() };
+    members.iter().skip(outside).all(|node| voters.contains(&node))
 }

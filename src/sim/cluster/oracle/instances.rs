@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use synod_protocol::Record;
 use synod_protocol::host::Host;
 use synod_protocol::paxos::fast_ballot::is_fast;
-use synod_protocol::types::{Instance, NodeId, Value};
+use synod_protocol::types::{Ballot, Instance, Value};
 
 use super::rule;
 use crate::check::{Verdict, ensure};
@@ -15,8 +15,8 @@ use crate::cluster::world::{World, node_id};
 
 #[derive(Default)]
 pub(crate) struct Instances {
-    /// The chosen value of each instance, retired ones included, and when a node first learned it.
-    chosen: BTreeMap<Instance, (Value, u64)>,
+    /// The chosen value of each instance, retired ones included, and when and in which ballot a node first learned it.
+    chosen: BTreeMap<Instance, (Value, u64, Ballot)>,
     /// The prefixes that each node has retired since it last loaded its state.
     retired: BTreeMap<(usize, u64), BTreeSet<Instance>>,
 }
@@ -26,18 +26,27 @@ impl Instances {
         self.chosen.keys().cloned().collect()
     }
 
-    /// Whether a node has the chosen value of an instance, or its retirement.
+    /// Whether a node has the chosen value of an instance, or its retirement. A value of the current fixed quorum is owed
+    /// only by that quorum.
     pub(super) fn is_kept(&self, host: &Host, instance: &Instance) -> bool {
         let held = host.paxos().state(instance).and_then(|state| state.decided.or(state.accepted));
-        held.as_ref().map(|(_, value)| value) == self.chosen.get(instance).map(|(value, _)| value)
+        let Some((value, _, ballot)) = self.chosen.get(instance) else { return held.is_none() };
+        let members = &host.acceptors().members;
+        let is_outside = members.iter().take(members.len() - members.majority()).any(|node| node == host.id());
+        held.is_some_and(|(_, held)| held == *value)
+            || is_outside && is_of_fixed_quorum(*ballot, host)
             || host.paxos().retired().covering(instance.as_str()).is_some()
     }
 
     /// Checks a linearizable read that found no value: no node may have learned a value before the read was sent.
     pub(crate) fn check_undecided(&self, instance: &str, sent: u64) -> Verdict {
-        let is_possible = self.chosen.get(instance).is_none_or(|(_, learned)| *learned >= sent);
+        let is_possible = self.chosen.get(instance).is_none_or(|(_, learned, _)| *learned >= sent);
         ensure(is_possible, rule::STALE, || format!("{instance} is read as undecided after its value was learned"))
     }
+}
+
+fn is_of_fixed_quorum(ballot: Ballot, host: &Host) -> bool {
+    is_fast(ballot) && u64::from(ballot.node.number()) == host.cluster().view_number() + 1
 }
 
 impl World {
@@ -55,14 +64,16 @@ impl World {
             Record::Delete { .. } => self.reach(Sometimes::Retired),
             Record::Decide { instance, ballot, value } | Record::Archive { instance, ballot, value } => {
                 let is_first = !chosen.contains_key(instance);
-                let (first, _) = chosen.entry(instance.clone()).or_insert_with(|| (value.clone(), self.now));
+                let (first, ..) = chosen.entry(instance.clone()).or_insert_with(|| (value.clone(), self.now, *ballot));
                 ensure(first == value, rule::ONE_VALUE, || {
                     format!("node {} learns a second value of {instance}", node_id(at))
                 })?;
                 let is_narrow = self.setup.bytes_per_ms == NARROW_LINK && value.as_str().len() >= 1_000_000;
                 self.reach_if(is_first, Sometimes::Decided);
                 self.reach_if(is_first && is_narrow, Sometimes::DecidedOnNarrowLink);
-                self.reach_if(is_first && is_fast(*ballot) && ballot.node != NodeId::GUEST, Sometimes::FastAfterChange);
+                self.reach_if(is_first && is_fast(*ballot) && ballot.node.number() > 1, Sometimes::FastAfterChange);
+                let is_fixed = self.machines[at].host().is_some_and(|host| is_of_fixed_quorum(*ballot, host));
+                self.reach_if(is_first && is_fixed, Sometimes::FixedQuorum);
                 // Detect cache evictions. A cache with fewer instances than the node's total proves an eviction only if
                 // the node has neither reloaded its state nor retired instances.
                 let paxos = self.machines[at].host().filter(|_| self.oracle.nodes[at].loads == 1).map(Host::paxos);
