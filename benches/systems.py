@@ -14,8 +14,28 @@ from typing import NamedTuple
 
 from driver import free_ports
 
-ZOOKEEPER_JAR = Path("/usr/share/java/zookeeper.jar")
+JARS = Path("usr/share/java")
 ELECTION_TIMEOUT_SECONDS = 180
+
+
+class Peers(NamedTuple):
+    """The builds of etcd and ZooKeeper: Debian's packages, installed or unpacked under `root` with `dpkg -x`."""
+
+    root: Path = Path("/")
+
+    def program(self, name: str) -> str:
+        return str(self.root / "usr/bin" / name)
+
+    def class_path(self) -> list[Path]:
+        """ZooKeeper's own archives come first. Debian's manifest names the installed libraries, but lacks some of Netty's."""
+        return [self.root / JARS / "zookeeper.jar", self.root / JARS / "zookeeper-jute.jar", *("/" / JARS).glob("netty-*.jar")]
+
+    def versions(self) -> str:
+        etcd = run(self.program("etcd"), "--version").split()[2]
+        return f"etcd {etcd}, {self.class_path()[0].resolve().stem.replace('zookeeper-', 'ZooKeeper ')}"
+
+
+INSTALLED = Peers()
 
 
 class Server(NamedTuple):
@@ -81,13 +101,13 @@ class Running(NamedTuple):
 
 
 @contextmanager
-def cluster(system: str | list[str], nodes: int, certs: Path | None = None) -> Iterator[Running]:
+def cluster(system: str | list[str], nodes: int, certs: Path | None = None, peers: Peers = INSTALLED) -> Iterator[Running]:
     """Runs "etcd", "zookeeper", or a command line of `synod serve`. `certs` is a directory from `create_credentials`."""
     with tempfile.TemporaryDirectory() as directory, ExitStack() as stack:
         if isinstance(system, list):
             servers = configure_synod(system, Path(directory), nodes, certs)
         else:
-            servers = {"etcd": configure_etcd, "zookeeper": configure_zookeeper}[system](Path(directory), nodes, certs)
+            servers = {"etcd": configure_etcd, "zookeeper": configure_zookeeper}[system](Path(directory), nodes, certs, peers)
         running = Running(servers, [])
         for server in servers:
             process = stack.enter_context(subprocess.Popen(server.command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
@@ -96,7 +116,7 @@ def cluster(system: str | list[str], nodes: int, certs: Path | None = None) -> I
         leader = running.leader()
         if certs and system == "etcd":
             for words in ["user add root:secret", "user grant-role root root", "auth enable"]:
-                run("etcdctl", f"--endpoints=https://{leader.address}", f"--cacert={certs}/ca.pem", *words.split())
+                run(peers.program("etcdctl"), f"--endpoints=https://{leader.address}", f"--cacert={certs}/ca.pem", *words.split())
         yield running
 
 
@@ -123,7 +143,7 @@ def configure_synod(serve: list[str], directory: Path, nodes: int, certs: Path |
     return [Server([*command, f"--id={port}", f"--data={directory}/{port}"], port, port, ca) for port in ports]
 
 
-def configure_etcd(directory: Path, nodes: int, certs: Path | None) -> list[Server]:
+def configure_etcd(directory: Path, nodes: int, certs: Path | None, peers: Peers) -> list[Server]:
     ports = free_ports(3 * nodes)
     urls = [f"{'https' if certs else 'http'}://127.0.0.1:{port}" for port in ports]
     cluster = ",".join(f"node{node}={urls[nodes + node]}" for node in range(nodes))
@@ -144,12 +164,12 @@ def configure_etcd(directory: Path, nodes: int, certs: Path | None) -> list[Serv
         if certs:
             files = {"cert": "node.pem", "key": "node.key", "peer-cert": "node.pem", "peer-key": "node.key", "peer-trusted-ca": "ca.pem"}
             options |= {f"{name}-file": str(certs / file) for name, file in files.items()}
-        command = ["etcd", *(f"--{name}={value}" for name, value in options.items())]
+        command = [peers.program("etcd"), *(f"--{name}={value}" for name, value in options.items())]
         servers.append(Server(command, ports[node], ports[2 * nodes + node]))
     return servers
 
 
-def configure_zookeeper(directory: Path, nodes: int, certs: Path | None) -> list[Server]:
+def configure_zookeeper(directory: Path, nodes: int, certs: Path | None, peers: Peers) -> list[Server]:
     ports = free_ports(4 * nodes)
     members = [f"server.{node + 1}=127.0.0.1:{ports[nodes + node]}:{ports[2 * nodes + node]}" for node in range(nodes)]
     servers = []
@@ -168,8 +188,7 @@ def configure_zookeeper(directory: Path, nodes: int, certs: Path | None) -> list
                 settings += [f"{scope}.keyStore.location={data}/own.pem", f"{scope}.trustStore.location={certs}/ca.pem"]
         (data / "zoo.cfg").write_text("\n".join(settings))
         main_class = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
-        # Debian's manifest lacks some of the Netty archives that TLS needs.
-        class_path = ":".join(map(str, [ZOOKEEPER_JAR, *ZOOKEEPER_JAR.parent.glob("netty-*.jar")]))
+        class_path = ":".join(map(str, peers.class_path()))
         # The heap has its full size from the start, so that no measurement pays for its growth.
         command = ["java", "-Xms1g", "-Xmx1g", "-XX:+AlwaysPreTouch", "-cp", class_path, main_class, str(data / "zoo.cfg")]
         servers.append(Server(command, client_port, ports[node]))

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Compare Synod's throughput and latency with etcd's and ZooKeeper's on this machine.
 
-Needs cargo and Debian's etcd-server, etcd-client, zookeeper, protobuf-compiler and libprotobuf-dev.
+Needs cargo and Debian's etcd-server, etcd-client, zookeeper, protobuf-compiler and libprotobuf-dev. For other builds of the peers,
+also unpack their etcd-server, etcd-client and libzookeeper-java into one directory with `dpkg -x`, and name it with --peers.
 
 All clusters stay up for the whole run. Each is warmed on every workload until its rate is flat. Each round then measures a row's
 systems one after another, in rotating order, so that a change in the machine's speed affects all of them.
@@ -26,11 +27,13 @@ from typing import NamedTuple
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 from driver import ratio
-from systems import ZOOKEEPER_JAR, Running, cluster, create_credentials
+from systems import Peers, Running, cluster, create_credentials
 
 HERE = Path(__file__).resolve().parent
 START = time.monotonic()
 PEERS = ["etcd", "zookeeper"]
+# The suffix of the clusters that run another build of Synod.
+BASELINE = "-baseline"
 # Each workload's title in the table.
 WORKLOADS = {
     "propose-journal": "propose",
@@ -41,6 +44,7 @@ WORKLOADS = {
     "get-local": "local get",
 }
 SHARED_CONNECTIONS = 8
+STORED_INSTANCES = 100_000
 # Synod indexes names in batches of this size. Random names have their own cluster and longer turns, so that they pay for that.
 NAME_BATCH, RANDOM_TURNS = 32_768, 4
 # A rate is flat if the median of its last slices, divided by that of the slices before, is within these bounds.
@@ -66,13 +70,14 @@ class Row(NamedTuple):
     clients: int
     connections: int | None
 
-    def loads(self) -> list[Load]:
-        """Synod's load, then the peers'. ZooKeeper has no linearizable read."""
+    def loads(self, has_baseline: bool) -> list[Load]:
+        """Synod's load, then those that it is compared with. ZooKeeper has no linearizable read."""
         workload = self.workload.removesuffix("-journal")
         system = {"propose": "synod-files", "propose-random": "synod-random"}.get(self.workload, "synod")
         ours = Load(system, workload, self.clients, self.connections)
         peers = ["etcd"] if workload == "get" else PEERS
-        return [ours, *(Load(peer, workload, self.clients, self.connections or shared(self.clients)) for peer in peers)]
+        loads = [ours, *(Load(peer, workload, self.clients, self.connections or shared(self.clients)) for peer in peers)]
+        return [*loads, ours._replace(system=system + BASELINE)] if has_baseline else loads
 
 
 def shared(clients: int) -> int:
@@ -82,10 +87,17 @@ def shared(clients: int) -> int:
 def rows_of(workload: str, client_counts: list[int], at: str) -> list[Row]:
     most = max(client_counts)
     if workload in ["propose", "propose-random"]:
-        return [Row(workload, most, shared(most))]
+        return [Row(workload, n, shared(n)) for n in (client_counts if workload == "propose" else [most])]
     is_read = workload.startswith("get")
     rows = [Row(workload, n, connections) for n in ([most] if is_read else client_counts) for connections in sorted({shared(n), n})]
     return rows if is_read or at == "any" else [*rows, Row(workload, most, None)]
+
+
+def instances_needed(load: Load) -> int:
+    """How many instances a cluster stores before it is measured."""
+    if not load.workload.startswith("propose"):
+        return 0
+    return {"synod": STORED_INSTANCES, "synod-random": NAME_BATCH + 1}.get(load.system.removesuffix(BASELINE), 0)
 
 
 def is_flat(rates: list[float]) -> bool:
@@ -108,11 +120,16 @@ class Comparison:
         self.failed: list[Load] = []
         self.instances: Counter[str] = Counter()
 
+    def loads(self, row: Row) -> list[Load]:
+        return row.loads(self.args.baseline is not None)
+
     def start(self, stack: ExitStack) -> None:
-        for name in dict.fromkeys(load.system for row in self.rows for load in row.loads()):
+        for name in dict.fromkeys(load.system for row in self.rows for load in self.loads(row)):
             log(f"starting {name}")
-            serve = [str(self.args.synod), "serve", "--decided-format", "files" if name == "synod-files" else "journal"]
-            self.clusters[name] = stack.enter_context(cluster(name if name in PEERS else serve, self.args.nodes, self.certs))
+            program = self.args.baseline if name.endswith(BASELINE) else self.args.synod
+            serve = [str(program), "serve", "--decided-format", "files" if name.startswith("synod-files") else "journal"]
+            system = name if name in PEERS else serve
+            self.clusters[name] = stack.enter_context(cluster(system, self.args.nodes, self.certs, self.args.peers))
         if self.args.node_down:
             for running in self.clusters.values():
                 running.kill_follower()
@@ -120,14 +137,14 @@ class Comparison:
     def warm_up(self) -> None:
         """The workloads take turns, so that the JVM compiles for all of them, and none uses up the time."""
         most, deadline = max(self.args.clients), time.monotonic() + self.args.warm_up
-        rates: dict[Load, list[float]] = {load: [] for row in self.rows for load in Row(row.workload, most, shared(most)).loads()}
+        rates: dict[Load, list[float]] = {load: [] for row in self.rows for load in self.loads(Row(row.workload, most, shared(most)))}
         self.not_flat = list(rates)
         while self.not_flat and time.monotonic() < deadline:
             load = self.not_flat[0]
             # Longer slices reveal the JVM's slow climb.
             if sample := self.measure("warm-up", load, self.args.seconds * (2 if load.system == "zookeeper" else 0.5)):
                 rates[load].append(sample["ops_per_second"])
-            is_filled = load.system != "synod-random" or self.instances[load.system] > NAME_BATCH
+            is_filled = self.instances[load.system] >= instances_needed(load)
             self.not_flat = self.not_flat[1:] + ([] if is_filled and is_flat(rates[load]) else [load])
         for load, each in rates.items():
             log(f"{'NOT FLAT' if load in self.not_flat else 'flat'}: {load}: {' '.join(f'{rate:.0f}' for rate in each)}")
@@ -135,7 +152,7 @@ class Comparison:
     def run_round(self, number: int) -> None:
         log(f"round {number + 1} of {self.args.rounds}; instances: {dict(self.instances)}")
         for row in self.rows:
-            loads = row.loads()
+            loads = self.loads(row)
             first = number % len(loads)
             for load in loads[first:] + loads[:first]:
                 # Rows that differ only for Synod share the peers' samples.
@@ -158,7 +175,7 @@ class Comparison:
         return command + (["--user", "root", "--tls-ca", self.certs / "ca.pem"] if self.certs else [])
 
     def measure(self, phase: str, load: Load, seconds: float) -> Sample | None:
-        seconds *= RANDOM_TURNS if load.system == "synod-random" else 1
+        seconds *= RANDOM_TURNS if load.system.startswith("synod-random") else 1
         start = time.monotonic()
         before = {name: running.cpu_seconds() for name, running in self.clusters.items() if name != load.system}
         try:
@@ -179,10 +196,14 @@ class Comparison:
         return sample
 
     def print_table(self) -> None:
-        print("Operations per second (median / 99th percentile latency in ms)\n")
-        print("| workload | clients | connections | Synod | etcd | ZooKeeper | to etcd | to ZooKeeper |\n" + "|---" * 8 + "|")
+        print(f"Operations per second (median / 99th percentile latency in ms), beside {self.args.peers.versions()}\n")
+        others = ["etcd", "ZooKeeper", *(["baseline"] if self.args.baseline else [])]
+        titles = ["workload", "clients", "connections", "Synod", *others, *(f"to {other}" for other in others)]
+        print(f"| {' | '.join(titles)} |\n" + "|---" * len(titles) + "|")
         for row in self.rows:
-            ours, *peers = [*(self.samples[load] for load in row.loads()), {}][: 1 + len(PEERS)]
+            own, *loads = self.loads(row)
+            by_system = {load.system.removeprefix(own.system): self.samples[load] for load in loads}
+            ours, peers = self.samples[own], [by_system.get(system, {}) for system in [*PEERS, BASELINE][: len(others)]]
             cells = [WORKLOADS[row.workload], str(row.clients), str(row.connections or "`synod-client`")]
             cells += [cell(list(each.values())) for each in [ours, *peers]]
             for theirs in peers:
@@ -222,8 +243,10 @@ def cell(samples: list[Sample]) -> str:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("synod", type=lambda path: Path(path).resolve(), help="a release build of synod")
+    parser.add_argument("--baseline", type=lambda path: Path(path).resolve(), help="another build of synod to compare with")
+    parser.add_argument("--peers", type=lambda path: Peers(Path(path).resolve()), default="/", help="the peers' root directory")
     parser.add_argument("--workloads", nargs="+", choices=WORKLOADS, default=list(WORKLOADS))
-    parser.add_argument("--clients", nargs="+", type=int, default=[1, 64], help="for put and propose-journal; the rest use the largest")
+    parser.add_argument("--clients", nargs="+", type=int, default=[1, 64], help="reads and random names use only the largest")
     parser.add_argument("--nodes", type=int, default=3)
     parser.add_argument("--tls", action="store_true", help="use TLS and credentials, for clients and between the nodes")
     parser.add_argument("--at", choices=["leader", "any"], default="leader", help="the nodes that clients call")
@@ -236,7 +259,7 @@ def main() -> None:
         parser.error("--node-down excludes --at any")
     if any(clients < 1 or clients % shared(clients) for clients in args.clients):
         parser.error(f"--clients must be from 1 to {SHARED_CONNECTIONS}, or a multiple of {SHARED_CONNECTIONS}")
-    if not ZOOKEEPER_JAR.exists():
+    if not (args.peers.class_path()[0].exists() and Path(args.peers.program("etcd")).exists()):
         parser.error("install etcd-server, etcd-client, zookeeper, protobuf-compiler and libprotobuf-dev first")
     workloads = [workload for workload in args.workloads if not (args.node_down and workload == "propose-random")]
     rows = [row for workload in workloads for row in rows_of(workload, args.clients, args.at)]
