@@ -124,8 +124,9 @@ pub(crate) fn make(dir: &Path, option: &str) -> io::Result<()> {
 }
 
 /// The name prefixes of a node's files. A user may keep other files in the same directory.
-const OWN_FILES: [&str; 11] = [
+const OWN_FILES: [&str; 12] = [
     "node.",
+    "votes",
     "state-",
     DECIDED,
     "seal",

@@ -13,6 +13,7 @@ mod paxos {
     mod generations;
     mod links;
     mod restarts;
+    mod votes;
     mod races {
         mod exact;
         mod resets;

@@ -30,6 +30,7 @@ pub fn all() -> BTreeMap<String, Versions> {
         // Version 1 stores a snapshot as a single blob in the database. Version 2 stores it as a file of rows.
         ("snapshot", 1, 2),
         ("trace", 2, lab::trace::VERSION),
+        ("votes", 1, store::VOTE_FILE_VERSION),
     ];
     formats.into_iter().map(|(name, reads_from, writes)| (name.to_owned(), Versions { reads_from, writes })).collect()
 }

@@ -10,8 +10,8 @@
 //!
 //! **Detection.** A modified row fails its checksum, which also covers table and key. A missing or stale row fails its
 //! table's digest, which is updated in the same transaction. Modified, missing or stale log entries break the hash
-//! chain. A page that SQLite cannot read is found on opening, which reads all pages. A database or write-ahead log
-//! older than the last synced state contradicts the seal.
+//! chain. A page that SQLite cannot read is found on opening, which reads all pages. A database, write-ahead log or
+//! vote file older than the last synced state contradicts the seal.
 //!
 //! **Handling.** Intact data is loaded and stays on disk. Corrupt data is left out of the loaded state, and listed in
 //! [`DurableState::damages`](synod_protocol::recovery::state::DurableState::damages) and in the table `damage` until it
@@ -66,6 +66,7 @@ mod seal;
 mod snapshot_files;
 pub mod sqlite;
 pub mod verify;
+mod vote_file;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -88,6 +89,8 @@ use synod_protocol::Record;
 use synod_protocol::durable::Durable;
 use synod_protocol::service::Services;
 use synod_protocol::types::{Instance, Value};
+#[doc(hidden)]
+pub use vote_file::VERSION as VOTE_FILE_VERSION;
 
 /// A function that writes a snapshot's state to disk. Any thread may call it before the snapshot's record is written;
 /// the state becomes valid only with that record. If it is not called, [`Store::write`] writes the state together with
@@ -111,6 +114,16 @@ pub trait Store: Send {
     /// the node and does not try again: after a failed sync the system may have dropped the pages that it could not
     /// write, and a second sync would succeed without them.
     fn write(&mut self, records: &[Record], at: &str, sync: bool) -> Result<(), StoreError>;
+
+    /// A tick has passed. Once this allows it, the store may keep records in its vote file, and the archive's reader sees
+    /// them some ticks later. Releases up to 0.4.0 cannot read that file.
+    ///
+    /// # Errors
+    /// As for [`Store::write`]; but a full disk is no error.
+    #[doc(hidden)]
+    fn tick(&mut self, _may_use_vote_file: bool) -> Result<(), StoreError> {
+        Ok(())
+    }
 
     /// All decisions with the time at which this node learned them, in that order.
     ///

@@ -13,23 +13,23 @@ use std::sync::Arc;
 
 use rusqlite::Connection;
 use rusqlite::types::ValueRef;
-use synod_protocol::Record;
 use synod_protocol::durable::Durable;
 use synod_protocol::log::members::Membership;
 use synod_protocol::log::state::{DurableState as Log, Snapshot};
 use synod_protocol::recovery::state::{Corruption, Part};
-use synod_protocol::registry;
 use synod_protocol::service::Services;
 use synod_protocol::types::{Ballot, Instance, NodeId, Value};
+use synod_protocol::{Record, mutant, registry};
 
 use super::archive::{self, Catalog};
 use super::digest::{Counts, Digests, Scan, Writer, scan};
 use super::log_scan::{self, Evidence};
-use super::log_tables::{self, Epochs, gap_report, parse_gap_report};
+use super::log_tables::{self, Epochs, NewRow, gap_report, parse_gap_report};
 use super::recovery_tables::{self, DATABASE};
 use super::schema::{Cell, INHERITED, Table, as_bits, as_blob, as_fields, as_flag, as_int, as_text, int, shown, text};
 use super::seal::SealRecord;
 use super::snapshot_files::Location;
+use super::vote_file::{self, Frame, Synced};
 use super::{restarts, retirements};
 
 /// One detected corruption.
@@ -91,6 +91,11 @@ pub(super) struct Inspection {
     pub(super) is_snapshot_bad: bool,
     /// The intact rows of the archive.
     pub(super) catalog: Catalog,
+    /// The batches in the vote file that follow the database. Their log entries are part of `durable` and
+    /// `batches`; their other records are not part of `durable` or `counts`.
+    pub(super) frames: Vec<Frame<'static>>,
+    /// Those entries. A repair writes them.
+    pub(super) new_row: Option<NewRow>,
 }
 
 /// The expected state, combined from the seal and the `batches` row.
@@ -164,7 +169,9 @@ fn sealed_end(seal: &SealRecord, row: Counts, log: u64) -> Option<(u64, u64)> {
 
 /// The message for a database that counts fewer batches than the seal.
 fn batches_lost(batches: u64) -> String {
-    format!("{batches} synced batches are gone: the database was rolled back, or the end of its WAL is corrupt")
+    format!(
+        "{batches} synced batches are gone: the database was rolled back, or its WAL or vote file is lost or corrupt"
+    )
 }
 
 impl Inspection {
@@ -174,6 +181,7 @@ impl Inspection {
         dir: &Path,
         id: NodeId,
         line: Option<&SealRecord>,
+        votes: Option<vote_file::Found>,
     ) -> rusqlite::Result<Self> {
         let mut durable = Durable::empty();
         let row = Counts::read(connection)?;
@@ -229,6 +237,11 @@ impl Inspection {
             line.origin.is_some_and(|(generation, _)| generation == own.0) && recovery.forgotten.is_empty()
         };
         let line = line.filter(|line| !is_restored || is_own(line));
+        // If the seal counts batches of the vote file, the database is compared with the base of that file.
+        let base = votes.as_ref().map(|votes| votes.base);
+        let base = base.filter(|base| line.is_some_and(|line| line.is_of_lap(*base)));
+        let sealed_batches = line.map_or((0, 0), |line| (line.log, line.single));
+        let line = base.as_ref().or(line);
         let sealed = line.and_then(|line| line.origin).map_or(0, |(_, incarnation)| incarnation);
         recovery.life.incarnation = recovery.life.incarnation.max(sealed);
         let log_batches = log_scan::highest_intact_batch(connection)?.max(epochs.map_or(0, |epochs| epochs.batch));
@@ -267,9 +280,12 @@ impl Inspection {
             lowered_commit_index: None,
             is_snapshot_bad: false,
             catalog,
+            frames: Vec::new(),
+            new_row: None,
         };
         inspection.check_tables();
         inspection.check_counts(&expected);
+        inspection.check_votes(votes, &expected, sealed_batches);
         // The log only grows within an epoch, so even an outdated seal of that epoch is a lower bound.
         let of_epoch = line.filter(|line| {
             line.origin.is_some_and(|(generation, _)| generation == own.0)
@@ -325,6 +341,30 @@ impl Inspection {
         }
     }
 
+    /// Takes the frames of a lap that continues the database, and checks that no synced one is missing.
+    fn check_votes(&mut self, votes: Option<vote_file::Found>, expected: &Expected, (mut log, mut single): (u64, u64)) {
+        if let Some(vote_file::Found { base, frames, synced }) = votes
+            && let Some(state) = base.state.filter(|_| is_base(&base, &self.counts, &expected.digests))
+        {
+            log = log.max(base.log.saturating_add(synced.log));
+            single = single.max(base.single.saturating_add(synced.single));
+            let batch = base.log.saturating_add(Synced::after(&frames).log);
+            frames.iter().for_each(|frame| NewRow::extend(&mut self.new_row, state.end, &frame.records, batch));
+            (self.frames, self.batches) = (frames, self.batches.max(batch));
+        }
+        let missing = single.saturating_sub(self.counts.single).saturating_sub(Synced::after(&self.frames).single);
+        if missing > 0 {
+            self.counts.single += missing;
+            self.notes.push(Finding::unrepaired(DATABASE, batches_lost(missing)));
+            self.parts.extend(Part::ALL);
+        }
+        if log > self.batches {
+            self.notes.push(Finding::unrepaired(Table::LogEpoch.name(), batches_lost(log - self.batches)));
+            self.parts.insert(Part::Log);
+            self.batches = log;
+        }
+    }
+
     fn check_log(
         &mut self,
         connection: &Connection,
@@ -355,7 +395,7 @@ impl Inspection {
             lost: self.known_lost,
             sealed,
         };
-        let mut found = log_scan::read(connection, &known)?;
+        let mut found = log_scan::read(connection, self.new_row.as_ref(), &known)?;
         for what in &found.notes {
             if !self.is_reported(what) {
                 self.notes.push(Finding::unrepaired("log", what.clone()));
@@ -503,6 +543,7 @@ impl Inspection {
 
     fn repair_log(&self, writer: &mut Writer<'_>) -> rusqlite::Result<()> {
         let connection = writer.connection;
+        self.new_row.iter().try_for_each(|row| row.insert(connection))?;
         if self.is_snapshot_bad {
             writer.clear(Table::Snapshot)?;
         }
@@ -670,4 +711,13 @@ pub(super) fn begin(connection: &Connection, id: NodeId) -> rusqlite::Result<()>
     write_node_row(&mut writer, id, (1, false))?;
     log_tables::write_committed(connection, 0)?;
     Counts { digests: writer.digests, ..Counts::default() }.write(connection)
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
+
+/// Whether the database is in the state that a lap continues. Otherwise it has the lap already, or never led to it.
+fn is_base(base: &SealRecord, counts: &Counts, digests: &Digests) -> bool {
+    mutant!(VoteFileOfAnyDatabase => return true);
+    base.single == counts.single
+        && base.state.is_some_and(|state| (state.noted, state.digest) == (counts.noted, digests.combined()))
 }

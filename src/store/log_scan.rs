@@ -11,14 +11,14 @@
 use std::cmp::Ordering::{self, Equal, Greater, Less};
 use std::collections::VecDeque;
 
-use rusqlite::Connection;
+use rusqlite::{Connection, params_from_iter};
 use synod_protocol::log::entries::{Entries, Entry, decode};
 use synod_protocol::log::state::{Gap, Snapshot};
 use synod_protocol::mutant;
 use synod_protocol::types::Ballot;
 
 use super::entry_salvage::{self, Link, Run};
-use super::log_tables::{Epochs, gap_report, parse_gap_report, row_checksum};
+use super::log_tables::{Epochs, NewRow, gap_report, parse_gap_report, row_checksum};
 use super::schema::{as_bits, as_blob, as_int};
 
 /// The facts about the log that are stored outside its rows, against which the rows are checked.
@@ -153,16 +153,21 @@ impl Row {
     }
 }
 
-/// Reads all rows of the log.
-pub(super) fn read(connection: &Connection, evidence: &Evidence<'_>) -> rusqlite::Result<LogScan> {
+/// Reads all rows of the log, and the one that is still in the vote file.
+pub(super) fn read(
+    connection: &Connection,
+    new: Option<&NewRow>,
+    evidence: &Evidence<'_>,
+) -> rusqlite::Result<LogScan> {
     let mut found = LogScan { batch: evidence.epochs.batch, ..LogScan::default() };
     let covered = evidence.snapshot.map_or((0, 0), |snapshot| (snapshot.slot, snapshot.hash));
     let mut begun = false;
     // Whether the scan has skipped a corrupt row without knowing the slot at which that row ends.
     let mut is_end_unknown = false;
-    let mut statement =
-        connection.prepare("SELECT first, last, before, hash, batch, crc, entries FROM log ORDER BY first")?;
-    let mut rows = statement.query([])?;
+    let union = if new.is_some() { "UNION ALL SELECT ?1, ?2, ?3, ?4, ?5, ?6, ?7" } else { "" };
+    let query = format!("SELECT first, last, before, hash, batch, crc, entries FROM log {union} ORDER BY first");
+    let mut statement = connection.prepare(&query)?;
+    let mut rows = statement.query(params_from_iter(new.into_iter().flat_map(NewRow::fields)))?;
     while let Some(stored) = rows.next()? {
         found.rows += 1;
         let Some(row) = Row::read(stored)? else {

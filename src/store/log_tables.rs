@@ -1,11 +1,12 @@
-//! The replicated log in SQLite: one row per batch of entries, one for the promised and accepted epochs, and one with
+//! The replicated log in SQLite: one row per batch or lap of entries, one for the promised and accepted epochs, and one with
 //! the location of the latest snapshot (`store::snapshot_files`).
 //!
 //! A row's checksum covers everything but its entries; the hash chain covers those, and the row stores the hashes
 //! before and after them. So the rows after corrupt entries or missing rows can still be verified, and are kept.
 
-use rusqlite::types::ValueRef;
+use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Connection, OptionalExtension, params};
+use synod_protocol::Record as AnyRecord;
 use synod_protocol::log::entries::{Entry, decode, encode};
 use synod_protocol::log::state::{Record, Snapshot};
 use synod_protocol::types::Ballot;
@@ -92,8 +93,8 @@ pub(super) fn clear(writer: &mut Writer<'_>, proven: bool, batch: u64) -> rusqli
     Epochs { proven, batch, ..Epochs::default() }.write(writer)
 }
 
-/// The maximum number of compacted log rows that one transaction deletes. A transaction inserts only one log row, so
-/// deletion keeps up with insertion.
+/// The maximum number of compacted log rows that one transaction deletes. A transaction inserts at most two log rows,
+/// so deletion keeps up with insertion.
 const COMPACTED_ROWS: u8 = 8;
 
 /// Writes one log record within the current transaction. `batch` is the number of the batch. `state` is the encoded
@@ -337,23 +338,71 @@ pub(super) fn insert(
     entries: &[Entry],
     batch: u64,
 ) -> rusqlite::Result<()> {
-    let (Some(first), Some(end)) = (entries.first(), entries.last()) else { return Ok(()) };
+    let Some(first) = entries.first() else { return Ok(()) };
     if !first.follows(before) {
         // The protocol has already verified the entries' hash chain, so a mismatch means that the preceding stored row
         // is corrupt.
         return Err(corrupt_row("log"));
     }
-    let (first, last) = (after + 1, after + entries.len() as u64);
-    connection.prepare_cached("INSERT OR REPLACE INTO log VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)")?.execute(params![
-        signed(first),
-        signed(last),
-        signed(before),
-        signed(end.hash),
-        signed(batch),
-        row_checksum(first, last, before, end.hash, batch),
-        encode(entries),
-    ])?;
-    Ok(())
+    let mut insert = connection.prepare_cached("INSERT OR REPLACE INTO log VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)")?;
+    insert.execute(fields((after, before), entries, batch)).map(drop)
+}
+
+fn fields((after, before): (u64, u64), entries: &[Entry], batch: u64) -> [Value; 7] {
+    let (first, last) = (after.wrapping_add(1), after.wrapping_add(entries.len() as u64));
+    let hash = entries.last().map_or(before, |entry| entry.hash);
+    let crc = row_checksum(first, last, before, hash, batch).into();
+    let [first, last, before, hash, batch] = [first, last, before, hash, batch].map(|number| signed(number).into());
+    [first, last, before, hash, batch, crc, encode(entries).into()]
+}
+
+/// Entries from the vote file, which follow the last row.
+#[derive(Debug)]
+pub(super) struct NewRow {
+    /// The slot before the first entry, and the hash of the chain up to there.
+    after: (u64, u64),
+    entries: Vec<Entry>,
+    /// The number of the last entry's batch.
+    batch: u64,
+}
+
+impl NewRow {
+    /// Adds the entries of a batch to a log that ends at `after` unless it has a new row already.
+    pub(super) fn extend(row: &mut Option<Self>, after: (u64, u64), records: &[AnyRecord], batch: u64) {
+        for (_, entries) in appends(records) {
+            let row = row.get_or_insert_with(|| Self { after, entries: Vec::new(), batch });
+            row.entries.extend_from_slice(entries);
+            row.batch = batch;
+        }
+    }
+
+    pub(super) fn end(&self) -> (u64, u64) {
+        let (after, before) = self.after;
+        (after.wrapping_add(self.entries.len() as u64), self.entries.last().map_or(before, |entry| entry.hash))
+    }
+
+    pub(super) fn fields(&self) -> [Value; 7] {
+        fields(self.after, &self.entries, self.batch)
+    }
+
+    pub(super) fn insert(&self, connection: &Connection) -> rusqlite::Result<()> {
+        insert(connection, self.after, &self.entries, self.batch)
+    }
+}
+
+fn appends(records: &[AnyRecord]) -> impl Iterator<Item = (u64, &[Entry])> {
+    records.iter().filter_map(|record| match record {
+        AnyRecord::Log(Record::Append { after, entries }) if !entries.is_empty() => Some((*after, &entries[..])),
+        _ => None,
+    })
+}
+
+/// The end of the log after the appends among these records; `None` if one of them replaces entries.
+pub(super) fn end_after(end: (u64, u64), records: &[AnyRecord]) -> Option<(u64, u64)> {
+    appends(records).try_fold(end, |(length, hash), (after, entries)| {
+        let end = (after + entries.len() as u64, entries.last()?.hash);
+        (after == length && entries.first()?.follows(hash)).then_some(end)
+    })
 }
 
 /// The checksum of a row without its entries; the hash chain covers those.

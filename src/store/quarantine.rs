@@ -2,8 +2,8 @@
 //!
 //! A row that fails a check may still hold the only copy of its data, and the check itself may be wrong. So before a
 //! repair commits, every row that it deletes or replaces is written to `quarantine-N.db`, into a table of the same
-//! name. The state files of a corrupt snapshot are kept as `quarantine-N.state-M`. The node never reads or deletes
-//! these files.
+//! name. The state files of a corrupt snapshot are kept as `quarantine-N.state-M`, and a vote file as
+//! `quarantine-N.votes`. The node never reads or deletes these files.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use rusqlite::{Connection, OpenFlags, Row, params_from_iter};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::files::{build_database, io_error, link_or_copy, remove, sync_directory};
-use super::{StoreError, schema, snapshot_files};
+use super::{StoreError, schema, snapshot_files, vote_file};
 
 /// Copies the rows that the open transaction of `repairing` has deleted or replaced into a quarantine file, and returns
 /// the file's path.
@@ -26,12 +26,13 @@ pub(super) fn save_removed(dir: &Path, repairing: &Connection, with_states: bool
         tables.iter().try_for_each(|table| copy_removed(table, &committed, repairing, quarantine))
     };
     build_database(&file, fill).inspect_err(|_| _ = remove(&file))?;
-    if with_states {
-        for (number, state) in snapshot_files::files(dir).map_err(io_error(dir))? {
-            let kept = file.with_extension(format!("state-{number}"));
-            remove(&kept)?;
-            link_or_copy(&state, &kept)?;
-        }
+    let states = if with_states { snapshot_files::files(dir).map_err(io_error(dir))? } else { Vec::new() };
+    let states = states.into_iter().map(|(number, state)| (format!("state-{number}"), state));
+    let votes = Some((vote_file::FILE.to_owned(), dir.join(vote_file::FILE))).filter(|(_, votes)| votes.exists());
+    for (extension, original) in states.chain(votes) {
+        let kept = file.with_extension(extension);
+        remove(&kept)?;
+        link_or_copy(&original, &kept)?;
         sync_directory(dir)?;
     }
     Ok(file)

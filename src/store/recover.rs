@@ -16,7 +16,7 @@ use super::files::{io_error, lock};
 use super::migration::IfCorrupt;
 use super::sqlite::Sqlite;
 use super::verify::{VerifyError, verify};
-use super::{Store, StoreError, seal, snapshot_files};
+use super::{Store, StoreError, seal, snapshot_files, vote_file};
 pub use crate::compat::in_recover::*;
 
 /// Why the recovery failed.
@@ -79,7 +79,7 @@ pub(super) fn copy_to_temp_dir(
 
 /// The files in a directory that hold persistent state, the seal last.
 fn state_files(dir: &Path) -> Result<Vec<PathBuf>, StoreError> {
-    let mut files = ["node.db.new", "node.db", "node.db-wal", super::cluster_file::FILE, "founders"]
+    let mut files = ["node.db.new", "node.db", "node.db-wal", vote_file::FILE, super::cluster_file::FILE, "founders"]
         .map(|name| dir.join(name))
         .to_vec();
     files.extend(snapshot_files::files(dir).map_err(io_error(dir))?.into_iter().map(|(_, file)| file));

@@ -21,6 +21,9 @@
 //! Unsynced batches have a separate count: a machine crash may lose them, so their absence must not be reported as
 //! corruption.
 //!
+//! While the [vote file](super::vote_file) has synced batches, the seal counts them too, and inverts the bits of the
+//! digest. It then matches no database by itself, so a start without that file notices what it lacks.
+//!
 //! The seal is synced only on loading and at idle checkpoints, so it costs one small write per batch and no sync. An
 //! unsynced write survives a process crash, and reaches the disk eventually.
 //!
@@ -35,6 +38,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
+use synod_protocol::mutant;
 use synod_protocol::types::NodeId;
 
 use super::StoreError;
@@ -70,7 +74,7 @@ pub(super) struct SealState {
 
 impl SealRecord {
     /// Formats a line of constant length, so that it can be overwritten in place.
-    fn format_line(&self, id: NodeId) -> String {
+    pub(super) fn format_line(&self, id: NodeId) -> String {
         let Self { log, single, state, origin } = *self;
         let Some(SealState { noted, end: (length, hash), digest }) = state else {
             let crc = schema::checksum("seal", &[text(&log.to_string()), text(&single.to_string())]);
@@ -87,7 +91,7 @@ impl SealRecord {
     }
 
     /// Parses a line into the node's id, which older formats lack, and the content.
-    fn parse(text: &str) -> Option<(Option<NodeId>, Self)> {
+    pub(super) fn parse(text: &str) -> Option<(Option<NodeId>, Self)> {
         let numbers: Vec<u64> = text.split_whitespace().map(|word| word.parse().ok()).collect::<Option<_>>()?;
         let (id, line) = match numbers[..] {
             [log, single, _] => (None, Self { log, single, state: None, origin: None }),
@@ -102,6 +106,12 @@ impl SealRecord {
         // works for them.
         let as_written = line.format_line(id.or_else(|| NodeId::new(1))?);
         (as_written == text).then_some((id, line))
+    }
+
+    /// Whether this seal was written during the lap with that base.
+    pub(super) fn is_of_lap(self, base: Self) -> bool {
+        let is_marked = |(own, base): (SealState, SealState)| (own.noted, !own.digest) == (base.noted, base.digest);
+        self.state.zip(base.state).is_some_and(is_marked)
     }
 
     pub(super) const fn has_batches(&self) -> bool {
@@ -304,4 +314,16 @@ pub(super) fn read(path: &Path, dir: &Path, id: NodeId) -> Result<SealContent, S
 /// The node that a seal names, if any.
 pub(super) fn owner(path: &Path) -> Option<NodeId> {
     SealRecord::parse(&fs::read_to_string(path).ok()?)?.0
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
+
+impl SealRecord {
+    /// This seal while the vote file has synced batches, of which `single` are not counted yet. Its digest must not vouch
+    /// for the database alone.
+    pub(super) fn with_votes(self, single: u64) -> Self {
+        let state = self.state.map(|state| SealState { digest: !state.digest, ..state });
+        mutant!(VoteFileSealVouchesForDatabase => let state = self.state);
+        Self { single: self.single + single, state, ..self }
+    }
 }

@@ -1,4 +1,4 @@
-//! The durable store: SQLite, with one synced transaction per batch.
+//! The durable store: SQLite, with one sync per batch.
 //!
 //! `sqlite3 data/8000/node.db 'select * from accepted'` shows what the acceptor accepted: ballots are stored as
 //! `3.8000`, values in their XML-RPC form. Each row has its own checksum, because SQLite's pages have none.
@@ -6,6 +6,8 @@
 //! **Writes.** The store uses SQLite's write-ahead log with `synchronous=FULL`: a commit appends to the WAL and syncs
 //! it once. For a batch that needs no sync it switches to `synchronous=NORMAL`: the data reaches the operating system,
 //! so it survives a process crash.
+//!
+//! **Votes.** A production node writes the batches of instances and log entries to a separate file first (`store::vote_file`).
 //!
 //! **Full disks.** When the disk is full, SQLite rolls the whole batch back. Then the store frees its reserve
 //! (`store::reserve`) and retries the write. It never retries a sync.
@@ -26,6 +28,8 @@
 //! The store repairs or records the corruption found then. Corruption that SQLite finds at run time stops the node; the
 //! next start finds it again and repairs it.
 
+mod votes;
+
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -43,6 +47,7 @@ use synod_protocol::recovery::state::{self as recovery, Part};
 use synod_protocol::registry;
 use synod_protocol::types::{NodeId, Value};
 
+use self::votes::Votes;
 use super::archive::{self, ArchiveReader, Catalog, Changes, NamedValue, OwnedReader, names};
 use super::checkpointer::{self, Checkpointer};
 use super::digest::{Counts, Writer};
@@ -54,6 +59,7 @@ use super::reserve::{Reserve, is_out_of_space};
 use super::schema::{INHERITED, Table, text};
 use super::seal::{Seal, SealRecord, SealState};
 use super::snapshot_files::{Location, SnapshotFiles};
+use super::vote_file::{self, Lap};
 use super::{Decision, StateWriter, Store, StoreError, cluster_file, log_tables, quarantine, recovery_tables};
 use super::{restarts, retirements};
 
@@ -102,12 +108,13 @@ pub struct Sqlite {
     keeps_seal: bool,
     /// The node's incarnation.
     incarnation: u64,
-    /// The number of synced batches with records of the log.
+    /// The number of synced batches with records of the log. Like `end`, it includes the vote file.
     log: u64,
     /// The counts of the batches that do not belong to the log, and the table digests.
     counts: Counts,
     /// The last slot of the log, and the hash of the chain up to there.
     end: (u64, u64),
+    votes: Votes,
     states: Arc<SnapshotFiles>,
     /// The last compacted slot. Set only while log rows up to that slot still have to be deleted.
     compacted: Option<u64>,
@@ -154,6 +161,8 @@ impl Sqlite {
         // Open the reserve before the database. On a full disk this releases the reserve, which gives SQLite space for
         // its own files.
         let reserve = Reserve::open(dir);
+        // Refuse another node's or a later release's vote file before anything changes.
+        vote_file::Found::read(dir, id)?;
         let (seal, found) = Seal::open(dir, id, seal_dir)?;
         let sealed = found.record();
         let Opening { connection, mut notes, was_old, is_new } = Opening::of(dir, id, sealed.as_ref(), if_corrupt)?;
@@ -192,6 +201,7 @@ impl Sqlite {
             log: 0,
             counts: Counts::default(),
             end: (0, 0),
+            votes: Votes::default(),
             states: Arc::new(SnapshotFiles::of(dir)),
             compacted: None,
             notes,
@@ -238,8 +248,52 @@ impl Sqlite {
         StoreError::Sqlite { file: self.file.clone(), source }
     }
 
-    /// Writes the records in one transaction. `BEGIN` and `COMMIT` are prepared once: parsing them each time took as
-    /// long as writing a small batch.
+    /// Writes the lap and the records to the database, all or none.
+    fn write_database(&mut self, records: &[Record], at: &str, sync: bool) -> Result<(), StoreError> {
+        let is_durable = sync || self.must_sync_lap();
+        let mode = |connection: &Connection, mode: &str| -> rusqlite::Result<()> {
+            connection.prepare_cached(&format!("PRAGMA synchronous={mode}"))?.execute([]).map(|_| ())
+        };
+        if !is_durable {
+            mode(&self.connection, "NORMAL").map_err(|source| self.store_error(source))?;
+        }
+        self.votes.lap.drop_decided_votes();
+        let (was_disk_low, before) = (self.is_disk_low, (self.log, self.counts));
+        let written = self.write_cluster_file(records).and_then(|()| self.write_state(records)).and_then(|location| {
+            let state = location.map_or_else(Vec::new, Location::encode);
+            self.with_reserve(|store| store.commit(records, at, sync, &state))?;
+            if let Some(location) = location.filter(|_| sync) {
+                self.states.mark_referenced(location);
+            }
+            Ok(())
+        });
+        if !matches!(written, Ok(()) | Err(StoreError::NoRoom { .. })) {
+            self.disable_checkpoint_on_close();
+            return written;
+        }
+        if !is_durable {
+            mode(&self.connection, "FULL").map_err(|source| self.store_error(source))?;
+        }
+        written?;
+        // SQLite does not sync a transaction that changes no page.
+        self.votes.is_database_synced =
+            is_durable && (self.votes.is_database_synced || before != (self.log, self.counts));
+        let lap = std::mem::take(&mut self.votes.lap);
+        self.archive.set_buffered(0);
+        if is_durable {
+            self.write_seal()?;
+        }
+        if self.is_disk_low && !was_disk_low {
+            // Space is low, so force a checkpoint. SQLite then overwrites the WAL from its beginning, and needs no new
+            // space for a while.
+            self.since_checkpoint = CHECKPOINT_RECORDS;
+        }
+        self.since_checkpoint += records.iter().map(weight).sum::<usize>() + lap_weight(&lap);
+        self.checkpoint_if_due()
+    }
+
+    /// Writes the lap and the records in one transaction. `BEGIN` and `COMMIT` are prepared once: parsing them each time
+    /// took as long as writing a small batch.
     fn commit(&mut self, records: &[Record], at: &str, sync: bool, state: &[u8]) -> rusqlite::Result<()> {
         let compacted = records.iter().rev().find_map(|record| match record {
             Record::Log(Compact { through, .. }) => Some(Some(*through)),
@@ -251,7 +305,7 @@ impl Sqlite {
         let compacted = compacted.unwrap_or(self.compacted);
         let mut archived = Changes::of(&self.archive);
         let ((log, counts, end), is_more) = self.transact(|store| {
-            let written = store.insert(records, at, sync, state, &mut archived)?;
+            let written = store.insert(store.counts, (records, at), sync, state, &mut archived)?;
             let delete = |through| log_tables::delete_compacted(&store.connection, through);
             Ok((written, compacted.map_or(Ok(false), delete)?))
         })?;
@@ -318,21 +372,24 @@ impl Sqlite {
         written
     }
 
-    /// Writes the records, and returns the new counts and the end of the log.
+    /// Writes the lap and the records to a database with the counts `before`. Returns the new counts and the end of the log.
     fn insert(
         &self,
-        records: &[Record],
-        at: &str,
+        before: Counts,
+        (records, at): (&[Record], &str),
         sync: bool,
         state: &[u8],
         archived: &mut Changes,
     ) -> rusqlite::Result<(u64, Counts, (u64, u64))> {
         let (of_log, others) = if sync { batch_kinds(records) } else { (false, false) };
         let log = self.log + u64::from(of_log);
-        let mut counts = Counts { single: self.counts.single + u64::from(others), ..self.counts };
+        let lap = &self.votes.lap;
+        let mut counts = Counts { single: before.single + lap.synced.single + u64::from(others), ..before };
         let mut end = self.end;
-        let mut writer = Writer::new(&self.connection, self.counts.digests, self.counts.generation);
-        for run in records.chunk_by(is_same_run) {
+        let mut writer = Writer::new(&self.connection, before.digests, before.generation);
+        lap.log_row.iter().try_for_each(|row| row.insert(&self.connection))?;
+        let batches = lap.batches().chain([(records, at)]);
+        for (run, at) in batches.flat_map(|(records, at)| records.chunk_by(is_same_run).map(move |run| (run, at))) {
             let values = run.iter().filter_map(named_value);
             match &run[0] {
                 Record::Log(record) => end = log_tables::write(&mut writer, record, log, state)?.unwrap_or(end),
@@ -382,12 +439,12 @@ impl Sqlite {
             }
         }
         counts.digests = writer.digests;
-        if counts.digests != self.counts.digests && !of_log && !others {
+        if self.changes_base() || counts.digests != before.digests && !of_log && !others {
             counts.noted += 1;
         }
         // Write the `batches` row only if it has changed. A batch that only appends log entries then writes one page
         // less.
-        if counts != self.counts {
+        if counts != before {
             counts.write(&self.connection)?;
         }
         Ok((log, counts, end))
@@ -395,6 +452,12 @@ impl Sqlite {
 
     /// The content for the seal.
     fn seal_record(&self) -> SealRecord {
+        let seal = self.base_seal();
+        if self.has_synced_votes() { seal.with_votes(self.votes.lap.synced.single) } else { seal }
+    }
+
+    /// The content for the seal between two laps.
+    fn base_seal(&self) -> SealRecord {
         let state = SealState { noted: self.counts.noted, end: self.end, digest: self.counts.digests.combined() };
         SealRecord {
             log: self.log,
@@ -422,7 +485,9 @@ impl Sqlite {
 
     /// Loads everything, and records the corruption found for the next start.
     fn load_and_repair(&mut self) -> Result<Durable, StoreError> {
-        let inspected = Inspection::of(&self.connection, self.dir(), self.id, self.sealed.as_ref());
+        vote_file::sync(self.dir())?;
+        let votes = vote_file::Found::read(self.dir(), self.id)?;
+        let inspected = Inspection::of(&self.connection, self.dir(), self.id, self.sealed.as_ref(), votes);
         let mut inspection = inspected.map_err(|source| self.store_error(source))?;
         let is_lost = cluster_file::is_lost(self.dir(), &inspection.durable);
         let cluster = cluster_file::read(self.dir())?.filter(|_| !is_lost);
@@ -437,12 +502,15 @@ impl Sqlite {
         if let Some(slot) = inspection.lowered_commit_index {
             self.with_reserve(|store| log_tables::write_committed(&store.connection, slot))?;
         }
+        let mut archived = None;
         if !inspection.is_intact() {
             for Finding { table, what, .. } in &inspection.notes {
                 warn!("{}: corruption in {table}: {what}", self.file.display());
             }
+            self.votes.lap = Lap::of(&inspection.frames, false, |_| false);
             self.with_reserve(|store| {
-                (store.counts, inspection.catalog) = store.transact(|store| store.repair(&inspection, &at))?;
+                (store.counts, inspection.catalog, archived) =
+                    store.transact(|store| store.repair(&inspection, &at))?;
                 Ok(())
             })?;
             self.since_checkpoint += CHECKPOINT_RECORDS;
@@ -471,13 +539,17 @@ impl Sqlite {
         inspection.catalog.summary.last = inspection.catalog.summary.last.max(self.archive.last());
         inspection.durable.archive = Archive { loaded: inspection.catalog.summary, source: Some(self.archive()) };
         self.archive.load(self.counts.generation, std::mem::take(&mut inspection.catalog));
+        archived.into_iter().for_each(|archived| self.archive.apply(self.counts.generation, archived));
+        self.resume_lap(&mut inspection);
         let durable = inspection.into_durable(&at);
         self.keeps_seal = self.seal.is_external()
             && self.sealed.is_some()
             && durable.recovery.forgotten.len() == Part::ALL.len()
             && !durable.recovery.is_forced()
             && durable.recovery.damages.iter().any(|damage| damage.what == DATABASE_MISSING);
-        if self.sealed != Some(self.seal_record()) {
+        let sealed = self.sealed;
+        self.close_votes()?;
+        if sealed != Some(self.seal_record()) {
             self.write_seal()?;
             self.seal.sync()?;
         }
@@ -485,9 +557,10 @@ impl Sqlite {
         Ok(durable)
     }
 
-    /// Repairs the database inside a transaction, and quarantines the removed rows.
-    fn repair(&self, inspection: &Inspection, at: &str) -> rusqlite::Result<(Counts, Catalog)> {
-        let repaired = inspection.repair(&self.connection, at)?;
+    /// Repairs the database inside a transaction, and quarantines the removed rows. The same transaction takes the lap,
+    /// because the repaired database is no longer its base. Returns the catalog without the lap, and the lap's changes.
+    fn repair(&self, inspection: &Inspection, at: &str) -> rusqlite::Result<(Counts, Catalog, Option<Changes>)> {
+        let (counts, mut catalog) = inspection.repair(&self.connection, at)?;
         let file = match quarantine::save_removed(self.dir(), &self.connection, inspection.is_snapshot_bad) {
             Ok(file) => file,
             // Returns SQLite's own error, so that the caller recognizes a full disk.
@@ -495,7 +568,14 @@ impl Sqlite {
             Err(error) => return Err(rusqlite::Error::ToSqlConversionFailure(error.into())),
         };
         warn!("{}: rows removed by the repair are quarantined in {}", self.file.display(), file.display());
-        Ok(repaired)
+        if self.votes.lap.is_empty() {
+            return Ok((counts, catalog, None));
+        }
+        catalog.summary.last = catalog.summary.last.max(self.archive.last());
+        self.archive.load(counts.generation, catalog.clone());
+        let mut archived = Changes::of(&self.archive);
+        let (_, counts, _) = self.insert(counts, (&[], at), false, &[], &mut archived)?;
+        Ok((counts, catalog, Some(archived)))
     }
 
     /// Deletes the pre-migration database if these synced records contain a vote. A vote is a promise or an acceptance
@@ -678,43 +758,20 @@ impl Store for Sqlite {
         // updated only after synced batches.
         let sync =
             sync || batch_kinds(records).0 || records.iter().any(|record| matches!(record, Record::Generation { .. }));
-        let mode = |connection: &Connection, mode: &str| -> rusqlite::Result<()> {
-            connection.prepare_cached(&format!("PRAGMA synchronous={mode}"))?.execute([]).map(|_| ())
-        };
-        if !sync {
-            mode(&self.connection, "NORMAL").map_err(|source| self.store_error(source))?;
+        if !self.append_votes(records, at, sync).inspect_err(|_| self.disable_checkpoint_on_close())? {
+            self.write_database(records, at, sync)?;
+        } else if sync {
+            self.seal_votes()?;
         }
-        let was_disk_low = self.is_disk_low;
-        let written = self.write_cluster_file(records).and_then(|()| self.write_state(records)).and_then(|location| {
-            let state = location.map_or_else(Vec::new, Location::encode);
-            self.with_reserve(|store| store.commit(records, at, sync, &state))?;
-            if let Some(location) = location.filter(|_| sync) {
-                self.states.mark_referenced(location);
-            }
-            Ok(())
-        });
-        if !matches!(written, Ok(()) | Err(StoreError::NoRoom { .. })) {
-            self.disable_checkpoint_on_close();
-            return written;
-        }
-        if !sync {
-            mode(&self.connection, "FULL").map_err(|source| self.store_error(source))?;
-        }
-        written?;
-        if sync {
-            self.write_seal()?;
-            self.discard_original_after_vote(records)?;
-        }
-        if self.is_disk_low && !was_disk_low {
-            // Space is low, so force a checkpoint. SQLite then overwrites the WAL from its beginning, and needs no new
-            // space for a while.
-            self.since_checkpoint = CHECKPOINT_RECORDS;
-        }
-        self.since_checkpoint += records.iter().map(weight).sum::<usize>();
-        self.checkpoint_if_due()
+        if sync { self.discard_original_after_vote(records) } else { Ok(()) }
+    }
+
+    fn tick(&mut self, may_use_vote_file: bool) -> Result<(), StoreError> {
+        self.tick_votes(may_use_vote_file)
     }
 
     fn decisions(&mut self) -> Result<Vec<Decision>, StoreError> {
+        self.end_lap()?;
         let mut numbered = self.archive.decisions_after(0);
         let mut decisions = Vec::new();
         while let Some(&(last, _)) = numbered.last() {
@@ -737,7 +794,7 @@ impl Store for Sqlite {
     }
 
     fn progress(&self) -> u64 {
-        self.log + self.counts.single
+        self.log + self.counts.single + self.votes.lap.synced.single
     }
 
     fn state_writer(&self) -> StateWriter {
@@ -769,6 +826,7 @@ impl Store for Sqlite {
     }
 
     fn idle(&mut self) -> Result<(), StoreError> {
+        self.end_lap()?;
         self.checkpoint_with(|store| store.index_archive(0).map(|_| ()))?;
         if self.since_checkpoint > 0 || self.checkpointer.is_busy() || self.backlog.is_some() {
             self.checkpoint_with(|store| store.drain_backlog(true))?;
@@ -781,11 +839,13 @@ impl Store for Sqlite {
     }
 }
 
-/// Leaves the index of names as earlier releases expect it, unless a write has failed.
+/// Leaves the whole state in the database, and the index of names as earlier releases expect it, unless a write has failed.
 impl Drop for Sqlite {
     fn drop(&mut self) {
         let has_failed = self.connection.db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE).unwrap_or(true);
-        if !has_failed && !std::thread::panicking() && !self.is_missing() && !self.archive.has_failed() {
+        let is_healthy = !has_failed && !std::thread::panicking() && !self.is_missing() && !self.archive.has_failed();
+        // An unloaded store has not read the vote file.
+        if is_healthy && (!self.is_loaded || self.close_votes().is_ok()) {
             _ = self.checkpoint_with(|store| {
                 store.checkpointer.finish()?;
                 while store.index_archive(names::MAX_UNINDEXED_AT_CLOSE)? {}
@@ -848,7 +908,7 @@ const DISK_LOW: &str = "disk space is low; this node rejects client writes until
 
 /// Classifies a synced batch for the batch counts. Returns whether it has log records, and whether it has other
 /// records. Snapshots and commit indexes count as neither, because losing them does no harm.
-fn batch_kinds(records: &[Record]) -> (bool, bool) {
+pub(super) fn batch_kinds(records: &[Record]) -> (bool, bool) {
     let counts = |record: &Record| match record {
         Record::Log(Append { entries, .. }) => !entries.is_empty(),
         Record::Log(log) => !matches!(log, Compact { .. } | Commit { .. }),
@@ -872,6 +932,12 @@ fn weight(record: &Record) -> usize {
         Record::Delete { instances } => instances.len(),
         _ => 1,
     }
+}
+
+/// Like [`weight`], for records that are written in bulk.
+fn lap_weight(lap: &Lap) -> usize {
+    const TYPICAL_LAP: usize = 4;
+    if lap.is_empty() { 0 } else { TYPICAL_LAP + lap.bytes / 8192 }
 }
 
 #[cfg(test)]

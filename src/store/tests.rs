@@ -34,6 +34,7 @@ mod matrix;
 mod record;
 mod salvage;
 mod snapshots;
+mod votes;
 
 fn id(number: u32) -> NodeId {
     NodeId::new(number).unwrap()

@@ -14,7 +14,7 @@ use super::loading::{self, Inspection};
 use super::opening::{Kind, PartialPage, examine, owner};
 use super::schema::{FORMAT, OLDEST_FORMAT, shown};
 use super::seal::{self, SealContent};
-use super::{StoreError, conversion};
+use super::{StoreError, conversion, vote_file};
 
 /// The findings.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -48,7 +48,7 @@ pub struct Table {
     pub rows: u64,
     /// The keys of the corrupt rows.
     pub damaged: Vec<String>,
-    /// Whether the digest matches the rows; `None` for the log, which has a hash chain instead.
+    /// Whether the digest matches the rows; `None` for the log and the vote file, which have none.
     pub is_digest_right: Option<bool>,
 }
 
@@ -148,7 +148,8 @@ pub fn verify(dir: &Path, seal_dir: Option<&Path>) -> Result<Report, VerifyError
     let needs_seal = report.older_format.is_none() && loading::has_synced_batches(&connection).map_err(failed)?;
     // If the owner is unknown, inspect with a placeholder ID. The report then shows the `node` row as not matching.
     let id = report.id.or_else(|| NodeId::new(1)).ok_or_else(|| VerifyError::NotANode(dir.to_owned()))?;
-    let mut inspection = Inspection::of(&connection, dir, id, found.record().as_ref()).map_err(failed)?;
+    let votes = vote_file::Found::read(dir, id)?;
+    let mut inspection = Inspection::of(&connection, dir, id, found.record().as_ref(), votes).map_err(failed)?;
     inspection.add(Vec::from_iter(found.finding(needs_seal)));
     fill_report(&mut report, &inspection);
     if super::cluster_file::is_lost(dir, &inspection.durable) {
@@ -184,6 +185,10 @@ fn fill_report(report: &mut Report, inspection: &Inspection) {
     }
     let damaged = inspection.log.bad.iter().map(ToString::to_string).collect();
     report.tables.push(Table { name: "log", rows: inspection.log.rows, damaged, is_digest_right: None });
+    if !inspection.frames.is_empty() {
+        let rows = inspection.frames.iter().map(|frame| frame.records.len() as u64).sum();
+        report.tables.push(Table { name: vote_file::FILE, rows, damaged: Vec::new(), is_digest_right: None });
+    }
     let log = &inspection.durable.log;
     let (base, length, (end, _)) = (log.entries.base(), log.entries.length(), log.end());
     report.log = Some(Log { base, length, end, missing: inspection.gap_reports() });

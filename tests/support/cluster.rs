@@ -141,6 +141,12 @@ impl Cluster {
         self.processes.remove(&node);
     }
 
+    /// Closes a node's standard input and waits for its exit. Unlike a kill, this also ends a node under a wrapper.
+    pub(crate) fn quit(&mut self, node: u32) {
+        drop(self.process(node).0.stdin.take());
+        self.exit_code(node);
+    }
+
     pub(crate) fn id_of(&self, machine: u32) -> u32 {
         self.ids.get(&machine).copied().unwrap_or(machine)
     }
@@ -186,6 +192,7 @@ impl Cluster {
 
     /// The first slot and the entries of the row that holds a slot on a stopped node.
     pub(crate) fn row(&self, node: u32, slot: u64) -> (i64, Vec<u8>) {
+        super::files::empty_vote_file(&self.data(node), None);
         let query = "SELECT first, entries FROM log WHERE first <= ?1 AND last >= ?1";
         self.database(node).query_row(query, [slot.cast_signed()], |row| Ok((row.get(0)?, row.get(1)?))).unwrap()
     }

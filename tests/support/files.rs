@@ -15,3 +15,11 @@ pub(crate) fn decided_file(data: &Path, port: u16, instance: &str) -> Option<Str
     assert_eq!(shape, "0000-00-00 00:00:00", "{}: {text:?}", path.display());
     Some(value.to_owned())
 }
+
+/// Moves the records of a killed node's vote file into its database, so that a test can corrupt them there.
+pub(crate) fn empty_vote_file(data: &Path, seal: Option<&Path>) {
+    if data.join("votes").exists() {
+        let id = synod::store::verify::verify(data, seal).unwrap().id.unwrap();
+        synod::store::Store::load(&mut synod::store::sqlite::Sqlite::open_with(data, id, seal).unwrap()).unwrap();
+    }
+}

@@ -131,7 +131,7 @@ impl FileWriter {
     /// Queues the job of a batch whose records the store has written.
     pub(crate) fn submit(&mut self, mut job: Job) {
         let Some((jobs, _)) = &self.running else { return (job.then)() };
-        let next_number = self.shared.archive.as_ref().map_or(0, |archive| archive.last()) + 1;
+        let next_number = self.shared.archive.as_ref().map_or(1, |it| it.buffered().end.max(it.last() + 1));
         let archived = std::mem::replace(&mut self.next_number, next_number)..next_number;
         if !archived.is_empty() && self.shared.pending.load(Ordering::Relaxed) > MAX_QUEUED {
             job.tasks.retain(|task| !matches!(task, Task::Write(_)));
@@ -361,7 +361,10 @@ impl WriterThread {
     /// Checks that the next unchecked value in the archive has a decided file. In journal mode, appends a page of
     /// archived values to the journal instead. Returns whether it made progress.
     fn check_archived(&mut self) -> bool {
-        let unchecked = self.shared.unchecked.lock().clone();
+        let mut unchecked = self.shared.unchecked.lock().clone();
+        if let Some(unreadable) = self.shared.archive.as_ref().map(|it| it.buffered()).filter(|it| !it.is_empty()) {
+            unchecked.end = unchecked.end.min(unreadable.start);
+        }
         if unchecked.is_empty() || !self.backlog.is_empty() && self.shared.pending.load(Ordering::Relaxed) > MAX_QUEUED
         {
             return false;

@@ -1,7 +1,7 @@
 //! The driver, which owns a node's protocols and its store.
 //!
 //! In one turn the driver takes all pending inputs, steps the protocols, writes the records of the batch in one
-//! transaction, and then releases the messages and responses that depend on them. Only one thread at a time runs the
+//! atomic write, and then releases the messages and responses that depend on them. Only one thread at a time runs the
 //! driver (see `super::combining_queue`) and nothing else touches the protocols, so their state needs no locks.
 //!
 //! # Sleep
@@ -123,7 +123,7 @@ pub(crate) struct Driver {
     idle_ticks: u32,
     out: Out,
     actions: Vec<Action>,
-    /// The records for the next transaction. Records that need no sync stay here until the next synced write or the
+    /// The records for the next write. Records that need no sync stay here until the next synced write or the
     /// next tick.
     records: Vec<Record>,
     /// The pending changes to decided files. They are passed to the file writer after `records` have been written.
@@ -320,6 +320,9 @@ impl Driver {
         if self.disk_space == DiskSpace::Missing {
             self.watches.poll(&mut self.host, self.now_ticks, due > 0);
             return Ok(());
+        }
+        if due > 0 {
+            self.store.tick(self.host.has_fast_votes())?;
         }
         self.check_disk_space()?;
         if let Some(due) = self.host.strong_mut().and_then(Replica::take_due) {
@@ -746,7 +749,7 @@ impl Driver {
         Ok(())
     }
 
-    /// Writes the buffered records in one transaction. Returns the duration of its sync, if any.
+    /// Writes the buffered records, all or none. Returns the duration of its sync, if any.
     fn write_records(&mut self, write: Write) -> Result<Duration, StoreError> {
         if write == Write::Deferred || self.records.is_empty() {
             return Ok(Duration::ZERO);

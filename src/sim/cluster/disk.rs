@@ -22,6 +22,7 @@ use super::machine::Crash;
 const SECTOR_BYTES: usize = 512;
 pub(super) const DATABASE: &str = "node.db";
 pub(super) const WAL: &str = "node.db-wal";
+pub(super) const VOTES: &str = "votes";
 
 #[derive(Default)]
 pub(super) struct Disk {
@@ -54,7 +55,7 @@ pub(super) enum Space {
 #[derive(Debug, Clone, Copy)]
 pub(super) enum CrashPoint {
     BeforeWrite,
-    /// This percentage of the transaction reaches the write-ahead log, and the seal is not updated.
+    /// This percentage of the transaction reaches the write-ahead log or the vote file, and the seal is not updated.
     Torn(usize),
 }
 
@@ -126,12 +127,19 @@ impl Store for FaultyStore {
             None => disk.durable = None,
         }
         self.store.write(records, at, sync)?;
+        disk.durable.take_if(|_| self.store.is_synced());
         if sync {
             clock::set_virtual_time(
                 clock::virtual_time().map(|time| time + Duration::from_micros(disk.sync + disk.stall)),
             );
         }
         disk.written.extend_from_slice(records);
+        Ok(())
+    }
+
+    fn tick(&mut self, may_use_vote_file: bool) -> Result<(), StoreError> {
+        self.store.tick(may_use_vote_file)?;
+        self.disk.lock().durable.take_if(|_| self.store.is_synced());
         Ok(())
     }
 
@@ -170,12 +178,19 @@ impl Store for FaultyStore {
     }
 }
 
+/// A simulated node never stops cleanly.
+impl Drop for FaultyStore {
+    fn drop(&mut self) {
+        self.store.abandon_votes();
+    }
+}
+
 impl Image {
     pub(super) fn of(dir: &Path) -> io::Result<Self> {
         let mut files = BTreeMap::new();
         for entry in fs::read_dir(dir)? {
             let name = entry?.file_name().to_string_lossy().into_owned();
-            if [DATABASE, WAL, "seal", "cluster", "founders"].contains(&&*name) || name.starts_with("state-") {
+            if [DATABASE, WAL, VOTES, "seal", "cluster", "founders"].contains(&&*name) || name.starts_with("state-") {
                 let bytes = fs::read(dir.join(&name))?;
                 files.insert(name, bytes);
             }
@@ -203,16 +218,21 @@ impl Image {
         self.0.iter().try_for_each(|(name, bytes)| fs::write(dir.join(name), bytes))
     }
 
-    /// Builds the files that a torn write leaves: only `percent` of the changed WAL sectors match `after`. The store
-    /// syncs its other files before the transaction, so they cannot be torn.
+    /// Builds the files that a torn write leaves: only `percent` of the changed sectors of the WAL or the vote file match
+    /// `after`. The store syncs its other files before the transaction, so they cannot be torn.
     fn torn(mut self, mut after: Self, percent: usize) -> Self {
-        let (wal, new) = (self.0.entry(WAL.to_owned()).or_default(), after.0.remove(WAL).unwrap_or_default());
-        wal.resize(wal.len().max(new.len()), 0);
-        let sectors = wal.chunks_mut(SECTOR_BYTES).zip(new.chunks(SECTOR_BYTES));
-        let mut changed: Vec<_> = sectors.filter(|(old, new)| old != new).collect();
-        changed.truncate(changed.len() * percent / 100);
-        changed.into_iter().for_each(|(old, new)| old[..new.len()].copy_from_slice(new));
+        for (name, new) in after.0.extract_if(.., |name, _| name == WAL || name == VOTES) {
+            let file = self.0.entry(name).or_default();
+            file.resize(file.len().max(new.len()), 0);
+            let sectors = file.chunks_mut(SECTOR_BYTES).zip(new.chunks(SECTOR_BYTES));
+            let mut changed: Vec<_> = sectors.filter(|(old, new)| old != new).collect();
+            changed.truncate(changed.len() * percent / 100);
+            changed.into_iter().for_each(|(old, new)| old[..new.len()].copy_from_slice(new));
+        }
         self.0.extend(after.0.into_iter().filter(|(name, _)| name != DATABASE && name != "seal"));
         self
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,7 +1,7 @@
 //! Reads the archive on a connection of its own, for the protocol and for other threads.
 
 use std::collections::BTreeMap;
-use std::ops::{Bound, Deref};
+use std::ops::{Bound, Deref, Range};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
@@ -41,13 +41,14 @@ macro_rules! by_name {
 }
 
 /// Reads a store's archive while the store is open. It sees every record that [`Store::write`](crate::Store::write) has
-/// written.
+/// written, except for the newest ones of a running node, which are only in its vote file for about 50 ms.
 #[derive(Debug)]
 pub struct ArchiveReader {
     /// `None` once the store is closed.
     connection: Mutex<Option<Connection>>,
     /// The current generation, and the catalog of that generation's archive rows.
     pub(super) catalog: Mutex<(u64, Catalog)>,
+    buffered: Mutex<Range<u64>>,
     failure: OnceLock<String>,
 }
 
@@ -65,6 +66,13 @@ impl ArchiveReader {
         let rows = self.numbered_after(number, PAGE_ROWS).into_iter();
         rows.map(|Stored { number, known, at }| (number, Decision { instance: known.instance, value: known.value, at }))
             .collect()
+    }
+
+    /// The numbers of the values that are only in the vote file so far.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn buffered(&self) -> Range<u64> {
+        self.buffered.lock().clone()
     }
 
     /// The archive row number of this instance's value.
@@ -241,7 +249,14 @@ impl OwnedReader {
         // The first read opens the WAL by its path. Read now, so that a backup works even after the directory is deleted.
         connection.pragma_query_value(None, "schema_version", |_| Ok(()))?;
         let connection = Mutex::new(Some(connection));
-        Ok(Self(Arc::new(ArchiveReader { connection, catalog: Mutex::default(), failure: OnceLock::new() })))
+        let (catalog, buffered, failure) = Default::default();
+        Ok(Self(Arc::new(ArchiveReader { connection, catalog, buffered, failure })))
+    }
+
+    /// Sets how many values in the vote file follow those of the archive.
+    pub(crate) fn set_buffered(&self, count: u64) {
+        let next = self.last() + 1;
+        *self.0.buffered.lock() = next..next + count;
     }
 
     pub(crate) fn load(&self, generation: u64, catalog: Catalog) {

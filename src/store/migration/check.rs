@@ -53,7 +53,7 @@ fn has_equal_rows(source: &Connection, copy: &Connection, table: &str) -> rusqli
 
 /// The reason why a node that loads the copy would not have the source's state, if any.
 pub(super) fn mismatch(source: &Connection, copy: &Connection, of: &Migration<'_>) -> rusqlite::Result<Option<String>> {
-    let loaded = Inspection::of(copy, of.dir, of.id, of.seal)?;
+    let loaded = Inspection::of(copy, of.dir, of.id, of.seal, None)?;
     if let Some(what) = loss(source, copy, &loaded)? {
         return Ok(Some(super::corruption_message(&what)));
     }

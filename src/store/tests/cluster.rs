@@ -289,7 +289,7 @@ pub(super) struct Written {
 
 /// The directories of three nodes at an earlier time and at the end, and the acknowledged writes.
 pub(super) struct ClusterFixture {
-    _root: TempDir,
+    root: TempDir,
     earlier: Vec<PathBuf>,
     last: Vec<PathBuf>,
     written: Written,
@@ -303,7 +303,8 @@ fn state_file(dir: &Path) -> PathBuf {
 
 fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
-    super::copy(from, to, &["node.db", "seal", cluster_file::FILE]);
+    let names = ["node.db", "node.db-wal", vote_file::FILE, "seal", cluster_file::FILE];
+    super::copy(from, to, &Vec::from_iter(names.into_iter().filter(|name| from.join(name).exists())));
 }
 
 fn subdirectories(root: &Path, name: &str) -> Vec<PathBuf> {
@@ -319,6 +320,32 @@ impl ClusterFixture {
     /// Nodes that use the fast ballot and the archive, as in production.
     pub(super) fn archiving() -> Self {
         Self::with_options(paxos::Options::default().for_service())
+    }
+
+    /// Production nodes that were killed, with their last values and keys only in their vote files.
+    pub(super) fn killed() -> Self {
+        let mut fixture = Self::archiving();
+        let running = subdirectories(fixture.root.path(), "running");
+        fixture.last.iter().zip(&running).for_each(|(from, to)| copy(from, to));
+        let mut cluster = Cluster::start(&running, false, fixture.paxos).unwrap();
+        assert_eq!(cluster.await_recovery(), Vec::<String>::new());
+        cluster.nodes.iter_mut().for_each(|node| node.store.tick(true).unwrap());
+        for (time, dirs) in [&fixture.earlier, &fixture.last].into_iter().enumerate() {
+            for number in 0..2 {
+                let (name, value) = (format!("last {time}.{number}"), format!("<string>{time:>150}</string>"));
+                assert_succeeded(cluster.propose(number, &name, &value), "propose");
+                assert_succeeded(cluster.put(&name, &value), "put");
+                fixture.written.chosen.insert(name.clone(), value.clone());
+                fixture.written.keys.insert(name, value);
+            }
+            running.iter().zip(dirs).for_each(|(from, to)| copy(from, to));
+        }
+        fixture
+    }
+
+    /// A node's vote file at the end, and at the earlier time.
+    pub(super) fn votes(&self, at: usize) -> (PathBuf, PathBuf) {
+        (self.last[at].join(vote_file::FILE), self.earlier[at].join(vote_file::FILE))
     }
 
     fn with_options(paxos: paxos::Options) -> Self {
@@ -342,7 +369,7 @@ impl ClusterFixture {
                 _ => {}
             }
         }
-        Self { _root: root, earlier, last, written, paxos }
+        Self { root, earlier, last, written, paxos }
     }
 
     /// The file with the state of a node's snapshot, at the end and at the earlier time.

@@ -73,7 +73,7 @@ impl Tally {
 /// give no wrong result.
 #[test]
 fn cluster_with_intact_directories_serves_all_reads_and_writes() {
-    for fixture in [ClusterFixture::new(), ClusterFixture::archiving()] {
+    for fixture in [ClusterFixture::new(), ClusterFixture::archiving(), ClusterFixture::killed()] {
         assert_eq!(run_with_fault(&fixture, |_| true), Some(Ok(End::Repaired)));
     }
 }
@@ -148,14 +148,32 @@ fn stale_or_truncated_pages_give_no_wrong_result() {
 #[ignore = "slow"]
 fn corrupt_state_files_give_no_wrong_result() {
     let fixture = ClusterFixture::new();
+    files(&fixture, |node| fixture.states(node)).end("states", 60);
+}
+
+#[test]
+#[ignore = "slow"]
+fn corrupt_vote_files_give_no_wrong_result() {
+    let fixture = ClusterFixture::killed();
+    files(&fixture, |node| fixture.votes(node)).end("vote files", 60);
+}
+
+#[test]
+#[ignore = "slow"]
+fn corrupt_log_rows_beside_a_vote_file_give_no_wrong_result() {
+    rows(&ClusterFixture::killed(), &[Fault::Flipped, Fault::Truncated], |table| table == "log").end("killed", 8);
+}
+
+/// Corrupts the used part of a file. `versions` gives a node's file at the end, and at the earlier time.
+fn files(fixture: &ClusterFixture, versions: impl Fn(usize) -> (PathBuf, PathBuf)) -> Tally {
     let mut tally = Tally::default();
-    let length = usize::try_from(fs::metadata(fixture.states(0).0).unwrap().len()).unwrap();
+    let length = fs::read(versions(0).0).unwrap().iter().rposition(|byte| *byte != 0).unwrap() + 1;
     for (number, at) in (0..length).step_by(length / 6).enumerate() {
         for fault in FAULTS {
             for (pattern, targets) in patterns(number, fault) {
-                let ended = run_with_fault(&fixture, |dirs| {
+                let ended = run_with_fault(fixture, |dirs| {
                     for (node, further) in targets {
-                        let (last, earlier) = fixture.states(*node);
+                        let (last, earlier) = versions(*node);
                         let file = dirs[*node].join(last.file_name().unwrap());
                         let mut bytes = fs::read(&file).unwrap();
                         let at = (at + further * 100) % bytes.len();
@@ -173,7 +191,7 @@ fn corrupt_state_files_give_no_wrong_result() {
             }
         }
     }
-    tally.end("states", 60);
+    tally
 }
 
 /// A table's name, its key columns, and its other columns.

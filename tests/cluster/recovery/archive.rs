@@ -27,7 +27,7 @@ fn choose(cluster: &Cluster, node: u32, prefix: &str, count: usize, chosen: &mut
 }
 
 /// Proposes in new instances until a value is chosen in the fast ballot. Retries are needed because the fast ballot
-/// requires a timely response from every acceptor.
+/// requires a timely response from every acceptor of its quorum.
 fn choose_fast(cluster: &Cluster, node: u32, chosen: &mut Chosen) -> Proposed {
     until("a value to be chosen in the fast ballot", || {
         let instance = format!("fast{}", chosen.len());
@@ -79,9 +79,9 @@ fn has_file(cluster: &Cluster, node: u32, instance: &str, value: &str) -> bool {
 fn values_survive_a_restart_and_are_served_from_the_archive() {
     let (mut cluster, mut chosen) = (Cluster::bootstrap(3, &THREE), Chosen::new());
     let fast = choose_fast(&cluster, 1, &mut chosen);
-    assert_eq!(fast.ballot.to_string(), "0.0");
     choose(&cluster, 2, "i", MANY, &mut chosen);
     wait_until_learned(&cluster, &THREE, &chosen);
+    wait_for("the values to leave the vote file", || count_rows(&cluster, 1, "archive") == chosen.len());
     cluster.kill(&THREE);
     let rows = ["archive", "promised", "accepted", "decided"].map(|table| count_rows(&cluster, 1, table));
     assert_eq!(rows, [chosen.len(), 0, 0, 0]);
@@ -157,7 +157,7 @@ fn a_node_that_lost_values_recovers_all_before_it_votes() {
     cluster.wait_until_voting(&[3]);
     assert_has(&cluster, 3, &chosen);
 
-    cluster.kill(&[2]);
+    cluster.terminate(2);
     let database = Connection::open(cluster.data(2).join("node.db")).unwrap();
     database.execute("UPDATE archive SET value = '<int>0</int>' WHERE seq % 7 = 0", []).unwrap();
     drop(database);

@@ -190,6 +190,7 @@ fn a_cluster_that_commits_but_cannot_decide_is_not_healthy() {
     let mut cluster = with_decisions(3);
     cluster.kill(&THREE);
     for node in [2, 3] {
+        crate::support::files::empty_vote_file(&cluster.data(node), None);
         cluster.database(node).execute("UPDATE archive SET value = '<int>0</int>'", []).unwrap();
     }
     cluster.start(&THREE, &THREE, &[JOURNAL]);

@@ -11,6 +11,7 @@ use synod::rpc::client::CallError;
 use tempfile::TempDir;
 
 use super::{all_but, assert_states_converge, get, leader, leader_among, put, try_status, wait_until_caught_up};
+use crate::support::files::empty_vote_file;
 use crate::support::nodes::Nodes;
 use crate::support::process::Ran;
 use crate::support::wait_for;
@@ -37,8 +38,7 @@ fn a_lost_synced_log_row_is_repaired_from_any_peer() {
     corrupt_and_assert_repair(|data| {
         checkpoint_wal(data);
         let connection = Connection::open(data.join("node.db")).unwrap();
-        let gone = connection
-            .execute("DELETE FROM log WHERE first = (SELECT first FROM log ORDER BY first LIMIT 1 OFFSET 1)", []);
+        let gone = connection.execute("DELETE FROM log WHERE instr(entries, ?1)", [format!("{TEXT} 1").as_bytes()]);
         assert_eq!(gone.unwrap(), 1);
     });
 }
@@ -67,7 +67,7 @@ fn corrupt_and_assert_repair(corrupt: impl FnOnce(&Path)) -> String {
     let [victim, other] = all_but(&nodes, first)[..] else { unreachable!("there are three") };
     for number in 1..=5 {
         put(&nodes, &all, "k", &format!("{TEXT} {number}"), &format!("client/{number}"));
-        // Gives each entry its own row. A slow follower could store the whole log in one.
+        // Ends a row after the first entry. A slow follower could store the whole log in one.
         wait_until_caught_up(&nodes, victim, &all);
     }
     wait_until_caught_up(&nodes, other, &all);
@@ -180,8 +180,9 @@ fn a_truncated_database_is_recreated_and_recovered_from_peers() {
     assert_states_converge(&nodes);
 }
 
-/// Checkpoints and truncates the WAL, so that it does not mask changes to the database file.
+/// Empties the vote file and the WAL, so that they do not mask changes to the database file.
 fn checkpoint_wal(data: &Path) {
+    empty_vote_file(data, None);
     let connection = Connection::open(data.join("node.db")).unwrap();
     connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(())).unwrap();
     drop(connection);

@@ -9,10 +9,12 @@ use std::process::Command;
 use rusqlite::Connection;
 use synod::api::ReadOptions;
 use synod::protocol::faults::UNAVAILABLE;
+use synod::protocol::log::entries::{decode, encode};
 use synod::rpc::client::CallError;
 use tempfile::TempDir;
 
 use super::{assert_states_converge, get, leader, put, wait_until_caught_up};
+use crate::support::files::empty_vote_file;
 use crate::support::nodes::{Nodes, fault};
 use crate::support::process::Ran;
 use crate::support::security;
@@ -24,14 +26,15 @@ fn wait_until_recovered(nodes: &Nodes, node: usize) {
     wait_for("a node to recover", || nodes.status(node).memory.whole);
 }
 
-/// Flips a bit in the log entries of the database row that holds this slot, or of the last row.
-fn flip_row(data: &Path, slot: i64) {
+/// Flips a bit in the last byte of the log entry in this slot, or of the last entry.
+fn flip_entry(data: &Path, seal: Option<&Path>, slot: i64) {
+    empty_vote_file(data, seal);
     let connection = Connection::open(data.join("node.db")).unwrap();
     let find = "SELECT first, entries FROM log ORDER BY last >= ?1 DESC, first LIMIT 1";
     let (first, mut entries): (i64, Vec<u8>) =
         connection.query_row(find, [slot], |row| Ok((row.get(0)?, row.get(1)?))).unwrap();
-    let middle = entries.len() / 2;
-    entries[middle] ^= 1;
+    let through: Vec<_> = decode(&entries).unwrap().into_iter().take((slot + 1 - first).try_into().unwrap()).collect();
+    entries[encode(&through).len() - 1] ^= 1;
     connection.execute("UPDATE log SET entries = ?1 WHERE first = ?2", rusqlite::params![entries, first]).unwrap();
 }
 
@@ -57,7 +60,7 @@ fn a_single_node_with_a_corrupt_entry_serves_nothing_until_forced_recovery() {
     }
     nodes.kill_all();
     let data = nodes.data_of(0);
-    flip_row(&data, 10);
+    flip_entry(&data, None, 10);
     let dir = data.to_str().unwrap();
     let verified = synod(&["verify", dir]);
     assert_eq!(verified.code, Some(1), "{}{}", verified.stdout, verified.stderr);
@@ -117,7 +120,7 @@ fn a_dry_run_of_forced_recovery_changes_nothing() {
     }
     nodes.kill_all();
     let data = nodes.data_of(0);
-    flip_row(&data, 10);
+    flip_entry(&data, Some(seals.path()), 10);
     let before = [&data, seals.path()].map(contents);
     let (dir, seal) = (data.to_str().unwrap(), seals.path().to_str().unwrap());
     let asked = synod(&["recover", dir, "--seal", seal]);
@@ -167,7 +170,7 @@ fn nodes_with_different_corrupt_entries_repair_each_other() {
     all.iter().for_each(|&node| wait_until_caught_up(&nodes, node, &all));
     nodes.kill_all();
     for node in nodes.all() {
-        flip_row(&nodes.data_of(node), 4 + 7 * i64::try_from(node).unwrap());
+        flip_entry(&nodes.data_of(node), None, 4 + 7 * i64::try_from(node).unwrap());
     }
     nodes.start_stopped_nodes();
     leader(&nodes);

@@ -1,0 +1,247 @@
+//! Kills, power failures and corruption at every write of a store with a vote file.
+//!
+//! The model of the disk sees only the files: SQLite has synced when its WAL and the seal both change, and the vote file
+//! when a synced batch leaves the WAL unchanged.
+
+use synod_protocol::durable::InstanceState;
+use synod_protocol::log::entries::{Command, Entry};
+use synod_protocol::log::state::Record as Log;
+use synod_protocol::paxos::catch_up::Cursor;
+use synod_protocol::recovery::state::{Part, PeerState, Record as Recovery};
+use synod_protocol::types::{Ballot, Instance, NodeId, Value};
+use tempfile::TempDir;
+
+use super::*;
+use crate::cluster::swarm::Dice;
+
+const SEAL: &str = "seal";
+
+fn node(id: u32) -> NodeId {
+    NodeId::new(id).unwrap()
+}
+
+fn epoch() -> Ballot {
+    Ballot { round: 1, node: node(1) }
+}
+
+/// What a start finds, and its progress.
+fn start(image: &Image) -> (Durable, u64) {
+    let dir = TempDir::new().unwrap();
+    image.write_to(dir.path()).and_then(|()| prepare(dir.path())).unwrap();
+    let mut store = Sqlite::open(dir.path(), node(1)).unwrap();
+    let mut durable = store.load().unwrap();
+    durable.load_archive();
+    (durable, store.progress())
+}
+
+struct Run {
+    dice: Dice,
+    store: Sqlite,
+    dir: TempDir,
+    /// The state and the progress after the last synced batch, and after each later one.
+    states: Vec<(Durable, u64)>,
+    /// The instances after the last synced batch with more than log records, and after each later batch.
+    owed_instances: Vec<BTreeMap<Instance, InstanceState>>,
+    /// The files after each step.
+    images: Vec<Image>,
+    /// The steps at which SQLite and the vote file last synced.
+    database_synced: usize,
+    votes_synced: usize,
+    /// The last byte of the lap's first synced frame, and whether a frame follows it.
+    first_synced: Option<(usize, bool)>,
+    next_instance: u64,
+    frames: usize,
+}
+
+impl Run {
+    fn new(seed: u64) -> Self {
+        let dir = TempDir::new().unwrap();
+        prepare(dir.path()).unwrap();
+        let mut store = Sqlite::open(dir.path(), node(1)).unwrap();
+        let sync = Log::Sync { epoch: epoch(), after: 0, entries: Vec::new() };
+        store.write(&[Record::Recovery(Recovery::Found), Record::Log(sync)], "", true).unwrap();
+        let (states, images) = (vec![(store.load().unwrap(), store.progress())], vec![Image::of(dir.path()).unwrap()]);
+        let mut run = Self {
+            dice: Dice::new(seed),
+            store,
+            dir,
+            states,
+            owed_instances: vec![BTreeMap::new()],
+            images,
+            database_synced: 0,
+            votes_synced: 0,
+            first_synced: None,
+            next_instance: 0,
+            frames: 0,
+        };
+        run.states[0].0.load_archive();
+        run.store.tick(true).unwrap();
+        run
+    }
+
+    fn record(&mut self) -> Record {
+        let number = self.images.len() as u64;
+        self.next_instance += u64::from(self.dice.one_in(2));
+        let instance: Instance = format!("i{:03}", self.next_instance).parse().unwrap();
+        let (ballot, value) = (Ballot { round: number, node: node(2) }, Value::new(&"v".repeat(400)));
+        match self.dice.between(0, 15) {
+            0..=1 => Record::Promise { instance, ballot },
+            2..=7 => Record::Accept { instance, ballot, value },
+            8..=11 => {
+                self.next_instance += 1;
+                Record::Archive { instance, ballot, value }
+            }
+            12 => Record::Cursor { peer: node(2), cursor: Cursor { number, digest: number } },
+            13 => Record::Recovery(Recovery::Hear {
+                node: node(3),
+                heard: PeerState { progress: number, ..<_>::default() },
+            }),
+            // The vote file has no such record.
+            _ => Record::Retire { prefix: format!("r{number}/").parse().unwrap() },
+        }
+    }
+
+    fn random_step(&mut self) {
+        let (sync, ticks) = (self.dice.one_in(2), if self.dice.one_in(8) { self.dice.between(1, 7) } else { 0 });
+        let has_entry = sync && self.dice.one_in(2);
+        let others = self.dice.between(u64::from(!has_entry), 2);
+        self.step(ticks, sync, has_entry, others);
+    }
+
+    /// Runs some ticks, or else writes a batch with perhaps a log entry, and with this many other records.
+    fn step(&mut self, ticks: u64, sync: bool, has_entry: bool, others: u64) {
+        let is_tick = ticks > 0;
+        if is_tick {
+            (0..ticks).for_each(|_| self.store.tick(true).unwrap());
+        } else {
+            let (mut state, mut progress) = self.states.last().unwrap().clone();
+            let mut records: Vec<Record> = (0..others).map(|_| self.record()).collect();
+            progress += u64::from(sync && !records.is_empty()) + u64::from(has_entry);
+            if has_entry {
+                let entry = Entry::after(state.log.entries.last_hash(), epoch(), Command::Service([7; 300].into()));
+                let after = state.log.length();
+                records.extend(
+                    [Log::Append { after, entries: vec![entry] }, Log::Commit { slot: after }].map(Record::Log),
+                );
+            }
+            self.store.write(&records, "now", sync).unwrap();
+            records.iter().for_each(|record| state.apply(record));
+            if sync && records.iter().any(|record| !matches!(record, Record::Log(_))) {
+                self.owed_instances.clear();
+            }
+            self.owed_instances.push(state.instances.clone());
+            self.states.push((state, progress));
+        }
+        self.images.push(Image::of(self.dir.path()).unwrap());
+        let now = self.images.len() - 1;
+        self.fail_power(now - 1);
+
+        let has_changed = |name| self.images[now].0.get(name) != self.images[now - 1].0.get(name);
+        if has_changed(WAL) {
+            self.first_synced = None;
+            self.database_synced = if has_changed(SEAL) { now } else { self.database_synced };
+        } else if !is_tick {
+            self.frames += 1;
+            self.first_synced.iter_mut().for_each(|(_, is_followed)| *is_followed = true);
+            if sync {
+                let before = self.images[now - 1].0.get(VOTES);
+                let differs = |(at, byte): (usize, &u8)| *byte != before.map_or(0, |before| before[at]);
+                let last = self.images[now].0[VOTES].iter().enumerate().rposition(differs).unwrap();
+                (self.votes_synced, self.first_synced) = (now, self.first_synced.or(Some((last, false))));
+            }
+        }
+        if sync && !is_tick {
+            self.states.drain(..self.states.len() - 1);
+        }
+        assert_eq!(self.store.progress(), self.states.last().unwrap().1);
+        assert_eq!(&start(&self.images[now]), self.states.last().unwrap(), "after a kill");
+        self.fail_power(now);
+        self.corrupt();
+    }
+
+    fn image_since(&mut self, first: usize, last: usize) -> &Image {
+        &self.images[first + self.dice.index(last + 1 - first)]
+    }
+
+    /// Each file keeps any of its unsynced writes, the vote file by sector. The seal is at most that of step `sealed`.
+    fn fail_power(&mut self, sealed: usize) {
+        let now = self.images.len() - 1;
+        let mut image = self.image_since(self.database_synced, now).clone();
+        image.0.insert(SEAL.to_owned(), self.image_since(0, sealed).0[SEAL].clone());
+        if let Some(mut votes) = self.images[now].0.get(VOTES).cloned() {
+            for (number, sector) in votes.chunks_mut(SECTOR_BYTES).enumerate() {
+                match self.image_since(self.votes_synced, now).0.get(VOTES) {
+                    Some(kept) => sector.copy_from_slice(&kept[number * SECTOR_BYTES..][..SECTOR_BYTES]),
+                    None => sector.fill(0),
+                }
+            }
+            image.0.insert(VOTES.to_owned(), votes);
+        }
+        let found = start(&image);
+        assert!(self.states.contains(&found), "a power failure loses a synced batch: {:?}", found.0.recovery);
+    }
+
+    fn corrupt(&mut self) {
+        let now = self.images.len() - 1;
+        let mut image = self.images[now].clone();
+        let Some(mut votes) = image.0.remove(VOTES) else { return };
+        // A node that has lost only log entries keeps its instances.
+        let owed = self.owed_instances.clone();
+        let keeps_instances = |durable: &Durable| owed.contains(&durable.instances);
+        let is_lost = |durable: &Durable| match &durable.recovery.forgotten {
+            lost if *lost == [Part::Log].into() => !durable.log.proven && keeps_instances(durable),
+            lost => *lost == Part::ALL.into(),
+        };
+        if let Some((last, true)) = self.first_synced {
+            let (mut image, mut votes) = (image.clone(), votes.clone());
+            votes[last] ^= 1;
+            image.0.extend([(VOTES.to_owned(), votes), (SEAL.to_owned(), self.images[0].0[SEAL].clone())]);
+            assert!(
+                !start(&image).0.recovery.forgotten.is_empty(),
+                "a corrupt frame in the middle is taken for a torn tail"
+            );
+        }
+        let at = self.dice.scaled(1, 4000) as usize - 1;
+        match self.dice.between(0, 3) {
+            0 => votes.truncate(at),
+            1 => votes[at] ^= 0x80,
+            2 => votes = self.image_since(0, now).0.get(VOTES).cloned().unwrap_or_default(),
+            _ => votes.clear(),
+        }
+        image.0.extend((!votes.is_empty()).then(|| (VOTES.to_owned(), votes)));
+        let found = start(&image);
+        assert!(self.states.contains(&found) || is_lost(&found.0), "the loss of a synced batch is not detected");
+        assert!(found.1 >= self.states[0].1, "the progress falls");
+    }
+}
+
+fn run_seeds(count: u64) {
+    for seed in 0..count {
+        let mut run = Run::new(seed);
+        // A lap of only log entries changes no digest.
+        [0, 0, 7].into_iter().for_each(|ticks| run.step(ticks, true, true, 0));
+        (0..50).for_each(|_| run.random_step());
+        assert!(run.frames > 10, "seed {seed} hardly uses the vote file");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_vote_file_keeps_every_synced_batch_or_reports_its_loss() {
+    run_seeds(synod_testkit::sample_or_full(3, 60));
+}
+
+#[cfg(feature = "testing")]
+#[test]
+#[ignore = "slow"]
+fn faults_of_the_disk_kill_the_mutants_of_the_vote_file() {
+    use synod_protocol::mutants::{Finder, Mutant, failure};
+
+    for mutant in Mutant::ALL.iter().filter(|mutant| mutant.finder() == Finder::Store) {
+        let check = || {
+            run_seeds(3);
+            Ok(())
+        };
+        assert!(failure(Some(*mutant), check).is_some(), "{mutant:?} survives");
+    }
+}
