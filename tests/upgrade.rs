@@ -60,6 +60,17 @@ fn directories_with_command_version_7_open_intact() {
     fixture_opens_intact("eb0803e", "snapshot", 7);
 }
 
+/// The same for version 10, and for format 1 of the vote file.
+#[test]
+#[ignore = "slow"]
+fn directories_with_vote_files_open_intact() {
+    let fixture = Fixture::unpack("69b473c", "snapshot-killed");
+    let verify = |node| Ran::run(Command::new(SYNOD).arg("verify").arg(fixture.data(node)), "").stdout;
+    assert!(fixture.recorded.nodes.iter().any(|node| verify(node).contains("votes: ")));
+    drop(fixture);
+    fixture_opens_intact("69b473c", "snapshot-killed", 8);
+}
+
 fn directories_open_intact(release: &str, format: i64) {
     for name in ["lab", "killed", "snapshot", "snapshot-killed"] {
         fixture_opens_intact(release, name, format);
