@@ -27,12 +27,12 @@ class Peers(NamedTuple):
         return str(self.root / "usr/bin" / name)
 
     def class_path(self) -> list[Path]:
-        """ZooKeeper's own archives come first. Debian's manifest names the installed libraries, but lacks some of Netty's."""
-        return [self.root / JARS / "zookeeper.jar", self.root / JARS / "zookeeper-jute.jar", *("/" / JARS).glob("netty-*.jar")]
+        """The manifest of zookeeper.jar names the installed libraries, among them another Jute, but lacks some of Netty's."""
+        return [self.root / JARS / "zookeeper-jute.jar", self.root / JARS / "zookeeper.jar", *("/" / JARS).glob("netty-*.jar")]
 
     def versions(self) -> str:
         etcd = run(self.program("etcd"), "--version").split()[2]
-        return f"etcd {etcd}, {self.class_path()[0].resolve().stem.replace('zookeeper-', 'ZooKeeper ')}"
+        return f"etcd {etcd}, {self.class_path()[1].resolve().stem.replace('zookeeper-', 'ZooKeeper ')}"
 
 
 INSTALLED = Peers()

@@ -121,7 +121,7 @@ class Comparison:
         self.instances: Counter[str] = Counter()
 
     def loads(self, row: Row) -> list[Load]:
-        return row.loads(self.args.baseline is not None)
+        return row.loads(self.args.baseline is not None and row.workload in self.args.baseline_workloads)
 
     def start(self, stack: ExitStack) -> None:
         for name in dict.fromkeys(load.system for row in self.rows for load in self.loads(row)):
@@ -141,8 +141,9 @@ class Comparison:
         self.not_flat = list(rates)
         while self.not_flat and time.monotonic() < deadline:
             load = self.not_flat[0]
-            # Longer slices reveal the JVM's slow climb.
-            if sample := self.measure("warm-up", load, self.args.seconds * (2 if load.system == "zookeeper" else 0.5)):
+            # Longer slices reveal the JVM's slow climb, and fill a cluster early.
+            is_long = load.system == "zookeeper" or self.instances[load.system] < instances_needed(load)
+            if sample := self.measure("warm-up", load, self.args.seconds * (2 if is_long else 0.5)):
                 rates[load].append(sample["ops_per_second"])
             is_filled = self.instances[load.system] >= instances_needed(load)
             self.not_flat = self.not_flat[1:] + ([] if is_filled and is_flat(rates[load]) else [load])
@@ -244,6 +245,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("synod", type=lambda path: Path(path).resolve(), help="a release build of synod")
     parser.add_argument("--baseline", type=lambda path: Path(path).resolve(), help="another build of synod to compare with")
+    parser.add_argument("--baseline-workloads", nargs="+", choices=WORKLOADS, default=["propose-journal", "propose", "put"])
     parser.add_argument("--peers", type=lambda path: Peers(Path(path).resolve()), default="/", help="the peers' root directory")
     parser.add_argument("--workloads", nargs="+", choices=WORKLOADS, default=list(WORKLOADS))
     parser.add_argument("--clients", nargs="+", type=int, default=[1, 64], help="reads and random names use only the largest")
