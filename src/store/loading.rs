@@ -241,7 +241,7 @@ impl Inspection {
         let base = votes.as_ref().map(|votes| votes.base);
         let base = base.filter(|base| line.is_some_and(|line| line.is_of_lap(*base)));
         let sealed_batches = line.map_or((0, 0), |line| (line.log, line.single));
-        let line = base.as_ref().or(line);
+        let (of_lap, line) = (base.and(line), base.as_ref().or(line));
         let sealed = line.and_then(|line| line.origin).map_or(0, |(_, incarnation)| incarnation);
         recovery.life.incarnation = recovery.life.incarnation.max(sealed);
         let log_batches = log_scan::highest_intact_batch(connection)?.max(epochs.map_or(0, |epochs| epochs.batch));
@@ -287,11 +287,12 @@ impl Inspection {
         inspection.check_counts(&expected);
         inspection.check_votes(votes, &expected, sealed_batches);
         // The log only grows within an epoch, so even an outdated seal of that epoch is a lower bound.
-        let of_epoch = line.filter(|line| {
-            line.origin.is_some_and(|(generation, _)| generation == own.0)
-                && (inspection.epochs.since..=log_batches).contains(&line.log)
-        });
-        inspection.check_log(connection, snapshot, expected.log_end.or_else(|| Some(of_epoch?.state?.end)))?;
+        let end_in_epoch = |line: Option<&SealRecord>| {
+            let line = line.filter(|line| line.origin.is_some_and(|(generation, _)| generation == own.0))?;
+            line.state.filter(|_| (inspection.epochs.since..=log_batches).contains(&line.log)).map(|state| state.end)
+        };
+        let sealed_end = end_in_epoch(of_lap).or(expected.log_end).or_else(|| end_in_epoch(line));
+        inspection.check_log(connection, snapshot, sealed_end)?;
         inspection.mark_lost();
         Ok(inspection)
     }
@@ -344,7 +345,7 @@ impl Inspection {
     /// Takes the frames of a lap that continues the database, and checks that no synced one is missing.
     fn check_votes(&mut self, votes: Option<vote_file::Found>, expected: &Expected, (mut log, mut single): (u64, u64)) {
         if let Some(vote_file::Found { base, frames, synced }) = votes
-            && let Some(state) = base.state.filter(|_| is_base(&base, &self.counts, &expected.digests))
+            && let Some(state) = base.state.filter(|_| is_base(&base, self.batches, &self.counts, &expected.digests))
         {
             log = log.max(base.log.saturating_add(synced.log));
             single = single.max(base.single.saturating_add(synced.single));
@@ -716,8 +717,9 @@ pub(super) fn begin(connection: &Connection, id: NodeId) -> rusqlite::Result<()>
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 /// Whether the database is in the state that a lap continues. Otherwise it has the lap already, or never led to it.
-fn is_base(base: &SealRecord, counts: &Counts, digests: &Digests) -> bool {
+fn is_base(base: &SealRecord, log_batches: u64, counts: &Counts, digests: &Digests) -> bool {
     mutant!(VoteFileOfAnyDatabase => return true);
-    base.single == counts.single
+    log_batches <= base.log
+        && base.single == counts.single
         && base.state.is_some_and(|state| (state.noted, state.digest) == (counts.noted, digests.combined()))
 }

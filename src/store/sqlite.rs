@@ -485,6 +485,8 @@ impl Sqlite {
 
     /// Loads everything, and records the corruption found for the next start.
     fn load_and_repair(&mut self) -> Result<Durable, StoreError> {
+        // If a reload fails halfway, closing the store must write nothing of it.
+        self.is_loaded = false;
         vote_file::sync(self.dir())?;
         let votes = vote_file::Found::read(self.dir(), self.id)?;
         let inspected = Inspection::of(&self.connection, self.dir(), self.id, self.sealed.as_ref(), votes);

@@ -278,3 +278,29 @@ fn entries_in_the_vote_file_survive_a_corrupt_last_row() {
         }
     }
 }
+
+/// The crash comes after the transaction that ends a lap of one entry, and before the seal is written.
+#[test]
+fn a_crash_at_the_end_of_a_lap_hides_no_corruption_and_replays_nothing() {
+    let (dir, epoch) = (TempDir::new().unwrap(), Ballot { round: 1, node: id(8000) });
+    let mut store = start(dir.path());
+    let first = Entry::after(0, epoch, Command::Noop);
+    let append = log::state::Record::Append { after: 1, entries: vec![Entry::after(first.hash, epoch, Command::Noop)] };
+    store.write(&[Record::Log(log::state::Record::Sync { epoch, after: 0, entries: vec![first] })], "", true).unwrap();
+    store.write(&[Record::Log(append)], "", true).unwrap();
+    let seal = fs::read(dir.path().join("seal")).unwrap();
+    let corrupted = |damage| {
+        let copy = killed(dir.path());
+        fs::write(copy.path().join("seal"), &seal).unwrap();
+        Connection::open(copy.path().join("node.db")).unwrap().execute(damage, []).unwrap();
+        copy
+    };
+
+    (0..7).for_each(|_| store.tick(true).unwrap());
+    let copy = corrupted("UPDATE batches SET crc = 0");
+    assert_eq!((load_dir(copy.path()).log.length(), count(copy.path(), "log")), (2, 2));
+
+    store.write(&[log_promise(2)], "", true).unwrap();
+    let copy = corrupted("DELETE FROM log WHERE first = 2");
+    assert_eq!(load_dir(copy.path()).recovery.forgotten, [Part::Log].into());
+}

@@ -103,27 +103,24 @@ impl Run {
 
     fn random_step(&mut self) {
         let (sync, ticks) = (self.dice.one_in(2), if self.dice.one_in(8) { self.dice.between(1, 7) } else { 0 });
-        let has_entry = sync && self.dice.one_in(2);
-        let others = self.dice.between(u64::from(!has_entry), 2);
-        self.step(ticks, sync, has_entry, others);
+        let has_log = self.dice.one_in(2);
+        let others = self.dice.between(u64::from(!has_log), 2);
+        self.step(ticks, sync, has_log, others);
     }
 
-    /// Runs some ticks, or else writes a batch with perhaps a log entry, and with this many other records.
-    fn step(&mut self, ticks: u64, sync: bool, has_entry: bool, others: u64) {
+    /// Runs some ticks, or else writes a batch with this many records, and perhaps a log entry or an unsynced commit.
+    fn step(&mut self, ticks: u64, sync: bool, has_log: bool, others: u64) {
         let is_tick = ticks > 0;
         if is_tick {
             (0..ticks).for_each(|_| self.store.tick(true).unwrap());
         } else {
             let (mut state, mut progress) = self.states.last().unwrap().clone();
             let mut records: Vec<Record> = (0..others).map(|_| self.record()).collect();
-            progress += u64::from(sync && !records.is_empty()) + u64::from(has_entry);
-            if has_entry {
-                let entry = Entry::after(state.log.entries.last_hash(), epoch(), Command::Service([7; 300].into()));
-                let after = state.log.length();
-                records.extend(
-                    [Log::Append { after, entries: vec![entry] }, Log::Commit { slot: after }].map(Record::Log),
-                );
-            }
+            progress += u64::from(sync && !records.is_empty()) + u64::from(sync && has_log);
+            let (after, previous) = (state.log.length(), state.log.entries.last_hash());
+            let entries = vec![Entry::after(previous, epoch(), Command::Service([7; 300].into()))];
+            let commit = Log::Commit { slot: after.min(state.log.committed + 1) };
+            records.extend(has_log.then_some(Record::Log(if sync { Log::Append { after, entries } } else { commit })));
             self.store.write(&records, "now", sync).unwrap();
             records.iter().for_each(|record| state.apply(record));
             if sync && records.iter().any(|record| !matches!(record, Record::Log(_))) {
@@ -218,8 +215,9 @@ impl Run {
 fn run_seeds(count: u64) {
     for seed in 0..count {
         let mut run = Run::new(seed);
-        // A lap of only log entries changes no digest.
-        [0, 0, 7].into_iter().for_each(|ticks| run.step(ticks, true, true, 0));
+        // Laps of only log entries or commit indexes change no digest.
+        [0, 0, 0, 7].into_iter().for_each(|ticks| run.step(ticks, true, true, 0));
+        [0, 0, 7, 0].into_iter().for_each(|ticks| run.step(ticks, false, true, 0));
         (0..50).for_each(|_| run.random_step());
         assert!(run.frames > 10, "seed {seed} hardly uses the vote file");
     }
