@@ -20,13 +20,18 @@ fn node(id: u32) -> NodeId {
     NodeId::new(id).unwrap()
 }
 
+/// In memory if possible, because the syncs are modelled.
+fn directory() -> TempDir {
+    TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()).unwrap()
+}
+
 fn epoch() -> Ballot {
     Ballot { round: 1, node: node(1) }
 }
 
 /// What a start finds, and its progress.
 fn start(image: &Image) -> (Durable, u64) {
-    let dir = TempDir::new().unwrap();
+    let dir = directory();
     image.write_to(dir.path()).and_then(|()| prepare(dir.path())).unwrap();
     let mut store = Sqlite::open(dir.path(), node(1)).unwrap();
     let mut durable = store.load().unwrap();
@@ -55,7 +60,7 @@ struct Run {
 
 impl Run {
     fn new(seed: u64) -> Self {
-        let dir = TempDir::new().unwrap();
+        let dir = directory();
         prepare(dir.path()).unwrap();
         let mut store = Sqlite::open(dir.path(), node(1)).unwrap();
         let sync = Log::Sync { epoch: epoch(), after: 0, entries: Vec::new() };
