@@ -14,15 +14,17 @@ It needs Python 3.9 or newer and nothing else, and is this one file, which may b
 **Errors** say by their class whether a call had an effect. After a `DefiniteError` it certainly had none: you may make
 it again. After an `IndefiniteError` it may have had one: `Cluster.outcome` tells. `code` is the fault's number.
 
-**Timeouts** are in seconds, and each is for the whole call, however many nodes are asked.
+**Durations** are seconds or a `timedelta`. A timeout is for the whole call, however many nodes are asked.
 
 **Waits** for a lock, an item or an event last through outages, once any node has responded to this `Cluster`. They end
 at their own deadline (`wait`, `idle`), plus at most three seconds to confirm the result, or when they are cancelled.
+The logger `synod` and a watch's `on_connection` report an outage and its end.
 
 **Another cluster** at the same addresses, such as one restored from a backup, is reported with `OtherCluster`, and ends
 all locks, sessions and watches.
 
-A `Cluster` may be used by many threads at once, and after a fork.
+A `Cluster` may be used by many threads at once, and after a fork. It has threads of its own only while something waits
+or renews.
 """
 
 from __future__ import annotations
@@ -39,20 +41,18 @@ import ssl
 import threading
 import time
 import uuid
-import weakref
+import warnings
 from base64 import b64encode
-from collections import UserList, UserString, deque
+from collections import UserDict, UserList, UserString, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from datetime import datetime, timedelta, timezone
+from decimal import Decimal
 from enum import Enum
 from functools import partial
 from http.client import BadStatusLine, HTTPException, HTTPResponse
-from itertools import islice
-from numbers import Number
-from queue import Empty, SimpleQueue
-from types import FunctionType, MethodType
-from typing import TYPE_CHECKING, Any, NamedTuple, TypedDict, TypeVar
+from types import FunctionType, MemberDescriptorType, MethodType
+from typing import TYPE_CHECKING, Any, NamedTuple, TypedDict, TypeVar, Union
 from urllib.parse import unquote, urlsplit
 from xml.parsers.expat import ExpatError
 from xmlrpc.client import Error as XmlRpcError
@@ -63,12 +63,13 @@ if TYPE_CHECKING:
 
 __version__ = "0.5.0"
 __all__ = ["Cluster", "Lock", "Session", "Watch", "Election", "Entry", "Event", "Post", "Decision", "Transaction", "Options"]
-__all__ += ["Barrier", "Queue", "Item", "Service", "Level"]
+__all__ += ["Barrier", "Queue", "Item", "Service", "Level", "Keys", "KeyOptions", "Files", "Board"]
 __all__ += ["SynodError", "DefiniteError", "IndefiniteError", "Unavailable", "Forbidden", "Conflict", "NotFound"]
 __all__ += ["Exists", "HistoryLost", "LockBusy", "LockLost", "Fenced", "SessionLost", "ResultEvicted", "OtherCluster"]
 __all__ += ["Retired", "Cancelled"]
 
 _T = TypeVar("_T")
+_Duration = Union[float, timedelta]
 
 # How long one node is given: a few times what an election takes. Then another one is asked.
 _ATTEMPT = 3.0
@@ -92,16 +93,25 @@ _SILENT, _RESPONSIVE, _CURRENT = range(3)
 _LEASE_TICK = 0.5
 # How long a wait may take beyond its deadline or cancellation, to confirm its result or leave the queue.
 _GRACE = 3.0
-# The age at which the member list is read again: after a call, and in the background.
+# A wait reports an outage once its attempts have failed for this long, so that an ordinary failover is not reported.
+_OUTAGE = 1.0
+# The age at which the member list is read again: after a call, and while a lease is held.
 _REFRESH, _IDLE_REFRESH = 1.0, 3.0
 # Nodes refuse a larger request without reading it.
 _MAX_REQUEST_BYTES = 4 << 20
 # How many calls of `put_many` and `propose_many` share a request, and the size above which a call is sent alone.
 _GROUP, _MAX_SHARED_BYTES = 64, 16 << 10
+# A group is also complete once its calls have this size.
+_GROUP_BYTES = 1 << 20
 
 
 class SynodError(Exception):
-    """What all errors of this module are. `code` is the number of the fault or HTTP status, if there was one."""
+    """What all errors of this module are. `code` is the number of the fault or HTTP status, if there was one.
+
+    Among the results of `put_many` and `propose_many`, an error is false until it is raised.
+    """
+
+    _is_result = False
 
     def __init__(self, message: str, code: int | None = None, request: str | None = None) -> None:
         super().__init__(message)
@@ -109,6 +119,17 @@ class SynodError(Exception):
         self.code = code
         #: The request id of a write whose outcome is unknown, for `Cluster.outcome`.
         self.request = request
+
+    def __bool__(self) -> bool:
+        # A raised error must be true: `concurrent.futures` would take a false one for success.
+        return not self._is_result or self.__traceback__ is not None
+
+    def __reduce__(self) -> Any:
+        return type(self), self.args, {**vars(self), "_is_result": not self}
+
+    def _as_result(self) -> SynodError:
+        self._is_result = True
+        return self.with_traceback(None)
 
 
 class DefiniteError(SynodError):
@@ -172,7 +193,7 @@ class OtherCluster(DefiniteError):
 
 
 class Cancelled(SynodError):
-    """Another thread cancelled the wait. The caller holds no grant, and a watch has skipped no event."""
+    """The wait was cancelled, or its `Cluster` closed. The caller holds no grant, and a watch has skipped no event."""
 
 
 _CLASSES = {
@@ -318,11 +339,45 @@ class _Encoders(dict[Any, Any]):
     """Encoders by type. A subclass is encoded as its base."""
 
     def __missing__(self, kind: type) -> Any:
-        return self[next(base for base in kind.__mro__ if base in self)]
+        base = next(base for base in kind.__mro__ if base in self)
+
+        def encode(marshaller: Any, value: object, write: Any) -> None:
+            if dropped := [name for name in _attributes(value) if not name.startswith("_") and not _is_item(value, name)]:
+                warnings.warn(f"{kind.__name__} is stored as {base.__name__}, without its attributes {dropped}", RuntimeWarning)
+            self[base](marshaller, value, write)
+
+        return self[base] if base is object else encode
 
 
 # The attributes of these objects are not their contents.
-_OPAQUE = (set, frozenset, deque, Enum, Number, BaseException, io.IOBase, type, FunctionType, MethodType)
+_OPAQUE = (set, frozenset, deque, Enum, complex, Decimal, io.IOBase, type, FunctionType, MethodType)
+
+
+def _attributes(value: object) -> dict[str, Any]:
+    """An object's `vars` and slots, and an exception's `args` unless the other attributes hold them."""
+    found = dict(getattr(value, "__dict__", {}))
+    for kind in () if isinstance(value, (tuple, dict)) else type(value).__mro__:
+        for name, member in vars(kind).items():
+            if isinstance(member, MemberDescriptorType) and not name.startswith("__") and getattr(value, name, None) is not None:
+                found[name] = getattr(value, name)
+    if isinstance(value, BaseException) and not all(any(arg is kept for kept in found.values()) for arg in value.args):
+        found["args"] = value.args
+    return found
+
+
+def _is_item(value: object, name: str) -> bool:
+    """Whether a mapping has this attribute among its items too."""
+    return isinstance(value, Mapping) and name in value and value[name] is getattr(value, name)
+
+
+def _is_plain_container(value: object) -> bool:
+    """Whether this is a container without data beside its contents."""
+    attributes = _attributes(value)
+    if isinstance(value, (UserDict, UserList, UserString)):
+        return all(name == "data" or _is_item(value, name) for name in attributes)
+    # A mapping keeps its contents in one attribute, or in private ones.
+    names = [name for name, member in attributes.items() if not callable(member) and not _is_item(value, name)]
+    return isinstance(value, Mapping) and (len(names) <= 1 or all(name.startswith("_") for name in names))
 
 
 class _Marshaller(Marshaller):
@@ -340,14 +395,14 @@ class _Marshaller(Marshaller):
         write(f"<value><double>{float.__repr__(value)}</double></value>\n")
 
     def _object(self, value: object, write: Any) -> None:
-        if isinstance(value, Mapping):
+        if isinstance(value, Mapping) and _is_plain_container(value):
             self.dump_struct(value, write, _escape)
-        elif isinstance(value, (UserList, UserString)):
+        elif isinstance(value, (UserList, UserString)) and _is_plain_container(value):
             self.dispatch[type(value.data)](self, value.data, write)
         elif isinstance(value, _OPAQUE) or not hasattr(value, "__dict__"):
             raise TypeError(f"cannot marshal {type(value)} objects: convert the value to a dict, list, string or number")
         else:
-            self._struct(vars(value), write)
+            self._struct(_attributes(value), write)
 
     def _text(self, value: str, write: Any) -> None:
         write(f"<value><string>{_escape(value)}</string></value>\n")
@@ -380,15 +435,20 @@ def _encode_element(method: str, args: Sequence[Any], is_first: bool) -> bytes:
 
 
 class _Address(NamedTuple):
+    # For a Unix socket, its path and 0.
     host: str
     port: int
     tls: bool
 
     def __str__(self) -> str:
+        if not self.port:
+            return f"unix:{self.host}"
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
     @staticmethod
     def of(text: str, tls: bool) -> _Address:
+        if text.startswith("unix:") and not text[5:].isdigit():
+            return _Address(text[5:], 0, False)
         url = urlsplit(text if "//" in text else f"//{text}")
         if url.scheme not in ("", "http", "https") or not url.hostname or not url.port:
             raise ValueError(f"invalid address {text.rpartition('@')[2]!r}: expected HOST:PORT or https://HOST:PORT")
@@ -424,16 +484,24 @@ class _Probe:
         self.is_done = self.is_rejected = False
         self.started = time.monotonic()
         self._pool = cluster._idle_probes
+        self.is_cancelled = False
+        self.thread = threading.Thread(target=self._run, args=(cluster, address, identity), daemon=True)
         try:
-            threading.Thread(target=self._run, args=(cluster, address, identity), daemon=True).start()
+            self.thread.start()
         except RuntimeError:
             # No thread can start, as at interpreter shutdown. The call falls back on its timeout.
             self.is_done = True
 
+    def check(self) -> float:
+        """Like `_Hedge.check`, for the probe's own calls."""
+        if self.is_cancelled:
+            raise Cancelled("no call needs this probe")
+        return _PROBE_TICK
+
     def _run(self, cluster: Cluster, address: _Address, identity: _Identity) -> None:
         def read(**options: Any) -> Any:
             message = _encode("cluster.members", [options])
-            return cluster._exchange(address, message, self.started + _ATTEMPT, False, identity, pool=self._pool)
+            return cluster._exchange(address, message, self.started + _ATTEMPT, False, identity, self, self._pool)
 
         try:
             members = read(read="local")["members"]
@@ -444,6 +512,8 @@ class _Probe:
             self.health = _CURRENT
             cluster._failed_at.pop(address, None)
             cluster._learn(address, identity, members, is_current=True)
+        except Cancelled:
+            pass
         except (*_EXCHANGE_ERRORS, ValueError) as error:
             if _is_rejection(error):
                 self.health, self.is_rejected = _RESPONSIVE, True
@@ -451,30 +521,6 @@ class _Probe:
                 cluster._failed_at[address] = time.monotonic()
         finally:
             self.is_done = True
-
-
-class _Refresher(threading.Thread):
-    """Keeps the member list current between calls, until the cluster is closed or garbage collected."""
-
-    def __init__(self, cluster: Cluster) -> None:
-        super().__init__(daemon=True)
-        # Unlike an event, this queue is safe to use from the garbage collector.
-        self.stop: SimpleQueue[object] = SimpleQueue()
-        self._cluster = weakref.ref(cluster, self.stop.put)
-
-    def run(self) -> None:
-        probe = None
-        while True:
-            with suppress(Empty):
-                self.stop.get(timeout=_IDLE_REFRESH)
-                return
-            # Repeating a wrong secret gets this address blocked. The next successful call starts another thread.
-            if probe and probe.is_rejected:
-                return
-            cluster = self._cluster()
-            if cluster and cluster._claim_refresh():
-                probe = cluster._probe(cluster._order(None)[0], cluster._identity)
-            del cluster
 
 
 class _Hedge:
@@ -532,11 +578,49 @@ class _Hedge:
         return _PROBE_TICK
 
 
-class _Wait:
-    """Repeats calls through outages, for `seconds` or forever, until `cancel` is set."""
+class _Waiter:
+    """What the waits of one watch, observer or acquisition share: what ends them, and whether they have lost the cluster."""
 
-    def __init__(self, cluster: Cluster, seconds: float | None, cancel: threading.Event | None = None) -> None:
-        self._cluster, self._cancel = cluster, cancel or threading.Event()
+    def __init__(
+        self, cluster: Cluster, cancel: threading.Event | None = None, on_connection: Callable[[bool], object] | None = None
+    ) -> None:
+        self.cluster, self.cancel, self._on_connection = cluster, cancel or threading.Event(), on_connection
+        self._closings = cluster._closings
+        self._failing_since: float | None = None
+        self.is_connected = True
+
+    def check(self) -> None:
+        if self.cancel.is_set():
+            raise Cancelled("the wait was cancelled")
+        if self._closings != self.cluster._closings:
+            raise Cancelled("the wait was cancelled, because its Cluster was closed")
+
+    def on_failure(self) -> None:
+        since = self._failing_since = self._failing_since or time.monotonic()
+        if time.monotonic() - since >= _OUTAGE:
+            self.report(False)
+
+    def on_response(self, method: str) -> None:
+        self._failing_since = None
+        # A node without a majority still responds to long polls.
+        if not method.endswith((".watch", ".observe")):
+            self.report(True)
+
+    def report(self, is_connected: bool) -> None:
+        if is_connected != self.is_connected:
+            self.is_connected = is_connected
+            state = "available again" if is_connected else "unavailable; still waiting"
+            logging.getLogger("synod").warning("the cluster is %s", state)
+            if self._on_connection:
+                self._on_connection(is_connected)
+
+
+class _Wait:
+    """Repeats calls through outages, for `duration` or forever, until it is cancelled."""
+
+    def __init__(self, waiter: _Waiter, duration: _Duration | None) -> None:
+        self.waiter, cluster = waiter, waiter.cluster
+        seconds = None if duration is None else _seconds(duration)
         self._ends = time.monotonic() + (float("inf") if seconds is None else max(0.0, seconds))
         # No call lasts beyond this time. A wait of zero is an ordinary call.
         self.limit = self._ends + (_GRACE if seconds is None or seconds > 0 else cluster.timeout)
@@ -545,8 +629,7 @@ class _Wait:
         return max(0.0, self._ends - time.monotonic())
 
     def check(self) -> None:
-        if self._cancel.is_set():
-            raise Cancelled("the wait was cancelled")
+        self.waiter.check()
 
     def retry(self, step: Callable[..., _T], *args: Any, **options: Any) -> _T:
         """Returns the first result of `step`, or raises its last error."""
@@ -556,10 +639,10 @@ class _Wait:
                 return step(*args, **options)
             except SynodError as error:
                 # If no node has ever responded, the addresses are more likely wrong than the cluster is down.
-                is_misconfigured = not self._cluster._has_responded or isinstance(error.__cause__, _TlsMismatch)
+                is_misconfigured = not self.waiter.cluster._has_responded or isinstance(error.__cause__, _TlsMismatch)
                 if is_misconfigured or not _is_outage(error) or not self.left():
                     raise
-            self._cancel.wait(min(4 * _PAUSE, self.left()))
+            self.waiter.cancel.wait(min(4 * _PAUSE, self.left()))
 
 
 def _is_outage(error: SynodError) -> bool:
@@ -582,7 +665,7 @@ def _is_other_service(error: Exception) -> bool:
 class _Connection:
     """A connection that is kept. What is done on it ends at a deadline, even if the answer comes byte by byte."""
 
-    def __init__(self, address: _Address, tls: ssl.SSLContext | None, until: float, hedge: _Hedge | None = None) -> None:
+    def __init__(self, address: _Address, tls: ssl.SSLContext | None, until: float, hedge: _Hedge | _Probe | None = None) -> None:
         self._until, self._hedge = until, hedge
         self.kept = True
         # The cluster ID in the last response.
@@ -626,6 +709,8 @@ class _Connection:
 
     def _resolve(self, address: _Address) -> Any:
         """Looks up a host name in a thread, because the resolver has no timeout."""
+        if not address.port:
+            return [(socket.AF_UNIX, socket.SOCK_STREAM, 0, "", address.host)]
         with suppress(socket.gaierror):
             return socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
         results: list[Any] = []
@@ -633,7 +718,7 @@ class _Connection:
         def look_up() -> None:
             try:
                 results.append(socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM))
-            except OSError as error:
+            except (OSError, UnicodeError) as error:
                 results.append(error)
 
         thread = threading.Thread(target=look_up, daemon=True)
@@ -641,15 +726,16 @@ class _Connection:
             thread.start()
         except RuntimeError:
             look_up()  # No thread can start at interpreter shutdown.
-        while not results:
+        while thread.is_alive():
             thread.join(self.left())
-        if isinstance(results[0], OSError):
+        if isinstance(results[0], Exception):
             raise results[0]
         return results[0]
 
     def _connect(self, target: Any) -> None:
-        # On macOS this fails once the peer has reset the connection.
-        self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if isinstance(target, tuple):
+            # On macOS this fails once the peer has reset the connection.
+            self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.sock.setblocking(False)
         try:
             self.sock.connect(target)
@@ -673,7 +759,7 @@ class _Connection:
                 if error.errno is not None:
                     raise
 
-    def post(self, message: bytes, until: float, hedge: _Hedge | None = None) -> bytes:
+    def post(self, message: bytes, until: float, hedge: _Hedge | _Probe | None = None) -> bytes:
         self._until, self._hedge = until, hedge
         try:
             unsent = memoryview(message)
@@ -702,8 +788,8 @@ class _Connection:
             raise
         except ssl.SSLError as error:
             # In TLS 1.3, a client learns only now that the server has refused its handshake.
-            if re.search("ALERT_.*(CERTIFICATE|UNKNOWN_CA)", str(error)):
-                raise _TlsMismatch(str(error), "check the client certificate of the context in ca=") from error
+            if re.search("ALERT_.*(CERTIFICATE|UNKNOWN_CA|DECRYPT_ERROR|HANDSHAKE_FAILURE)", str(error)):
+                raise _TlsMismatch(str(error), "check that the client certificate is from the nodes' CA") from error
             raise
         self.kept = not response.will_close
         self.cluster_id = response.getheader("Synod-Cluster")
@@ -893,21 +979,30 @@ class _Group:
         self._until = time.monotonic() + timeout
         # A node responds only when all calls have ended, so a stuck one must leave time for the others' retries.
         self._span = min(_ATTEMPT, timeout / 2)
+        self.calls: dict[str, _Call] = {}
+        self._elements: dict[_Call, bytes] = {}
+        self._bytes = 0
 
-    def run(self, calls: list[_Call]) -> None:
-        elements: dict[_Call, bytes] = {}
-        for call in calls:
-            try:
-                element = _encode_element(call.method, call.params(self._span), not elements)
-            except (TypeError, ValueError, OverflowError, RecursionError) as error:
-                call.answer = DefiniteError(f"{error}; nothing was sent")
-                continue
-            if len(element) <= _MAX_SHARED_BYTES:
-                elements[call] = element
-        if elements and not self._identity.replaced:
-            self._send_together(elements)
+    def accepts(self, name: str) -> bool:
+        """The calls of a group take effect in any order, so each must have another key or instance."""
+        return len(self.calls) < _GROUP and self._bytes < _GROUP_BYTES and name not in self.calls
+
+    def add(self, name: str, call: _Call) -> None:
+        self.calls[name] = call
+        try:
+            element = _encode_element(call.method, call.params(self._span), not self._elements)
+        except (TypeError, ValueError, OverflowError, RecursionError) as error:
+            call.answer = DefiniteError(f"{error}; nothing was sent")
+            return
+        self._bytes += len(element)
+        if len(element) <= _MAX_SHARED_BYTES:
+            self._elements[call] = element
+
+    def run(self) -> None:
+        if self._elements and not self._identity.replaced:
+            self._send_together(self._elements)
         threads = []
-        for call in calls:
+        for call in self.calls.values():
             if call.answer is None:
                 thread = threading.Thread(target=self._send_alone, args=(call,), daemon=True)
                 try:
@@ -958,7 +1053,9 @@ class _Group:
 
 
 class Cluster:
-    """A cluster, by the addresses of some of its nodes: `HOST:PORT` or a URL. The others are learned from those.
+    """A cluster, by the addresses of some of its nodes: `HOST:PORT`, `unix:PATH` or a URL. The others are learned from those.
+
+    The attributes `kv`, `files` and `board` have the methods of `Keys`, `Files` and `Board`.
 
     `user` and `secret` are what `synod credentials add` made; the secret may stand in the variable SYNOD_SECRET, or
     else in the file named by SYNOD_SECRET_FILE.
@@ -974,7 +1071,7 @@ class Cluster:
         user: str | None = None,
         secret: str | None = None,
         ca: str | os.PathLike[str] | ssl.SSLContext | None = None,
-        timeout: float = 10.0,
+        timeout: _Duration = 10.0,
     ) -> None:
         given = [text.strip() for text in (addresses.split(",") if isinstance(addresses, str) else addresses)]
         self._given = [_Address.of(text, ca is not None) for text in given]
@@ -990,7 +1087,11 @@ class Cluster:
                 raise ValueError(f"missing secret for {user!r}: pass secret= or set SYNOD_SECRET or SYNOD_SECRET_FILE")
             self._head = f"Authorization: Basic {b64encode(f'{user}:{secret}'.encode()).decode()}\r\n"
         self._tls = _context(ca) if ca is not None or any(node.tls for node in self._given) else None
-        self.timeout = timeout
+        self.timeout = _seconds(timeout)
+        # The options that fence writes to keys and files by default.
+        self._fence: dict[str, Any] = {}
+        # How often it was closed. Each time ends the waits and renewals that began before.
+        self._closings = 0
         self._identity = _Identity()
         self._members: list[_Address] = []
         # The addresses that have answered a call. A member's may be internal, and lead nowhere or elsewhere from here.
@@ -1007,6 +1108,31 @@ class Cluster:
         #: The board, which all nodes show in one order.
         self.board = Board(self)
 
+    @classmethod
+    def from_env(cls, *, timeout: _Duration = 10.0) -> Self:
+        """Connects with the variables of the `synod` program, which `synod lock` and `synod watch` also export.
+
+        They are SYNOD_CONNECT (by default 127.0.0.1:8000), SYNOD_USER with its secret, SYNOD_TLS_CA and SYNOD_CLIENT_CERT.
+        Under `synod lock`, writes to keys and files are fenced by that lock, unless they have a `fence=` of their own.
+        """
+        names = ("CONNECT", "USER", "TLS_CA", "CLIENT_CERT", "LOCK")
+        addresses, user, ca, certificate, lock = (os.environ.get(f"SYNOD_{name}") or None for name in names)
+        context = _context(ca) if ca else None
+        if certificate and not user:
+            if context is None:
+                raise ValueError("SYNOD_CLIENT_CERT requires TLS: set SYNOD_TLS_CA")
+            key = certificate if "PRIVATE KEY" in _read_text(certificate) else os.path.splitext(certificate)[0] + ".key"
+            context.load_cert_chain(certificate, key)
+        if addresses and addresses.startswith("unix:") and not (user or certificate):
+            addresses = addresses.partition(",")[0]  # Only the socket authenticates this process.
+        cluster = cls(addresses or "127.0.0.1:8000", user=user, ca=context, timeout=timeout)
+        token = os.environ.get("SYNOD_LOCK_TOKEN")
+        if token is not None:
+            if not token.isdecimal():
+                raise ValueError(f"invalid SYNOD_LOCK_TOKEN: expected a number, got {token!r}")
+            cluster._fence = {"token": int(token), "lock": lock} if lock else {"token": int(token)}
+        return cluster
+
     def _begin(self) -> None:
         """Also in a process that was forked: connections and names of its parent are not its own."""
         self._guard = threading.Lock()
@@ -1018,7 +1144,9 @@ class Cluster:
         self._idle_probes: dict[_Address, list[_Connection]] = {}
         self._probes: dict[tuple[_Address, str | None], _Probe] = {}
         self._refresh_at = 0.0
-        self._refresher: _Refresher | None = None
+        # The number of calls and renewal threads that may need a probe.
+        self._probe_users = 0
+        self._renewed: set[_Lease] = set()
         self._good = self._given[0]
         self._process = os.getpid()
 
@@ -1032,12 +1160,15 @@ class Cluster:
         self.close()
 
     def close(self) -> None:
-        """Closes the connections. A later call opens new ones."""
+        """Closes the connections, ends all watches and waits with `Cancelled`, and stops all renewals.
+
+        A lock or session that is not released expires with its TTL. A later call opens new connections.
+        """
         self._mind_fork()
         with self._guard:
-            if self._refresher:
-                self._refresher.stop.put(None)
-            self._refresher, self._refresh_at = None, 0.0
+            self._closings, self._refresh_at = self._closings + 1, 0.0
+        for lease in self._renewed.copy():
+            lease.stop_renewing()
         self._close_idle()
 
     def _close_idle(self) -> None:
@@ -1049,7 +1180,7 @@ class Cluster:
 
     # Calls.
 
-    def call(self, method: str, *args: Any, timeout: float | None = None, node: str | None = None) -> Any:
+    def call(self, method: str, *args: Any, timeout: _Duration | None = None, node: str | None = None) -> Any:
         """Calls any method, and returns what the node answers. `node` is the address of the one to ask, and no other.
 
         If an answer is lost, reads are sent again, and so are writes that a request id makes safe. Others are not.
@@ -1073,19 +1204,22 @@ class Cluster:
         answer: dict[str, Any] = self.call("synod.outcome", request)
         return answer
 
-    def propose(self, value: Any, instance: str = "default", *, timeout: float | None = None) -> Decision:
+    def propose(self, value: Any, instance: str = "default", *, timeout: _Duration | None = None) -> Decision:
         """Proposes a value, and returns the one that was chosen, for good: this one, or an earlier one."""
         answer = self.call("propose", value, instance, timeout=timeout)
         return Decision(answer["value"], answer["outcome"], answer["ballot"])
 
     def propose_many(
-        self, proposals: Mapping[str, Any] | Iterable[tuple[str, Any]], *, timeout: float | None = None
+        self, proposals: Mapping[str, Any] | Iterable[tuple[str, Any]], *, timeout: _Duration | None = None
     ) -> list[Decision | SynodError]:
-        """Proposes concurrently, given a dict or pairs of instance and value. Errors and timeouts are as for `kv.put_many`."""
-        rows = self._many("propose", [(value, instance) for instance, value in _pairs(proposals)], {}, timeout, None)
+        """Proposes concurrently, given a dict or pairs of instance and value.
+
+        Order, errors and timeouts are as for `kv.put_many`. A result is also false if another value was chosen.
+        """
+        rows = self._many("propose", _pairs(proposals), {}, timeout, None)
         return [row if isinstance(row, SynodError) else Decision(row["value"], row["outcome"], row["ballot"]) for row in rows]
 
-    def decided(self, instance: str = "default", *, linearizable: bool = False, wait: float = 0.0) -> Any:
+    def decided(self, instance: str = "default", *, linearizable: bool = False, wait: _Duration = 0.0) -> Any:
         """The value that was chosen, or None as long as the node that is asked has not heard of one.
 
         With `linearizable`, None means that no value was chosen before the call. `wait` implies that, and waits up to
@@ -1094,7 +1228,7 @@ class Cluster:
         if not linearizable and not wait:
             return self.call("decided", instance).get("value")
         options = {"read": "linearizable", "deadline_ms": _ms(_ATTEMPT / 2)}
-        waiting = _Wait(self, wait)
+        waiting = _Wait(_Waiter(self), wait)
         call = waiting.retry(lambda: self._ask("decided", [instance, dict(options)], poll=waiting.left(), wait=waiting))
         return call.answer.get("value")
 
@@ -1118,9 +1252,9 @@ class Cluster:
     def lock(
         self,
         name: str,
-        ttl: float = 10.0,
+        ttl: _Duration = 10.0,
         *,
-        wait: float | None = None,
+        wait: _Duration | None = None,
         owner: str | None = None,
         shared: bool = False,
         holders: int | None = None,
@@ -1138,7 +1272,7 @@ class Cluster:
         return Lock(self, name, ttl, wait, owner or _own_name(), share, session)
 
     def barrier(
-        self, name: str, parties: int, ttl: float = 10.0, *, wait: float | None = None, owner: str | None = None
+        self, name: str, parties: int, ttl: _Duration = 10.0, *, wait: _Duration | None = None, owner: str | None = None
     ) -> Barrier:
         """A `with` block that begins when so many parties have come to theirs, and ends when all have ended theirs."""
         return Barrier(self, name, ttl, wait, owner or _own_name(), {"together": parties})
@@ -1147,11 +1281,11 @@ class Cluster:
         """A queue of items, each for one client at a time."""
         return Queue(self, name)
 
-    def session(self, ttl: float = 10.0, *, name: str | None = None) -> Session:
+    def session(self, ttl: _Duration = 10.0, *, name: str | None = None) -> Session:
         """A session, to be opened by `with`. What is bound to it ends with it, or `ttl` seconds after this program."""
         return Session(self, ttl, name or _own_name())
 
-    def election(self, name: str, ttl: float = 10.0) -> Election:
+    def election(self, name: str, ttl: _Duration = 10.0) -> Election:
         """An election among clients."""
         return Election(self, name, ttl)
 
@@ -1163,12 +1297,13 @@ class Cluster:
         self,
         prefix: str = "",
         *,
-        also: Sequence[str] = (),
+        also: str | Sequence[str] = (),
         since: str | int | None = None,
         existing: bool = False,
         previous: bool = False,
-        idle: float | None = None,
+        idle: _Duration | None = None,
         cancel: threading.Event | None = None,
+        on_connection: Callable[[bool], object] | None = None,
     ) -> Watch:
         """The changes of all keys that begin like this, from now on, each once and in order.
 
@@ -1177,11 +1312,13 @@ class Cluster:
         after a counter. With `idle`, the loop ends when nothing has happened for so many seconds.
 
         During an outage this call waits too, for at most `idle`. Setting `cancel` ends it, like `Watch.cancel` later.
+        The waiting thread calls `on_connection(False)` when it has lost the cluster, and `on_connection(True)` when it is back.
         """
-        options: dict[str, Any] = {"also": builtins.list(also)} if also else {}
+        options: dict[str, Any] = {"also": [also] if isinstance(also, str) else builtins.list(also)} if also else {}
         if previous:
             options["prev"] = True
-        return Watch(self, prefix, options, None if since is None else str(_cursor(since)), existing, idle, cancel)
+        since = None if since is None else str(_cursor(since))
+        return Watch(self, prefix, options, since, existing, idle, cancel, on_connection)
 
     # How a call finds its node.
 
@@ -1192,14 +1329,15 @@ class Cluster:
         *,
         fence: Lock | int | None = None,
         session: Session | int | None = None,
-        ttl: float | None = None,
+        ttl: _Duration | None = None,
         keep_ttl: bool = False,
         request: str | None = None,
-        timeout: float | None = None,
+        timeout: _Duration | None = None,
         node: _Address | None = None,
         identity: _Identity | None = None,
     ) -> dict[str, Any]:
         options, identity = _write_options(fence, session, ttl, keep_ttl, identity)
+        options = self._fenced(method, args, options)
         own = self._client()
         options["request"] = request or own.next()
         is_free = method not in _TAKING
@@ -1214,26 +1352,52 @@ class Cluster:
             self._give_back(own)
         return answer
 
+    def _fenced(self, method: str, args: Sequence[Any], options: dict[str, Any]) -> dict[str, Any]:
+        """Adds the default fence to the options of a write that takes one, and has none."""
+        if not self._fence or not method.startswith(("kv.", "files.")) or method in ("kv.set_limits", "kv.compact"):
+            return options
+        return options if "token" in _Call(method, args, options).options else {**self._fence, **options}
+
     def _many(
-        self, method: str, rows: list[tuple[Any, Any]], options: dict[str, Any], timeout: float | None, identity: _Identity | None
+        self,
+        method: str,
+        pairs: list[tuple[str, Any]],
+        options: dict[str, Any],
+        timeout: _Duration | None,
+        identity: _Identity | None,
     ) -> list[Any]:
-        """The result or error of one call for each row of arguments."""
+        """The result or error of one call for each name and value."""
         self._mind_fork()
-        identity = identity or self._identity
-        results: list[Any] = []
-        unsent = iter(rows)
-        while group := list(islice(unsent, _GROUP)):
-            clients = [self._client() if method in _WRITES else None for _ in group]
-            ids = [{"request": client.next()} if client else {} for client in clients]
-            calls = [_Call(method, args, {**options, **request}) for args, request in zip(group, ids)]
-            _Group(self, identity, self.timeout if timeout is None else timeout).run(calls)
-            for client, call in zip(clients, calls):
-                results.append(call.answer)
-                if client and not isinstance(call.answer, IndefiniteError):
+        identity, options = identity or self._identity, self._fenced(method, (), options)
+        calls: list[_Call] = []
+        unsent = deque(pairs)
+        # A call with an unknown outcome could still take effect after a later one for its name.
+        in_doubt: set[str] = set()
+        while unsent:
+            group, clients = _Group(self, identity, _seconds(self.timeout if timeout is None else timeout)), {}
+            while unsent and group.accepts(str(unsent[0][0])):
+                name, value = unsent.popleft()
+                client = self._client() if method in _WRITES and str(name) not in in_doubt else None
+                args = (value, name) if method == "propose" else (name, value)
+                call = _Call(method, args, {**options, "request": client.next()} if client else options)
+                calls.append(call)
+                if str(name) in in_doubt:
+                    call.answer = Unavailable(f"an earlier call for {name!r} has an unknown outcome; nothing was sent; retry")
+                else:
+                    group.add(str(name), call)
+                    clients[call] = client
+            with self._probing():
+                group.run()
+            for name, call in group.calls.items():
+                if isinstance(call.answer, IndefiniteError):
+                    in_doubt.add(name)
+                elif client := clients[call]:
                     self._give_back(client)
-            if all(isinstance(call.answer, (Unavailable, IndefiniteError)) for call in calls):
-                results += [Unavailable("no node served the preceding calls; nothing was sent; retry") for _ in unsent]
-        return results
+            if all(isinstance(call.answer, (Unavailable, IndefiniteError)) for call in group.calls.values()):
+                break
+        results = [call.answer for call in calls]
+        results += [Unavailable("no node served the preceding calls; nothing was sent; retry") for _ in unsent]
+        return [result._as_result() if isinstance(result, SynodError) else result for result in results]
 
     def _client(self) -> _Client:
         self._mind_fork()
@@ -1257,13 +1421,36 @@ class Cluster:
                 self._close_idle()
                 self._begin()
 
-    def _ask(
+    @contextmanager
+    def _probing(self) -> Iterator[None]:
+        """A block that may start probes. The last one to end stops them, so that an idle client has no thread."""
+        self._mind_fork()
+        with self._guard:
+            self._probe_users += 1
+        try:
+            yield
+        finally:
+            unneeded: dict[Any, _Probe] = {}
+            with self._guard:
+                self._probe_users -= 1
+                if not self._probe_users:
+                    unneeded, self._probes = self._probes, {}
+            for probe in unneeded.values():
+                probe.is_cancelled = True
+            for probe in unneeded.values():
+                _join(probe.thread)
+
+    def _ask(self, *args: Any, **options: Any) -> _Call:
+        with self._probing():
+            return self._ask_in_turn(*args, **options)
+
+    def _ask_in_turn(
         self,
         method: str,
         args: Sequence[Any],
         options: dict[str, Any] | None = None,
         *,
-        timeout: float | None = None,
+        timeout: _Duration | None = None,
         node: _Address | None = None,
         poll: float = 0.0,
         first: _Address | None = None,
@@ -1277,10 +1464,9 @@ class Cluster:
         Only nodes of the cluster `identity` execute the call; by default that is the present one. A renewal passes the
         remaining TTL as `lease`, and no single node may use it up. A call that is part of a `wait` ends with it.
         """
-        self._mind_fork()
         identity = identity or self._identity
         call = resumed or _Call(method, args, options or {})
-        timeout = self.timeout + poll if timeout is None else timeout
+        timeout = self.timeout + poll if timeout is None else _seconds(timeout)
         until = min(time.monotonic() + timeout, wait.limit if wait else float("inf"))
         poll_until = time.monotonic() + poll
         delay = min(_HEDGE, lease / 8, timeout / 4)
@@ -1340,8 +1526,12 @@ class Cluster:
                         continue
                     is_up = is_up or not isinstance(error, _Unreached)
                     call.failed(address, error)
+                    if wait and self._has_responded and not (hedge and hedge.winner):
+                        wait.waiter.on_failure()
                     continue
                 call.node = address
+                if wait:
+                    wait.waiter.on_response(method)
                 if not node:
                     self._answered(address, until, bool(poll), identity)
                 return call
@@ -1437,18 +1627,14 @@ class Cluster:
         self._reached.add(address)
         if not self._claim_refresh():
             return
-        # No thread can start at interpreter shutdown.
-        with self._guard, suppress(RuntimeError):
-            if not (self._refresher and self._refresher.is_alive()):
-                self._refresher = _Refresher(self)
-                self._refresher.start()
         try:
             message = _encode("cluster.members", [{"read": "local"}])
             hedge = _Hedge(self, address, identity, _HEDGE)
             answer = self._exchange(address, message, min(until, time.monotonic() + _MARGIN), False, identity, hedge)
             self._learn(address, identity, answer["members"], is_current=False)
             if len(self._members) > len(answer["members"]):
-                self._probe(address, identity)  # Only a linearizable read shows that a member is gone.
+                # Only a linearizable read shows that a member is gone.
+                _join(self._probe(address, identity).thread, min(_HEDGE, until - time.monotonic()))
         except (_Unreached, _Status, OSError, HTTPException, ExpatError, XmlRpcError, ValueError):
             pass  # The call has its answer. Those that are known will do.
 
@@ -1462,6 +1648,8 @@ class Cluster:
 
     def _learn(self, source: _Address, identity: _Identity, rows: list[dict[str, Any]], is_current: bool) -> None:
         """Records a member list. One that may be stale, such as that of a removed or joining node, only adds members."""
+        if not source.port:
+            return  # The members' own addresses may not authenticate the caller of a Unix socket.
         members = [_Address.of(row["address"], source.tls) for row in rows]
         with self._guard:
             if identity is self._identity:
@@ -1474,7 +1662,7 @@ class Cluster:
         until: float,
         is_new: bool,
         identity: _Identity,
-        hedge: _Hedge | None = None,
+        hedge: _Hedge | _Probe | None = None,
         pool: dict[_Address, list[_Connection]] | None = None,
     ) -> Any:
         connection = None
@@ -1487,7 +1675,8 @@ class Cluster:
                     connection.sock.close()
                     connection = None
         connection = connection or _Connection(address, self._tls if address.tls else None, until, hedge)
-        head = f"POST /RPC2 HTTP/1.1\r\nHost: {address}\r\n{self._head}Content-Type: text/xml\r\n"
+        host = address if address.port else "localhost"
+        head = f"POST /RPC2 HTTP/1.1\r\nHost: {host}\r\n{self._head}Content-Type: text/xml\r\n"
         if identity.id:
             head += f"Synod-Cluster: {identity.id}\r\n"
         head += f"Content-Length: {len(body)}\r\n\r\n"
@@ -1509,7 +1698,7 @@ class Cluster:
 
 
 def _write_options(
-    fence: Lock | int | None, session: Session | int | None, ttl: float | None, keep_ttl: bool, identity: _Identity | None
+    fence: Lock | int | None, session: Session | int | None, ttl: _Duration | None, keep_ttl: bool, identity: _Identity | None
 ) -> tuple[dict[str, Any], _Identity | None]:
     """The options of a write on the wire, and the only cluster in which they are valid."""
     options: dict[str, Any] = {}
@@ -1528,7 +1717,10 @@ def _write_options(
 
 
 def _pairs(entries: Mapping[str, Any] | Iterable[tuple[str, Any]]) -> list[tuple[str, Any]]:
-    return [(name, value) for name, value in (entries.items() if isinstance(entries, Mapping) else entries)]
+    pairs = list(entries.items() if isinstance(entries, Mapping) else entries)
+    if any(isinstance(pair, str) for pair in pairs):
+        raise ValueError("expected a dict or pairs of name and value, but got strings; nothing was sent")
+    return [(name, value) for name, value in pairs]
 
 
 def _read_text(path: str | os.PathLike[str]) -> str:
@@ -1595,8 +1787,8 @@ class Options(TypedDict, total=False):
     fence: Lock | int
     #: `IndefiniteError.request` of the same write: it is done once, whether it was done before or not.
     request: str
-    #: In seconds, instead of the cluster's.
-    timeout: float
+    #: Instead of the cluster's.
+    timeout: _Duration
 
 
 class KeyOptions(Options, total=False):
@@ -1605,7 +1797,7 @@ class KeyOptions(Options, total=False):
     #: The key is deleted when this session ends. It may also be the id of one.
     session: Session | int
     #: The key is deleted after so many seconds.
-    ttl: float
+    ttl: _Duration
     #: The key keeps its current TTL or session. Excludes `ttl` and `session`.
     keep_ttl: bool
 
@@ -1626,10 +1818,16 @@ class Level(NamedTuple):
 
 
 class Transaction(NamedTuple):
-    """Whether all comparisons held, and for each operation that was done what its own method returns."""
+    """Whether all comparisons held, and for each operation that was done what its own method returns.
+
+    It is false if a comparison has failed.
+    """
 
     succeeded: bool
     results: list[dict[str, Any]]
+
+    def __bool__(self) -> bool:
+        return self.succeeded
 
 
 class Keys:
@@ -1644,8 +1842,8 @@ class Keys:
         default: Any = None,
         *,
         at: int | None = None,
-        max_behind: float | None = None,
-        timeout: float | None = None,
+        max_behind: _Duration | None = None,
+        timeout: _Duration | None = None,
     ) -> Any:
         """The value of a key, or the default if there is no such key.
 
@@ -1656,7 +1854,7 @@ class Keys:
         return default if entry is None else entry.value
 
     def entry(
-        self, key: str, *, at: int | None = None, max_behind: float | None = None, timeout: float | None = None
+        self, key: str, *, at: int | None = None, max_behind: _Duration | None = None, timeout: _Duration | None = None
     ) -> Entry | None:
         """A key with its version, for `cas`; None if there is no such key."""
         options: dict[str, Any] = {} if max_behind is None else {"read": "local", "max_behind_ms": _ms(max_behind)}
@@ -1675,20 +1873,23 @@ class Keys:
         *,
         fence: Lock | int | None = None,
         session: Session | int | None = None,
-        ttl: float | None = None,
+        ttl: _Duration | None = None,
         keep_ttl: bool = False,
-        timeout: float | None = None,
+        timeout: _Duration | None = None,
     ) -> builtins.list[int | SynodError]:
         """Sets many keys concurrently. Returns the version or the error of each put, in order: errors are not raised.
 
-        The puts are independent, and take effect in any order; `txn` is atomic. They start in groups of 64, each with a
-        new timeout. If a whole group times out, the remaining puts fail unsent.
+        An error is false, so `all(results)` checks for success.
+
+        Puts of one key take effect in their order, and the others in any; `txn` is atomic. They start in groups of up to
+        64 puts or about 1 MiB, each with a new timeout. If a whole group times out, the remaining puts fail unsent. So do
+        the later puts of a key after one with an unknown outcome.
         """
         pairs = _pairs(entries)
         try:
             options, identity = _write_options(fence, session, ttl, keep_ttl, None)
         except SynodError as error:
-            return [error] * len(pairs)
+            return [error._as_result()] * len(pairs)
         rows = self._cluster._many("kv.put", pairs, options, timeout, identity)
         return [row if isinstance(row, SynodError) else int(row["version"]) for row in rows]
 
@@ -1816,7 +2017,7 @@ class Files:
         """Adds a line. If there is no such file: `NotFound`."""
         self._cluster._write("files.append", (name, line), **options)
 
-    def read(self, name: str, *, timeout: float | None = None) -> str:
+    def read(self, name: str, *, timeout: _Duration | None = None) -> str:
         """The whole text, as of one moment. If there is no such file: `NotFound`."""
         return str(self._cluster.call("files.read", name, timeout=timeout)["text"])
 
@@ -1870,12 +2071,15 @@ class Board:
 class Decision(NamedTuple):
     """What `propose` came to: the chosen value, for good, and in which ballot.
 
-    `outcome` is 'yours' if it is the value that was proposed, and else "another's".
+    `outcome` is 'yours' if it is the value that was proposed, and else "another's". In that case the decision is false.
     """
 
     value: Any
     outcome: str
     ballot: str
+
+    def __bool__(self) -> bool:
+        return self.outcome == "yours"
 
 
 class _Background(threading.Thread):
@@ -1896,10 +2100,18 @@ class _Lease:
         self.until = 0.0
         self.why: str | None = None
         self.over = threading.Event()
+        self._waiter = _Waiter(cluster)
+        self._renewer: threading.Thread | None = None
+        # Whether a `with` block will end it.
+        self.has_block = False
 
     @property
     def is_inherited(self) -> bool:
         return self._process != os.getpid()
+
+    @property
+    def has_begun(self) -> bool:
+        return self._renewer is not None
 
     def loss(self) -> str | None:
         """Why it may have ended; None while it certainly lasts. A lost lease stays lost."""
@@ -1924,7 +2136,14 @@ class _Lease:
         self.until = begun + self.ttl
 
     def begin(self) -> None:
-        _Background(target=self._keep, daemon=True).start()
+        self._renewer = _Background(target=self._keep, daemon=True)
+        self._cluster._renewed.add(self)
+        self._renewer.start()
+
+    def stop_renewing(self) -> None:
+        self._waiter.cancel.set()
+        if self._renewer:
+            _join(self._renewer)
 
     def end(self, why: str) -> str | None:
         """Stops the renewals. Returns why it was lost before, if it was."""
@@ -1933,6 +2152,7 @@ class _Lease:
         # A thread of the parent may have held the event's mutex.
         if not self.is_inherited:
             self.over.set()
+            self.stop_renewing()
         return loss
 
     def _renewal_time(self) -> float:
@@ -1940,13 +2160,25 @@ class _Lease:
         return self.until - 2 * self.ttl / 3
 
     def _keep(self) -> None:
-        due = self._renewal_time()
-        while not self.over.wait(max(0.0, min(_LEASE_TICK, due - _lease_time()))) and not self.loss():
+        with self._cluster._probing(), suppress(Cancelled):
+            self._renew_until_lost(_Wait(self._waiter, None))
+        self._cluster._renewed.discard(self)
+
+    def _renew_until_lost(self, wait: _Wait) -> None:
+        cluster, due, probe = self._cluster, self._renewal_time(), None
+        while not self._waiter.cancel.wait(max(0.0, min(_LEASE_TICK, due - _lease_time()))) and not self.loss():
+            wait.check()
+            # All members may be replaced between two renewals. Repeating a wrong secret gets this address blocked.
+            is_stale = time.monotonic() >= cluster._refresh_at + _IDLE_REFRESH - _REFRESH
+            if is_stale and not (probe and probe.is_rejected) and cluster._claim_refresh():
+                probe = cluster._probe(cluster._order(None)[0], cluster._identity)
             if _lease_time() < due:
                 continue
             try:
-                self.renew()
+                self.renew(wait)
                 due = self._renewal_time()
+            except Cancelled:
+                raise
             except SynodError as error:
                 if not _is_outage(error):
                     self.end(str(error))
@@ -1969,9 +2201,19 @@ class _Grant(_Lease):
 class _Renewed:
     """What lasts for a time to live, and is renewed in the background."""
 
-    def __init__(self, cluster: Cluster, ttl: float) -> None:
-        self.ttl, self._cluster = ttl, cluster
+    def __init__(self, cluster: Cluster, ttl: _Duration) -> None:
+        self.ttl, self._cluster = _seconds(ttl), cluster
         self._process = os.getpid()
+        self._was_entered = False
+
+    def __bool__(self) -> bool:
+        """Whether it has begun; `is_lost` says whether it still lasts. Raises `ValueError` if it was never entered."""
+        self._check_entered()
+        return self._lease.has_begun
+
+    def _check_entered(self) -> None:
+        if not self._was_entered:
+            raise ValueError(f"{self!r} was never entered, so nothing has happened: use 'with'")
 
     def _is_parents_block(self, lease: _Lease) -> bool:
         """Whether a `with` block began before a fork. The child may have had a lease of its own since."""
@@ -1986,9 +2228,9 @@ class _Renewed:
         """Whether it is no longer certain that it lasts."""
         return self._lease.loss() is not None
 
-    def wait_until_lost(self, timeout: float | None = None) -> bool:
+    def wait_until_lost(self, timeout: _Duration | None = None) -> bool:
         """Returns True once it is lost, released or closed, or False after `timeout` seconds."""
-        lease, wait = self._lease, _Wait(self._cluster, timeout)
+        lease, wait = self._lease, _Wait(_Waiter(self._cluster), timeout)
         while not lease.loss() and wait.left():
             lease.over.wait(min(_LEASE_TICK, wait.left(), lease.remaining(), (lease.session or lease).remaining()))
         return lease.loss() is not None
@@ -2004,12 +2246,13 @@ class Session(_Renewed):
     by itself. In a long block, call `session.check()` now and then. A forked child neither renews nor closes it.
     """
 
-    def __init__(self, cluster: Cluster, ttl: float, name: str) -> None:
+    def __init__(self, cluster: Cluster, ttl: _Duration, name: str) -> None:
         super().__init__(cluster, ttl)
         self.name = name
-        self._last = _Lease(cluster, ttl)
+        self._last = _Lease(cluster, self.ttl)
         # By process ID, from the start of `open`, so that only one thread opens it.
         self._opened: dict[int, _Lease] = {}
+        self._opener: threading.Thread | None = None
 
     @property
     def _lease(self) -> _Lease:
@@ -2036,6 +2279,7 @@ class Session(_Renewed):
 
     def open(self) -> Session:
         """Opens the session, and keeps it until `close`."""
+        self._was_entered = True
         lease, begun = _Lease(self._cluster, self.ttl), _lease_time()
         if self._opened.setdefault(os.getpid(), lease) is not lease:
             raise ValueError(f"session {self.name!r} is already open; create another Session")
@@ -2045,7 +2289,7 @@ class Session(_Renewed):
             del self._opened[os.getpid()]
             raise
         lease.renewal, lease.until = ("session.renew", lease.number), begun + self.ttl
-        self._last = lease
+        self._last, self._opener = lease, threading.current_thread()
         lease.begin()
         return self
 
@@ -2067,7 +2311,12 @@ class Session(_Renewed):
             raise type(error)(text, error.code, error.request) from error
 
     def __enter__(self) -> Session:
-        return self.open()
+        # In `with session.open():` it is open already.
+        is_open = self._opener is threading.current_thread() and self._opened.get(os.getpid()) is self._last
+        if not is_open or self._last.has_block:
+            self.open()
+        self._last.has_block = True
+        return self
 
     def __exit__(self, kind: Any, *_: Any) -> None:
         try:
@@ -2101,20 +2350,20 @@ class Lock(_Renewed):
         self,
         cluster: Cluster,
         name: str,
-        ttl: float,
-        wait: float | None,
+        ttl: _Duration,
+        wait: _Duration | None,
         owner: str,
         share: dict[str, Any] | None = None,
         session: Session | None = None,
     ) -> None:
         super().__init__(cluster, ttl)
-        self.name, self.owner, self.wait = name, owner, wait
+        self.name, self.owner, self.wait = name, owner, None if wait is None else _seconds(wait)
         self._share, self._session = share or {}, session
         self._default_owner = _own_name()
         self._cancel = threading.Event()
         # The unreleased grants. There is no mutex, which a fork could copy while it is held: each change is atomic.
         self._grants: dict[threading.Thread, _Grant] = {}
-        self._last = _Grant(cluster, ttl)
+        self._last = _Grant(cluster, self.ttl)
         # The calling thread's latest acquisition, even if it failed or was released.
         self._local = threading.local()
         # The threads in a `with` block.
@@ -2185,15 +2434,15 @@ class Lock(_Renewed):
                 raise ValueError(f"lock {self.name!r} is already acquired; create another Lock for another holder")
         if self.owner == self._default_owner:
             self.owner = self._default_owner = _own_name()  # It changes with a fork.
-        grant = _Grant(self._cluster, self.ttl, self._session._lease if self._session else None)
+        grant = _Grant(self._cluster, self.ttl, self._session._lease if self._session is not None else None)
         grant.client = self._cluster._client()
-        self._local.grant = grant
+        self._local.grant, self._was_entered = grant, True
         self._acquiring.add(grant)
         if len(self._acquiring) > 1 or self._grants:
             self._is_contended = True
-        wait = _Wait(self._cluster, self.wait, self._cancel)
+        wait = _Wait(_Waiter(self._cluster, self._cancel), self.wait)
         try:
-            wait.retry(self._request, grant, self._session.id if self._session else None, wait)
+            wait.retry(self._request, grant, self._session.id if self._session is not None else None, wait)
             grant.begin()
             self._last = self._grants[grant.thread] = grant
         except BaseException as error:
@@ -2214,7 +2463,7 @@ class Lock(_Renewed):
         holder = "another client"
         while True:
             wait.check()
-            if self._session and grant.session:
+            if self._session is not None and grant.session:
                 self._session._raise_if(grant.session.loss())
             left = wait.left()
             # The last one waits no longer than it may.
@@ -2302,9 +2551,9 @@ class Lock(_Renewed):
         try:
             answer = self._send(grant, method, (*args, token), request)
             # It is not released as long as others hold the lock for whom it shall wait.
-            released = not options
+            released, waiter = not options, _Waiter(self._cluster, self._cancel)
             while not released:
-                wait = _Wait(self._cluster, self.wait, self._cancel)
+                wait = _Wait(waiter, self.wait)
                 released = wait.retry(self._send, grant, method, (*args, token), {**request, **options}, wait)["released"]
             self._cluster._give_back(grant.client)
         except (Fenced, OtherCluster) as error:
@@ -2320,7 +2569,11 @@ class Lock(_Renewed):
             raise type(error)(f"{text}: {error}", error.code, error.request) from error
 
     def __enter__(self) -> Self:
-        self.acquire()
+        grant = self._grants.get(threading.current_thread())
+        # In `with lock.acquire():` this thread holds it already.
+        if grant is None or grant.is_inherited or grant.has_block:
+            self.acquire()
+        self._local.grant.has_block = True
         self._blocks.add(threading.current_thread())
         return self
 
@@ -2373,7 +2626,7 @@ class Queue:
         """Adds an item, of any type but None, and returns its id."""
         return int(self._cluster._write("queue.put", (self.name, value), **options)["id"])
 
-    def take(self, ttl: float = 10.0, *, wait: float | None = None, owner: str | None = None) -> Item:
+    def take(self, ttl: _Duration = 10.0, *, wait: _Duration | None = None, owner: str | None = None) -> Item:
         """The next item, to be taken by `with`. It waits for one as long as it takes, or for `wait` seconds."""
         return Item(self._cluster, self.name, ttl, wait, owner or _own_name())
 
@@ -2417,6 +2670,7 @@ class Item(Lock):
 
     def _fields(self) -> dict[str, Any]:
         """A thread keeps its own item after its block, whatever the other threads have taken since."""
+        self._check_entered()
         grant: _Grant = getattr(self._local, "grant", None) or self._only_grant()
         return grant.item
 
@@ -2438,10 +2692,10 @@ class Election:
         ...
     """
 
-    def __init__(self, cluster: Cluster, name: str, ttl: float) -> None:
+    def __init__(self, cluster: Cluster, name: str, ttl: _Duration) -> None:
         self.name, self._cluster, self._ttl = name, cluster, ttl
 
-    def campaign(self, candidate: str | None = None, *, wait: float | None = None) -> Lock:
+    def campaign(self, candidate: str | None = None, *, wait: _Duration | None = None) -> Lock:
         """Leads during a `with` block, once no other candidate does. What it gives is a `Lock`."""
         return self._cluster.lock(self.name, self._ttl, wait=wait, owner=candidate)
 
@@ -2450,15 +2704,18 @@ class Election:
         answer: dict[str, Any] = self._cluster.call("election.leader", self.name)
         return answer.get("leader")
 
-    def observe(self, *, cancel: threading.Event | None = None) -> Iterator[str | None]:
+    def observe(
+        self, *, cancel: threading.Event | None = None, on_connection: Callable[[bool], object] | None = None
+    ) -> Iterator[str | None]:
         """The candidate that leads now, and each that leads later; None as long as none does.
 
-        Once `cancel` is set, it raises `Cancelled`.
+        Once `cancel` is set, it raises `Cancelled`. `on_connection` is as for `Cluster.watch`.
         """
-        wait = _Wait(self._cluster, None, cancel)
+        wait = _Wait(_Waiter(self._cluster, cancel, on_connection), None)
         ask = partial(self._cluster._ask, identity=self._cluster._identity, wait=wait)
         answer: dict[str, Any] = wait.retry(ask, "election.leader", (self.name,)).answer
         while True:
+            wait.waiter.report(True)
             yield answer.get("leader")
             token = answer.get("token", 0)
             while answer.get("token", 0) == token:
@@ -2486,12 +2743,18 @@ class Service:
         """The addresses of the instances that are there now, by their ids."""
         return {entry.key[len(self._prefix) :]: entry.value for entry in self._cluster.kv.list(self._prefix)}
 
-    def watch(self, *, idle: float | None = None, cancel: threading.Event | None = None) -> Iterator[dict[str, Any]]:
-        """What `list` returns, now and after each change. `idle` is as for `Cluster.watch`.
+    def watch(
+        self,
+        *,
+        idle: _Duration | None = None,
+        cancel: threading.Event | None = None,
+        on_connection: Callable[[bool], object] | None = None,
+    ) -> Iterator[dict[str, Any]]:
+        """What `list` returns, now and after each change. `idle` and `on_connection` are as for `Cluster.watch`.
 
         Once `cancel` is set, it raises `Cancelled`.
         """
-        watch = self._cluster.watch(self._prefix, existing=True, idle=idle, cancel=cancel)
+        watch = self._cluster.watch(self._prefix, existing=True, idle=idle, cancel=cancel, on_connection=on_connection)
         instances: dict[str, Any] = {}
         # All that were there come as one answer.
         for event in [next(watch) for _ in watch._listed]:
@@ -2542,12 +2805,13 @@ class Watch:
         options: dict[str, Any],
         since: str | None,
         existing: bool,
-        idle: float | None,
+        idle: _Duration | None,
         cancel: threading.Event | None = None,
+        on_connection: Callable[[bool], object] | None = None,
     ) -> None:
         self._cluster, self._prefix, self._options, self._idle = cluster, prefix, options, idle
         self._identity = cluster._identity
-        self._cancel = cancel or threading.Event()
+        self._waiter = _Waiter(cluster, cancel, on_connection)
         self._events: deque[tuple[int, Event]] = deque()
         self._listed: dict[str, int] = {}
         # What the next events follow, what those that are here follow, and the last one that was taken: its counter, and its
@@ -2575,11 +2839,11 @@ class Watch:
 
     def cancel(self) -> None:
         """Makes the present and every future `next` raise `Cancelled`. `position` stays valid."""
-        self._cancel.set()
+        self._waiter.cancel.set()
 
     def _start(self, step: Callable[..., _T], *args: Any) -> _T:
         """Makes one of the first calls. Each has its own deadline, because a long listing is not idleness."""
-        wait = _Wait(self._cluster, self._idle, self._cancel)
+        wait = _Wait(self._waiter, self._idle)
         return wait.retry(step, *args, wait=wait)
 
     def _list(self, prefix: str) -> Iterator[Entry]:
@@ -2606,7 +2870,7 @@ class Watch:
 
     def __next__(self) -> Event:
         self._cluster._mind_fork()
-        wait, is_idle = _Wait(self._cluster, self._idle, self._cancel), False
+        wait, is_idle = _Wait(self._waiter, self._idle), False
         while not is_idle:
             wait.check()
             with self._cluster._guard:
@@ -2619,7 +2883,7 @@ class Watch:
 
     def _poll(self, wait: _Wait) -> bool:
         """Waits for events. Returns False if there certainly were none."""
-        left = min(_POLL, wait.left())
+        left = min(_POLL, wait.left()) if self._waiter.is_connected else 0.0
         # A partitioned node also reports no changes.
         return (left > 0 and self._fetch(left, wait)) or self._fetch(0.0, wait, is_linearizable=True)
 
@@ -2636,6 +2900,8 @@ class Watch:
             answer = self._read_current("kv.watch", args, wait)
         else:
             answer = self._cluster._ask("kv.watch", args, poll=poll, identity=self._identity, wait=wait).answer
+        if answer["events"]:
+            self._waiter.report(True)
         with self._cluster._guard:
             # Otherwise another thread has been faster.
             if self._since == since:
@@ -2661,7 +2927,7 @@ def _own_name() -> str:
 
 
 def _with_life(
-    *, session: Session | int | None = None, ttl: float | None = None, keep_ttl: bool = False, **members: Any
+    *, session: Session | int | None = None, ttl: _Duration | None = None, keep_ttl: bool = False, **members: Any
 ) -> dict[str, Any]:
     """The members of a struct, with those that say how long a key lives."""
     if isinstance(session, Session) and session._lease.identity.replaced:
@@ -2684,5 +2950,15 @@ def _lease_time() -> float:
     return time.monotonic() if clock is None else time.clock_gettime(clock)
 
 
-def _ms(seconds: float) -> int:
-    return max(0, round(1000 * seconds))
+def _join(thread: threading.Thread, timeout: float | None = None) -> None:
+    """Waits for a thread, unless it is the calling one or has not started."""
+    with suppress(RuntimeError):
+        thread.join(timeout)
+
+
+def _seconds(duration: _Duration) -> float:
+    return duration.total_seconds() if isinstance(duration, timedelta) else duration
+
+
+def _ms(duration: _Duration) -> int:
+    return max(0, round(1000 * _seconds(duration)))

@@ -72,9 +72,14 @@ class ManyCalls(unittest.TestCase):
 
     def test_only_sent_puts_are_indefinite(self):
         with self.failing(b"kv.put", ConnectionResetError(), is_sent=False):
-            results = self.cluster.kv.put_many([("k", 1)] * 70, timeout=0.2)
+            results = self.cluster.kv.put_many({str(n): 1 for n in range(70)}, timeout=0.2)
         self.assertEqual(list(map(type, results)), [IndefiniteError] * 64 + [Unavailable] * 6)
         self.assertEqual(len({error.request for error in results[:64]}), 64)
+
+    def test_no_put_follows_one_of_its_key_that_is_in_doubt(self):
+        with self.failing(b"lost", ConnectionResetError(), is_sent=False):
+            results = self.cluster.kv.put_many([("k", "lost" * 9000), ("a", 1), ("k", 2), ("a", 2)], timeout=3)
+        self.assertEqual(list(map(type, results)), [IndefiniteError, int, Unavailable, int])
 
     def test_puts_survive_a_hung_node(self):
         port = self.cluster._order(None)[0].port

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 import socket
 import threading
 import unittest
@@ -72,17 +71,12 @@ class Members(unittest.TestCase):
             self.assertRaises(socket.timeout, hedge.check)
         self.assertEqual(hedge.winner, member)
 
-    def test_an_idle_client_refreshes_until_it_is_rejected_closed_or_dropped(self) -> None:
+    def test_a_holder_refreshes_between_its_renewals(self) -> None:
         node, other = map(FakeNode, free_ports(2))
-        with node.listening(), mock.patch.multiple(synod, _REFRESH=0, _IDLE_REFRESH=0.05):
-            clusters = [Cluster(node.address, timeout=30)]
-            clusters[0].kv.get("color")
+        with node.listening(), mock.patch.multiple(synod, _REFRESH=0, _IDLE_REFRESH=0.05), Cluster(node.address) as cluster:
+            cluster.kv.get("color")
+            lease = synod._Lease(cluster, 3600)
+            lease.until = synod._lease_time() + lease.ttl
+            lease.begin()
             node.member = other.address
-            until("the new member", lambda: list(map(str, clusters[0]._members)) == [node.member])
-            for end in (lambda: setattr(node, "status", 401), lambda: clusters[0].close(), clusters.clear):
-                node.status = 200
-                clusters[0].kv.get("color")
-                thread = clusters[0]._refresher
-                self.assertTrue(thread.is_alive())
-                end()
-                until("the thread's end", lambda thread=thread: (gc.collect(), not thread.is_alive())[1])
+            until("the new member", lambda: list(map(str, cluster._members)) == [node.member])
