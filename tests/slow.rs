@@ -26,6 +26,7 @@ mod cluster {
     mod host_names;
     mod identity;
     mod members;
+    mod overload;
     mod recovery;
     pub(crate) mod replicated_log;
     mod stalls;

@@ -32,6 +32,10 @@ pub(super) const MAX_LAG_ENTRIES: u64 = 512;
 /// it can sync its disk less often.
 pub(super) const LAZY_SEND_TICKS: u64 = 5;
 
+/// The limits of a batch. Every node saves and applies a batch in one step, during which it sends no heartbeat.
+pub(super) const MAX_BATCH_ENTRIES: usize = 2048;
+pub(super) const MAX_BATCH_BYTES: usize = 512 << 10;
+
 /// In a stable cluster, a member gets one empty Accept in this many intervals of `Options::idle_ticks`.
 const QUIET_IDLES: u64 = 5;
 
@@ -276,15 +280,14 @@ impl Log {
         let completes_change =
             entries.members(committed, leading.flushed).is_some() && entries.next_members(leading.flushed).is_some();
         let grows = (holds_back || leading.is_writing(committed)) && !completes_change;
-        let length = if grows { leading.flushed } else { entries.length() };
+        let batch = if grows { Vec::new() } else { entries.page(leading.flushed, MAX_BATCH_ENTRIES, MAX_BATCH_BYTES) };
+        let length = leading.flushed + batch.len() as u64;
         self.send_entries(length, out);
         let Role::Leader(leading) = &mut self.role else { return };
         let epoch = leading.epoch;
         if length > leading.flushed {
             // The leader writes to its own disk after the sends, so that the followers write at the same time.
-            let limit = usize::try_from(length - leading.flushed).unwrap_or(usize::MAX);
-            let entries = self.durable.entries.page(leading.flushed, limit, usize::MAX);
-            out.save(crate::Record::Log(Record::Append { after: leading.flushed, entries }));
+            out.save(crate::Record::Log(Record::Append { after: leading.flushed, entries: batch }));
             leading.flushed = length;
             out.send(self.id, Message::Accepted { epoch, length: Some(length) });
         }

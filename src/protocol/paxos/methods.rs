@@ -178,7 +178,7 @@ fn propose_result(me: NodeId, instance: Instance, wanted: &Value, outcome: Outco
             unwritten()
         ))),
         Outcome::Unavailable { attempts: 0, .. } => Err(UNAVAILABLE.fault(format!(
-            "unavailable: {me} started no ballot, because it is recovering or busy with other large values; {}; call \
+            "unavailable: {me} started no ballot, because it is recovering or busy with other proposals; {}; call \
              another node, or try again with a longer deadline_ms",
             unwritten()
         ))),

@@ -454,6 +454,8 @@ pub(crate) fn failed(node_info: &NodeInfo, failure: &Failure, nothing: &str) -> 
              node, and retry"
         )),
         Failure::NoRoom { node } => disk_full(*node, nothing),
+        Failure::Overloaded => UNAVAILABLE
+            .fault(format!("unavailable: {id} has too many writes in flight; {nothing}; send fewer at once, or retry")),
         // Only a membership change can fail with `Unchanged`. The membership methods produce more detailed messages
         // themselves.
         Failure::Unchanged(_) => CHANGING.fault("the membership was not changed"),

@@ -145,4 +145,6 @@ pub enum Failure {
         /// The node with the full disk: the one that took the call, or the leader.
         node: NodeId,
     },
+    /// Definite: the call was not started, because too many earlier ones were in flight.
+    Overloaded,
 }

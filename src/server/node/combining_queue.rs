@@ -18,8 +18,6 @@ use super::driver::{Driver, TurnOutcome};
 use super::input::Input;
 use crate::sync::{Condvar, Mutex, race, thread_local};
 
-/// The maximum number of inputs per driver turn. It bounds how long the first input of a turn waits for its response.
-const MAX_BATCH: usize = 1024;
 /// The maximum number of driver turns that a sending thread runs: one for its input, and one for inputs that arrived
 /// meanwhile.
 const TURNS: usize = 2;
@@ -164,8 +162,6 @@ impl CombiningQueue {
 
     /// Takes the inputs of one turn.
     pub(crate) fn batch(&self) -> VecDeque<Input> {
-        let inputs = &mut self.queue.lock().inputs;
-        let rest = if inputs.len() > MAX_BATCH { inputs.split_off(MAX_BATCH) } else { VecDeque::new() };
-        std::mem::replace(inputs, rest)
+        std::mem::take(&mut self.queue.lock().inputs)
     }
 }

@@ -4,6 +4,9 @@
 //! atomic write, and then releases the messages and responses that depend on them. Only one thread at a time runs the
 //! driver (see `super::combining_queue`) and nothing else touches the protocols, so their state needs no locks.
 //!
+//! A turn must stay much shorter than the election's timeout. Excess calls wait in `super::backlog`, and reads that do not
+//! fit into their time slice are served by the next turn.
+//!
 //! # Sleep
 //!
 //! After a second with nothing but periodic maintenance, the driver sleeps until the next heartbeat, suspicion, expiry
@@ -57,6 +60,7 @@ use synod_protocol::types::{Ballot, Instance, NodeId, RequestId};
 use synod_protocol::{Effect, Event, Out, Record};
 use synod_store::{Decision, Store, StoreError, local_time};
 
+use super::backlog::{Backlog, Load, SLICE};
 use super::batch_queue::{BatchQueues, Demand};
 use super::decided_files::{FileWriter, Job, Task};
 use super::input::{Action, Completion, Input, PeerResponse, Responder, Watch};
@@ -106,7 +110,10 @@ pub(crate) struct Driver {
     file_writer: FileWriter,
     snapshot_writer: SnapshotWriter,
     /// The callbacks of the client calls in flight.
-    waiting: BTreeMap<RequestId, Completion>,
+    waiting: BTreeMap<RequestId, (Completion, Load)>,
+    backlog: Backlog,
+    /// The time that this turn has spent on serving reads.
+    read_time: Duration,
     disk_space: DiskSpace,
     watches: Watches,
     clocks: Clocks,
@@ -122,6 +129,7 @@ pub(crate) struct Driver {
     last_work_ticks: u64,
     idle_ticks: u32,
     out: Out,
+    /// Between turns, the reads that are still to be served.
     actions: Vec<Action>,
     /// The records for the next write. Records that need no sync stay here until the next synced write or the
     /// next tick.
@@ -199,6 +207,8 @@ impl Driver {
             file_writer,
             snapshot_writer,
             waiting: BTreeMap::new(),
+            backlog: Backlog::new(),
+            read_time: Duration::ZERO,
             disk_space: DiskSpace::default(),
             watches: Watches::default(),
             // Request IDs start at a random number, so that a late response to a request from before a restart matches
@@ -282,6 +292,7 @@ impl Driver {
         self.sleep_ticks = self.ticks_to_postpone();
         Ok(match stopping || self.host.rejected_by().is_some() {
             true => TurnOutcome::Stop,
+            false if self.backlog.is_ready() || !self.actions.is_empty() => TurnOutcome::More,
             false if self.batch_queues.listen(self.queues_to_drain(false)) => TurnOutcome::Wait,
             false => TurnOutcome::More,
         })
@@ -292,23 +303,21 @@ impl Driver {
             self.idle_ticks = 0;
         }
         self.set_clock();
-        let before = self.now_ticks;
+        let (before, has_unserved_reads) = (self.now_ticks, !self.actions.is_empty());
         let slept = self.take_ticks(self.sleep_ticks);
         if slept > 0 && self.has_just_lost_database() {
             self.enter_database_missing();
         }
         self.advance(slept);
-        while let Some(input) = batch.pop_front() {
-            self.step(input);
-        }
+        self.backlog.begin_turn(has_unserved_reads);
+        self.admit(&mut batch);
         let due = self.ticks_due();
         self.batch_queues.take(self.queues_to_drain(due > 0), &mut batch);
         // Set the clock again for the calls just taken, because a TTL must not start before its call was sent.
         self.set_clock();
-        for input in batch.drain(..) {
-            self.step(input);
-        }
+        self.admit(&mut batch);
         self.advance(due);
+        self.backlog.expire(self.now_ticks, &mut self.actions);
         self.flush();
         let due = slept + due;
         self.publish_cluster_id();
@@ -348,6 +357,20 @@ impl Driver {
         Ok(())
     }
 
+    /// Steps the protocols with as many waiting and new inputs as the backlog admits.
+    fn admit(&mut self, inputs: &mut VecDeque<Input>) {
+        loop {
+            let (backlog, now) = (&mut self.backlog, self.now_ticks);
+            let mut new = std::iter::from_fn(|| inputs.pop_front());
+            let Some(input) = backlog.next(now).or_else(|| new.find_map(|input| backlog.admit(input, now))) else {
+                return;
+            };
+            let before = self.actions.len();
+            self.step(input);
+            self.backlog.charge(&self.actions[before..]);
+        }
+    }
+
     fn publish_problems(&self, problems: Vec<Problem>) {
         let before = std::mem::replace(&mut *self.batch_queues.problems.lock(), problems.clone());
         reports::log_problems(&before, &problems);
@@ -362,7 +385,7 @@ impl Driver {
         self.disk_space = DiskSpace::Missing;
         self.publish_problems([vec![Problem::database_missing(self.host.id())], self.host.problems()].concat());
         // Dropping their callbacks gives the calls in flight an indefinite fault.
-        self.waiting.clear();
+        std::mem::take(&mut self.waiting).into_values().for_each(|(_, load)| self.backlog.on_ended(load));
         self.actions.clear();
         self.records.clear();
         self.tasks.clear();
@@ -508,10 +531,11 @@ impl Driver {
             self.counters.proposals += 1;
             self.tracer.record(&mut self.clocks, Kind::Call, || Description::wish(instance, value));
         }
-        self.waiting.insert(request, end);
-        if !self.host.ask_in(run, request, ask, deadline_ticks, &mut self.out) {
-            // Dropping the callback notifies the client that no response will come.
-            self.waiting.remove(&request);
+        let load = Load::of(&ask);
+        // Otherwise the callback is dropped, which notifies the client that no response will come.
+        if self.host.ask_in(run, request, ask, deadline_ticks, &mut self.out) {
+            self.backlog.on_started(load);
+            self.waiting.insert(request, (end, load));
         }
         self.collect(None);
     }
@@ -622,7 +646,13 @@ impl Driver {
                         if let Event::Decided { instance, .. } = &event {
                             self.watches.on_decided(instance.as_str());
                         }
-                        Self::notify(event, &mut self.waiting, &mut self.counters, &mut self.actions);
+                        Self::notify(
+                            event,
+                            &mut self.waiting,
+                            &mut self.backlog,
+                            &mut self.counters,
+                            &mut self.actions,
+                        );
                     }
                 }
             }
@@ -640,7 +670,8 @@ impl Driver {
 
     fn notify(
         event: Event,
-        waiting: &mut BTreeMap<RequestId, Completion>,
+        waiting: &mut BTreeMap<RequestId, (Completion, Load)>,
+        backlog: &mut Backlog,
         counters: &mut Counters,
         actions: &mut Vec<Action>,
     ) {
@@ -651,7 +682,8 @@ impl Driver {
                     ClientResult::Readable(Err(_)) => counters.reads_failed += 1,
                     _ => {}
                 }
-                if let Some(end) = waiting.remove(&request) {
+                if let Some((end, load)) = waiting.remove(&request) {
+                    backlog.on_ended(load);
                     actions.push(Action::End(end, done));
                 }
             }
@@ -681,6 +713,7 @@ impl Driver {
         if self.actions.is_empty() && !are_notes_due {
             return Ok(());
         }
+        self.read_time = Duration::ZERO;
         let has_pending_file = self.has_pending_file();
         let batch = self.actions.drain(..).map(|action| (class_of(&action, &self.file_writer), action));
         let Phases { messages, results, writes, after_write, after_files, write } = Phases::of(batch, has_pending_file);
@@ -692,7 +725,8 @@ impl Driver {
         let sync_time = match self.write_records(write) {
             Ok(sync_time) => sync_time,
             Err(error @ StoreError::NoRoom { .. }) if !self.store.is_missing() => {
-                return self.reload_after_failed_save(after_write.chain(after_files).collect(), &error);
+                let cancelled = self.actions.drain(..).chain(after_write).chain(after_files).collect();
+                return self.reload_after_failed_save(cancelled, &error);
             }
             // The waiting clients get an error, so no unwritten record is ever acknowledged.
             Err(error) => return Err(error),
@@ -814,6 +848,12 @@ impl Driver {
 
     /// Sends a message or a response, runs a callback, or buffers a record or a change to a file.
     fn execute(&mut self, action: Action) {
+        let is_read =
+            matches!(action, Action::End(_, ClientResult::Readable(Ok(()))) | Action::Look(_) | Action::Status { .. });
+        if is_read && self.read_time >= SLICE {
+            return self.actions.push(action);
+        }
+        let began = is_read.then(clock::now);
         match action {
             Action::Send(outgoing) => self.send(outgoing),
             Action::Respond(to, caller, response) => {
@@ -830,6 +870,7 @@ impl Driver {
             Action::Save(record) | Action::Note(record) => self.records.push(record),
             Action::Write(task) => self.tasks.push(task),
         }
+        self.read_time += began.map_or(Duration::ZERO, clock::since);
     }
 
     fn send_status(&self, from: Option<&Instance>, limit: usize, reply: &SyncSender<status::Snapshot>) {

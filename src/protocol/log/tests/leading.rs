@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::super::leader::{LAZY_SEND_TICKS, MAX_LAG_ENTRIES};
+use super::super::leader::{LAZY_SEND_TICKS, MAX_BATCH_BYTES, MAX_BATCH_ENTRIES, MAX_LAG_ENTRIES};
 use super::*;
 
 /// A leader of five nodes; the test reads its messages and responds for the other nodes.
@@ -94,6 +94,24 @@ fn accepts(to: &[u32], after: u64, entries: usize) -> Vec<(u32, Sent)> {
 
 fn thrifty() -> Options {
     Options { thrifty: true, ..Options::default() }
+}
+
+#[test]
+fn a_backlog_is_saved_in_bounded_batches() {
+    for (bytes, per_batch) in [(1, MAX_BATCH_ENTRIES), (MAX_BATCH_BYTES + 1, 1)] {
+        let (mut leader, mut out) = (Leader::new(Options::default()), Out::default());
+        (0..3 * per_batch).for_each(|_| _ = leader.log.append(Command::Service(vec![0; bytes].into())));
+        leader.log.flush(&mut out);
+        let saved = out.drain().filter_map(|effect| match effect {
+            Effect::Save(crate::Record::Log(crate::log::state::Record::Append { entries, .. })) => Some(entries.len()),
+            _ => None,
+        });
+        assert_eq!(Vec::from_iter(saved), [per_batch]);
+        for length in (1..=3).map(|batches| 1 + batches * per_batch as u64) {
+            (1..=3).for_each(|id| _ = leader.acknowledge(id, length));
+            assert_eq!(leader.log.durable().committed, length);
+        }
+    }
 }
 
 #[test]

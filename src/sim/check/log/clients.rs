@@ -391,6 +391,7 @@ impl Clients {
                 | Failure::NoMember
                 | Failure::Older { .. }
                 | Failure::NoRoom { .. }
+                | Failure::Overloaded
                 | Failure::Unchanged(_),
             ) => {
                 let open = self.clients[at].open.as_ref();
