@@ -106,25 +106,26 @@ fn fixture_opens_intact(commit: &str, name: &str, format: i64) {
 
 #[test]
 fn the_journal_of_d66019c_is_continued() {
-    journal_is_continued("d66019c");
+    journal_is_continued("d66019c", r#"["a\n"]"#);
 }
 
 #[test]
 fn the_journal_of_5aef14b_is_continued() {
-    journal_is_continued("5aef14b");
+    journal_is_continued("5aef14b", r#""["a\\n"]""#);
 }
 
-fn journal_is_continued(release: &str) {
+fn journal_is_continued(release: &str, json_text: &str) {
     let fixture = Fixture::unpack(release, "snapshot");
     let node = fixture.recorded.nodes.last().unwrap();
     let journal = || fs::read_to_string(fixture.data(node).join("decided/journal.log")).unwrap();
     let recorded = journal();
     assert!(recorded.contains("third"), "{recorded}");
     let _cluster = fixture.start_all();
-    call(&fixture.client(node), "propose", &json!([1, "upgraded"]));
+    call(&fixture.client(node), "propose", &json!([r#"["a\n"]"#, "upgraded"]));
     wait_for("the new decision in the journal", || journal().contains("upgraded"));
     let continued = journal();
     assert_eq!(continued.strip_prefix(&recorded).map(|added| added.lines().count()), Some(1), "{continued}");
+    assert_eq!(continued.trim_end().rsplit('\t').next(), Some(json_text));
 }
 
 #[test]

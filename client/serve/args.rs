@@ -15,6 +15,10 @@ pub(crate) enum FormatArg {
     Files,
     Journal,
     Auto,
+    #[value(name = "journal-1")]
+    Journal1,
+    #[value(name = "journal-2")]
+    Journal2,
 }
 
 impl From<FormatArg> for DecidedFormat {
@@ -23,6 +27,8 @@ impl From<FormatArg> for DecidedFormat {
             FormatArg::Files => Self::Files,
             FormatArg::Journal => Self::Journal,
             FormatArg::Auto => Self::Auto,
+            FormatArg::Journal1 => Self::Journal1,
+            FormatArg::Journal2 => Self::Journal2,
         }
     }
 }
@@ -107,7 +113,8 @@ pub(crate) struct ServeArgs {
 
     /// How a production node writes chosen values: 'files' (one per instance), 'journal' (one line each in
     /// decided/journal.log), or 'auto' (the journal in a new directory). By default a directory keeps its format, and a
-    /// new one gets files.
+    /// new one gets files. 'journal-1' writes strings as they are; 'journal-2', the default for a new journal, quotes
+    /// those that resemble another type.
     #[arg(long, value_name = "HOW", value_enum, hide_possible_values = true)]
     pub(crate) decided_format: Option<FormatArg>,
 

@@ -26,6 +26,7 @@ pub fn all() -> BTreeMap<String, Versions> {
         ("explorer_run", 1, 1),
         ("export", 1, 2),
         ("history", 1, history::VERSION as u32),
+        ("journal", 1, store::journal::Format::Exact as u32),
         ("seal", 1, 3),
         // Version 1 stores a snapshot as a single blob in the database. Version 2 stores it as a file of rows.
         ("snapshot", 1, 2),

@@ -130,6 +130,10 @@ pub enum DecidedFormat {
     Journal,
     /// Uses the journal, unless the data directory has already been used without a journal.
     Auto,
+    /// The journal in format 1, which writes strings as they are.
+    Journal1,
+    /// The journal in format 2, in which different values have different lines. A new journal has this format.
+    Journal2,
 }
 
 /// A running node. Dropping it stops it.

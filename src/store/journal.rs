@@ -13,7 +13,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use synod_protocol::paxos::archive::Source;
-use synod_protocol::values::exact;
+use synod_protocol::values::{exact, shown};
 
 use super::decided_files::push_escaped;
 use super::grant::{Grant, warn_of_failure};
@@ -22,16 +22,28 @@ use super::{ArchiveReader, Decision};
 
 /// The name of the current file.
 const FILE: &str = "journal.log";
-/// The file that marks a directory as using the journal, and holds the position. Earlier releases left it empty.
+/// The file that marks a directory as using the journal, and holds the position and the format. Release 0.3.0 leaves it
+/// empty, and 0.4.0 writes only the position.
 pub const MARKER: &str = ".journal";
 /// A file is rotated once it has this size.
 const FILE_BYTES: u64 = if cfg!(test) { 40 } else { 16 << 20 };
 /// How many files are kept, with the current one.
 const FILES: usize = 8;
 
+/// How a line shows its value. Both formats escape control characters.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Format {
+    /// A string is written as it is, so JSON text stays JSON.
+    Plain = 1,
+    /// Different values have different lines.
+    Exact = 2,
+}
+
 #[derive(Debug)]
 pub struct Journal {
     dir: PathBuf,
+    format: Format,
     /// The archive row number of the last value that was written, if known.
     position: Option<u64>,
     /// The read access to the last file, which the next one inherits.
@@ -44,8 +56,15 @@ impl Journal {
     /// Creates the current file, if the disk allows it.
     #[must_use]
     pub fn new(dir: &Path) -> Self {
+        Self::with_format(dir, None)
+    }
+
+    /// Like [`Self::new`], and changes the directory's format if one is given.
+    #[must_use]
+    pub fn with_format(dir: &Path, format: Option<Format>) -> Self {
         let mut journal = Self::load(dir);
-        _ = journal.save().and_then(|_| journal.open());
+        journal.format = format.unwrap_or(journal.format);
+        _ = journal.save().and_then(|marker| marker.sync_data()).and_then(|()| journal.open());
         journal
     }
 
@@ -61,7 +80,10 @@ impl Journal {
     }
 
     fn load(dir: &Path) -> Self {
-        let text = fs::read_to_string(dir.join(MARKER)).unwrap_or_default();
+        let marker = fs::read(dir.join(MARKER));
+        let is_plain = |bytes: &Vec<u8>| bytes.is_empty() || bytes.ends_with(format_line(Format::Plain).as_bytes());
+        let format = if marker.as_ref().is_ok_and(is_plain) { Format::Plain } else { Format::Exact };
+        let text = String::from_utf8(marker.unwrap_or_default()).unwrap_or_default();
         let parse = || {
             let mut words = text.split(' ');
             let position = words.next()?.parse().ok()?;
@@ -69,15 +91,17 @@ impl Journal {
             text.starts_with(&marker_line(position, grant)).then_some((position, grant))
         };
         let (position, grant) = parse().unzip();
-        Self { dir: dir.to_owned(), position, grant: grant.unwrap_or_default(), last: None }
+        Self { dir: dir.to_owned(), format, position, grant: grant.unwrap_or_default(), last: None }
     }
 
     fn save(&mut self) -> io::Result<File> {
         self.update_grant();
         let marker = File::options().create(true).write(true).truncate(false).open(self.dir.join(MARKER))?;
-        if let Some(position) = self.position {
-            marker.write_all_at(marker_line(position, self.grant).as_bytes(), 0)?;
+        let mut line = marker_line(self.position.unwrap_or(0), self.grant);
+        if self.position.is_none() {
+            line = line.replace(char::is_numeric, "-");
         }
+        marker.write_all_at((line + &format_line(self.format)).as_bytes(), 0)?;
         Ok(marker)
     }
 
@@ -146,7 +170,10 @@ impl Journal {
         let mut text = String::new();
         for Decision { instance, value, at } in decisions {
             text.extend([at, "\t", instance.as_str(), "\t"]);
-            push_escaped(&mut text, &exact(value).replace('\\', "\\\\"));
+            match self.format {
+                Format::Plain => push_escaped(&mut text, &shown(value)),
+                Format::Exact => push_escaped(&mut text, &exact(value).replace('\\', "\\\\")),
+            }
             text.push('\n');
         }
         // A failed read of the archive yields no values, and must not move the position.
@@ -179,10 +206,14 @@ impl Drop for Journal {
     }
 }
 
-/// The content of [`MARKER`], with a checksum. Its length is constant, so that it can be overwritten in place.
+/// The first line of [`MARKER`], with a checksum. Its length is constant, so that it can be overwritten in place.
 fn marker_line(position: u64, Grant { mode, group }: Grant) -> String {
     let fields = format!("{position:020} {mode:010} {group:010}");
     format!("{fields} {:010}\n", crc32fast::hash(fields.as_bytes()))
+}
+
+fn format_line(format: Format) -> String {
+    format!("format {}\n", format as u8)
 }
 
 fn unless_missing<T: Default>(result: io::Result<T>) -> io::Result<T> {

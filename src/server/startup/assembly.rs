@@ -99,12 +99,17 @@ pub(super) fn assemble(
                 _ = std::fs::remove_file(dir.join(journal::MARKER));
                 false
             }
-            DecidedFormat::Journal => true,
+            DecidedFormat::Journal | DecidedFormat::Journal1 | DecidedFormat::Journal2 => true,
             DecidedFormat::Auto if !dir.exists() => true,
             DecidedFormat::Auto | DecidedFormat::Unchanged => dir.join(journal::MARKER).exists(),
         };
         let files = DecidedFiles::open(&dir).map_err(io("creating the directory of decided files"))?;
-        let journal = (has_journal && paxos.archive && !lab).then(|| Journal::new(&dir));
+        let lines = match format {
+            DecidedFormat::Journal1 => Some(journal::Format::Plain),
+            DecidedFormat::Journal2 => Some(journal::Format::Exact),
+            _ => None,
+        };
+        let journal = (has_journal && paxos.archive && !lab).then(|| Journal::with_format(&dir, lines));
         let stored = Stored { journal, unarchived: store.unarchived_decisions()?, archive: Some(store.archive()) };
         FileWriter::start(files, stored, format!("{id} files"))
             .map_err(io("starting the writer of the decided files"))?

@@ -132,3 +132,16 @@ fn a_foreign_group_keeps_its_access_by_the_setgid_bit_and_a_failure_is_logged() 
     assert_eq!(access_after_rotation(0o750, "second"), (false, 0o600));
     wait_for("the warning", has_warned);
 }
+
+#[test]
+fn a_directory_keeps_the_format_that_was_last_chosen() {
+    let (mut nodes, _) = start();
+    let (plain, exact) = ("[1]", r#""[1]""#);
+    let starts = [("auto", exact), ("journal-1", plain), ("journal", plain), ("auto", plain), ("journal-2", exact)];
+    for (at, (format, line)) in starts.into_iter().enumerate() {
+        nodes.set_args(0, &[format!("--decided-format={format}").into()]);
+        restart(&mut nodes);
+        decide(&nodes, &at.to_string(), "[1]");
+        assert_eq!(values(&nodes)[at..], [line], "{format}");
+    }
+}
