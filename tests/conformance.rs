@@ -3,17 +3,19 @@
 //! | rule | scenarios |
 //! |---|---|
 //! | A grant belongs to one acquisition, whose holder learns when it is lost. | [`grants`] |
-//! | A wait lasts through outages until the user's deadline, and can be cancelled. | [`waits`] |
+//! | A wait lasts through outages until the user's deadline, reports them, and can be cancelled. | [`waits`] |
 //! | Threads and guards share what is known of the nodes. Every call ends. | [`failover`] |
 //! | The member list stays current, and a node that cannot serve is skipped. | [`members`] |
 //! | A retry keeps its request ID. An error is definite if and only if no node can have executed the call. | [`outcomes`] |
 //! | On connecting, an address that resets or refuses is retried. | [`members`] |
 //! | Calls that share a request stay independent. | [`multicalls`] |
+//! | A batch has the effect of a loop. | [`batches`] |
 //! | Errors are as documented. | [`errors`] |
 //!
 //! [`campaign`] checks what programs see under random faults. [`programs`] puts the clients behind one interface, and
 //! [`network`] records and drops their messages.
 
+mod batches;
 mod campaign;
 mod errors;
 mod failover;

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
-use synod_base::{debug, warn};
+use synod_base::debug;
 use synod_protocol::faults::{
     BAD_OPTION, COMPARE, EXISTS, FENCED, FULL, FaultKind, NO_MEMBER, NOT_FOUND, NOT_HOLDER, OTHER_CLUSTER, PREEMPTED,
     RESTARTED, RESULT_EVICTED, REUSED, STOPPED, TOO_LARGE, UNAVAILABLE, UNKNOWN,
@@ -31,6 +31,7 @@ use crate::monitored::PING;
 use crate::multicall::{self, INTERNAL_ERROR, Ticket};
 use crate::node::{CallError, Client, HEAL, UNIX, decode};
 use crate::node_id;
+use crate::outage::Outage;
 
 /// The deadline of one attempt at one node. It covers several elections, so a node without a leader has time to get
 /// one.
@@ -69,6 +70,7 @@ pub struct Failover {
     pub(crate) shares_requests: bool,
     /// The first attempt of the next call, if it has already begun.
     pub(crate) submitted: Option<Submitted>,
+    pub(crate) outage: Outage,
 }
 
 /// An attempt that was queued before its caller began to wait.
@@ -151,6 +153,7 @@ impl Failover {
             is_pinned: false,
             shares_requests: false,
             submitted: None,
+            outage: Outage::default(),
         })
     }
 
@@ -158,7 +161,8 @@ impl Failover {
     pub fn fork(&mut self) -> Self {
         self.forks += 1;
         let (endpoints, name) = (self.endpoints.clone(), format!("{}-{}", self.name, self.forks));
-        Self { endpoints, name, wait: None, sequence: 0, forks: 0, failed_attempts: 0, submitted: None, ..*self }
+        let (wait, submitted, outage) = Default::default();
+        Self { endpoints, name, wait, sequence: 0, forks: 0, failed_attempts: 0, submitted, outage, ..*self }
     }
 
     /// Replaces the endpoints, also those of the forks.
@@ -331,7 +335,7 @@ impl Failover {
         }
         let (mut failures, mut round) = (Failures::default(), Round::default());
         let mut next = first.or_else(|| self.first_node());
-        let (failed_before, mut has_warned) = (self.failed_attempts, false);
+        let failed_before = self.failed_attempts;
         while let Some(current) = next {
             let (node, client) = (current.endpoint.node, &current.endpoint.client);
             let left = || deadline.saturating_sub(began.elapsed());
@@ -344,6 +348,7 @@ impl Failover {
             };
             let Err(error) = interrupt::within(left(), &mut proceed, || send(&current, &deadline_ms)) else {
                 self.endpoints.on_served(&current, self.failed_attempts > failed_before);
+                self.outage.on_response(method);
                 return Ok(node);
             };
             let error = as_timeout_if_given_up(error);
@@ -409,8 +414,8 @@ impl Failover {
             if left().is_zero() {
                 break;
             }
-            if began.elapsed() >= self.deadline.max(DEADLINE) && !std::mem::replace(&mut has_warned, true) {
-                warn!("the cluster is unavailable; still waiting");
+            if self.wait.is_some() && better.is_none() {
+                self.outage.on_failure();
             }
         }
         Err(failures.conclude())

@@ -80,8 +80,9 @@ impl Client {
 
     /// Sets many keys concurrently, and returns the result of each put, in the order of the entries.
     ///
-    /// The puts are independent, and take effect in any order; a [`Transaction`](crate::Transaction) is atomic. They
-    /// start in groups of 64, each with a new deadline. If a whole group times out, the remaining puts fail unsent.
+    /// Puts of one key take effect in their order, and the others in any; a [`Transaction`](crate::Transaction) is
+    /// atomic. They start in groups of up to 64 puts or about 1 MiB, each with a new deadline. If a whole group times
+    /// out, the remaining puts fail unsent. So do the later puts of a key after one with an unknown outcome.
     ///
     /// ```no_run
     /// # let client = synod_client::Client::from_env()?;

@@ -167,8 +167,24 @@ impl Renewer {
         thread.map(|_| Self { lease, is_stopped }).map_err(failed)
     }
 
+    /// Stops the renewals and makes the call that ends the lease, unless that has been done. A lost lease needs no call,
+    /// and retries end with the lease.
+    pub(crate) fn end(
+        &mut self,
+        caller: Caller,
+        call: impl FnOnce(&mut Caller) -> crate::Result<()>,
+    ) -> crate::Result<()> {
+        if !self.stop() {
+            return Ok(());
+        }
+        let lost = |why| Error::new(ErrorKind::Expired, format_args!("the lease was lost: {why}"));
+        let (remaining, mut caller) = (self.lease.remaining().map_err(lost)?, caller.uncancellable());
+        let limit = remaining.max(ATTEMPT).min(caller.failover().deadline);
+        caller.waiting(limit, call)
+    }
+
     /// Stops the renewal thread, without waiting for it. Returns `false` if it was already stopped.
-    pub(crate) fn stop(&mut self) -> bool {
+    fn stop(&mut self) -> bool {
         self.lease.stop();
         !self.is_stopped.swap(true, Ordering::Relaxed)
     }

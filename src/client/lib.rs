@@ -52,6 +52,7 @@ mod keys;
 mod lock;
 mod many;
 mod multicall;
+mod outage;
 mod paxos;
 mod session;
 mod transaction;

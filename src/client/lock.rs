@@ -150,7 +150,7 @@ impl Lock {
     }
 
     fn stop_and_release(&mut self) -> Result<()> {
-        if self.renewer.stop() { self.grant.release(&mut self.fenced.caller().uncancellable()) } else { Ok(()) }
+        self.renewer.end(self.fenced.caller(), |caller| self.grant.release(caller))
     }
 }
 

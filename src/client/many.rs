@@ -3,6 +3,7 @@
 //! The first attempts of a group of calls are submitted together. A call that does not succeed promptly continues in a
 //! thread of its own, so it is retried like any other call, and uses up no other call's deadline.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::thread;
 use std::time::Instant;
@@ -20,6 +21,8 @@ use crate::{Client, Error, ErrorKind, Result};
 
 /// The number of calls in flight. Each write occupies one record in the cluster's table of request IDs.
 const GROUP: usize = 64;
+/// A group is complete once its values have this size.
+const GROUP_BYTES: usize = 1 << 20;
 
 /// The arguments of one call.
 pub(crate) struct Item {
@@ -58,12 +61,29 @@ impl Client {
             result.map_err(|error| item.request.iter().cloned().fold(error, Error::with_request_id))
         };
         let (mut pairs, mut results) = (pairs.into_iter().fuse().peekable(), Vec::new());
+        // A call with an unknown outcome could still take effect after a later one for its name.
+        let mut in_doubt = HashSet::new();
         while pairs.peek().is_some() {
-            let group = pairs.by_ref().take(GROUP);
-            let jobs: Vec<_> = group.map(|(name, value)| Ok(prepare(name.as_ref(), encode(&value)?))).collect();
+            let (mut jobs, mut bytes) = (Vec::<Result<Job>>::new(), 0);
+            while jobs.len() < GROUP
+                && bytes < GROUP_BYTES
+                && let Some((name, value)) =
+                    pairs.next_if(|(name, _)| jobs.iter().flatten().all(|job| job.item.name != name.as_ref()))
+            {
+                let value = if in_doubt.contains(name.as_ref()) { Err(unordered()) } else { encode(&value) };
+                bytes += value.as_ref().map_or(0, |value| value.as_str().len());
+                jobs.push(value.map(|value| prepare(name.as_ref(), value)));
+            }
             self.submit(effect, &jobs);
             let responses = complete(&jobs, &run);
-            let is_down = is_outage(&responses);
+            let is_down = jobs.iter().any(Result::is_ok) && is_outage(&responses);
+            for (job, response) in jobs.iter().zip(&responses) {
+                if let (Ok(job), Err(error)) = (job, response)
+                    && !error.is_definite()
+                {
+                    in_doubt.insert(job.item.name.clone());
+                }
+            }
             results.extend(jobs.into_iter().zip(responses).map(|(job, response)| convert(&job?.item.name, response?)));
             if self.unique_caller().is_cancelled() {
                 results.extend(pairs.by_ref().map(|_| Err(Error::cancelled())));
@@ -86,6 +106,11 @@ impl Client {
         }
         node.queue(effect).submit(&node.endpoint.client, &tickets);
     }
+}
+
+fn unordered() -> Error {
+    let why = "unavailable: an earlier call for this name has an unknown outcome; nothing was sent; try again";
+    Error::new(ErrorKind::Unavailable, why)
 }
 
 /// Runs all calls to their end.

@@ -13,6 +13,7 @@ use crate::{Client, Result};
 /// The value of an instance. It never changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
+#[must_use = "another value may have been chosen"]
 pub struct Chosen<T> {
     /// The chosen value.
     pub value: T,
@@ -28,7 +29,7 @@ impl Client {
     }
 
     /// Proposes a value for each instance concurrently, and returns the result of each proposal, in the given order.
-    /// Deadlines are as for [`Client::put_many`].
+    /// Order and deadlines are as for [`Client::put_many`].
     #[must_use = "each proposal may have failed"]
     pub fn propose_many<K: AsRef<str>, T: Serialize + DeserializeOwned>(
         &self,

@@ -65,15 +65,16 @@ impl Session {
     }
 
     /// Closes the session.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Expired`] if it was lost before. After any other error it expires within its TTL.
     pub fn close(mut self) -> Result<()> {
         self.stop_and_close()
     }
 
     fn stop_and_close(&mut self) -> Result<()> {
-        if self.renewer.stop() {
-            self.client.caller().uncancellable().write::<Close, _>(|options| (self.id, options), ATTEMPT)?;
-        }
-        Ok(())
+        let params = |options| (self.id, options);
+        self.renewer.end(self.client.caller(), |caller| caller.write::<Close, _>(params, ATTEMPT).map(drop))
     }
 }
 

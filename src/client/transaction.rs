@@ -34,15 +34,18 @@ pub struct Transaction {
 
 /// A condition of a [`Transaction`]. A value that cannot be encoded fails the commit.
 #[derive(Debug)]
+#[must_use = "a condition does nothing outside a transaction"]
 pub struct Condition(Result<CompareRow>);
 
 /// An operation of a [`Transaction`]. A value that cannot be encoded fails the commit.
 #[derive(Debug)]
+#[must_use = "an operation does nothing outside a transaction"]
 pub struct Operation(Result<OperationRow>);
 
 /// The result of a [`Transaction`].
 #[derive(Debug, Clone)]
 #[non_exhaustive]
+#[must_use = "a condition may have failed: check `succeeded`"]
 pub struct Committed {
     /// Whether all conditions held.
     pub succeeded: bool,
@@ -82,19 +85,16 @@ impl Condition {
     }
 
     /// The key exists.
-    #[must_use]
     pub fn exists(key: &str) -> Self {
         Self::of(key, CompareRow { exists: Some(true), ..CompareRow::default() })
     }
 
     /// The key does not exist.
-    #[must_use]
     pub fn absent(key: &str) -> Self {
         Self::of(key, CompareRow { exists: Some(false), ..CompareRow::default() })
     }
 
     /// The key has this version.
-    #[must_use]
     pub fn version(key: &str, version: u64) -> Self {
         Self::of(key, CompareRow { version: Some(version), ..CompareRow::default() })
     }
@@ -109,7 +109,6 @@ impl Condition {
 
 impl Operation {
     /// Reads a key: see [`Committed::value`].
-    #[must_use]
     pub fn get(key: &str) -> Self {
         Self(Ok(OperationRow { get: Some(key.to_owned()), ..OperationRow::default() }))
     }
@@ -121,31 +120,26 @@ impl Operation {
     }
 
     /// Deletes a key.
-    #[must_use]
     pub fn delete(key: &str) -> Self {
         Self(Ok(OperationRow { delete: Some(key.to_owned()), ..OperationRow::default() }))
     }
 
     /// Deletes all keys with a prefix.
-    #[must_use]
     pub fn delete_prefix(prefix: &str) -> Self {
         Self(Ok(OperationRow { delete_prefix: Some(prefix.to_owned()), ..OperationRow::default() }))
     }
 
     /// Adds to an integer: see [`Committed::value`].
-    #[must_use]
     pub fn increment(key: &str, by: i64) -> Self {
         Self(Ok(OperationRow { incr: Some(key.to_owned()), by: Some(by), ..OperationRow::default() }))
     }
 
     /// Appends a line to a file.
-    #[must_use]
     pub fn append_to_file(name: &str, line: &str) -> Self {
         Self(Ok(OperationRow { append: Some(name.to_owned()), line: Some(line.to_owned()), ..OperationRow::default() }))
     }
 
     /// Posts to the strong board.
-    #[must_use]
     pub fn post(text: &str) -> Self {
         Self(Ok(OperationRow { post: Some(text.to_owned()), ..OperationRow::default() }))
     }

@@ -39,11 +39,18 @@ impl<E> Watch<E> {
         poll: impl FnMut(&mut Caller, &str, Duration) -> Result<(VecDeque<Result<E>>, String)> + Send + 'static,
     ) -> Self {
         Self {
-            caller: client.caller(),
+            caller: client.unique_caller(),
             poll: Box::new(poll),
             position: Ok(revision.to_string()),
             events: VecDeque::new(),
         }
+    }
+
+    /// Calls `listener` with `false` when the watch has lost the cluster, and with `true` when it is back. It runs on the
+    /// thread that waits for the next change. An ordinary failover is not reported.
+    pub fn on_connection(mut self, listener: impl Fn(bool) + Send + Sync + 'static) -> Self {
+        self.caller.failover().outage.listener = Some(Box::new(listener));
+        self
     }
 
     /// Returns the next change; `None` if there is none within `timeout`.
@@ -67,7 +74,9 @@ impl<E> Watch<E> {
                     return Err(error);
                 }
             }
-            if began.elapsed() >= timeout {
+            if !self.events.is_empty() {
+                self.caller.failover().outage.end();
+            } else if began.elapsed() >= timeout {
                 break;
             }
         }

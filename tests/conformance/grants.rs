@@ -1,7 +1,12 @@
 //! A grant belongs to one acquisition.
 
+use std::time::Duration;
+
+use synod::client::{Client, ErrorKind};
+
 use super::programs::{Kind, each};
 use super::setup::cluster_of;
+use crate::support::MAX_WAIT;
 use crate::support::until;
 
 #[test]
@@ -53,4 +58,15 @@ fn a_holder_learns_that_its_lock_was_taken_or_cannot_be_renewed() {
     });
     cluster.kill(&[1]);
     each(holders, |holder| holder.fails(&[Kind::LockLost]));
+}
+
+#[test]
+fn an_expired_rust_guard_makes_no_call() {
+    let (mut cluster, settings) = cluster_of(&[1]);
+    let (client, ttl) = (Client::connect(settings.addresses).unwrap(), Duration::from_secs(2));
+    let (lock, session) = (client.lock("job", ttl).unwrap(), client.session("me", ttl).unwrap());
+    cluster.kill(&[1]);
+    assert!(lock.wait_until_lost(MAX_WAIT) && session.wait_until_lost(MAX_WAIT));
+    // A call would fail as unavailable. Dropping a guard takes the same path.
+    assert_eq!([lock.release(), session.close()].map(|ended| ended.unwrap_err().kind()), [ErrorKind::Expired; 2]);
 }

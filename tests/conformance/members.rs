@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::{Value as Json, json};
 
 use super::network::Network;
-use super::programs::{LANGUAGES, Program, Settings, Task, each};
+use super::programs::{LANGUAGES, Language, Program, Settings, Task, each};
 use super::setup::{Certificates, cluster_of, start};
 use crate::support::cluster::{Cluster, THREE, within};
 use crate::support::nodes::address_of;
@@ -31,8 +31,13 @@ fn busy_waiting_and_idle_programs_follow_the_replacement_of_every_machine() {
         cluster.stop(old);
         each(&callers, |program| program.ok("get k"));
     }
+    // An idle Python client has no thread, so that its program can fork. Only its calls read the member list.
+    let idle = Vec::from_iter(idle.into_iter().filter(|program| program.language != Language::Python));
     for program in callers.iter().chain(&watchers).chain(&holders).chain(&idle) {
         wait_for(&format!("{} to learn of a new member", program.user), || {
+            if program.user == "caller-python" {
+                program.ok("get k");
+            }
             network.has_received(program, &cluster.contact(4))
         });
     }

@@ -65,7 +65,7 @@ fn each_of_many_calls_has_its_own_result() {
 
     // These results do not fit into one response.
     let large = "x".repeat(1_000_000);
-    client.propose("large", &large).unwrap();
+    assert!(client.propose("large", &large).unwrap().is_yours);
     for result in client.propose_many(vec![("large", String::new()); 6]) {
         assert!(result.unwrap().value == large);
     }

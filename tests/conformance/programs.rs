@@ -12,6 +12,8 @@
 //! | `lock-briefly NAME` | its end |
 //! | `lock NAME TTL [WAIT]`, in seconds | the token on entering, and its end after [`Task::leave`] |
 //! | `watch KEY REVISION [WAIT]` | each integer value, and its end |
+//! | `watch-connection KEY`, not in the shell | each integer value, `false` in an outage, and `true` after it |
+//! | `put-many PREFIX PUTS KEYS BYTES`, not in the shell; a value is the put's number and padding | its first error |
 
 mod python;
 mod rust;

@@ -1,6 +1,6 @@
 //! Only the user ends a wait: by a deadline, or by cancelling it.
 
-use super::programs::{Kind, Program, each};
+use super::programs::{Kind, Language, Program, each};
 use super::setup::cluster_of;
 use crate::support::cluster::THREE;
 
@@ -73,4 +73,21 @@ fn a_watch_times_out_or_is_cancelled_without_affecting_others() {
         cancelled.cancel().fails(&[Kind::Cancelled]);
         other.yields(program.ok("incr @"));
     });
+}
+
+/// `admin::operators::waits` checks the shell's messages.
+#[test]
+fn a_watch_reports_each_outage_and_its_end_once() {
+    let (mut cluster, settings) = cluster_of(&THREE);
+    let programs = [Language::Rust, Language::Python].map(|language| settings.program(language));
+    programs[0].ok("incr n");
+    let watches = each(&programs, |program| program.enter("watch-connection n"));
+    for down in [&THREE[1..], &THREE] {
+        cluster.kill(down);
+        watches.iter().for_each(|watch| watch.yields(false));
+        cluster.start(down, &THREE, &[]);
+        watches.iter().for_each(|watch| watch.yields(true));
+        let count = programs[0].ok("incr n");
+        watches.iter().for_each(|watch| watch.yields(&count));
+    }
 }

@@ -47,6 +47,8 @@ class Task(threading.Thread):
             "lock-briefly": self.lock_briefly,
             "lock": self.lock,
             "watch": self.watch,
+            "watch-connection": self.watch_connection,
+            "put-many": self.put_many,
         }
         try:
             result = {**reads, **others}[self.command](*self.args)
@@ -75,6 +77,16 @@ class Task(threading.Thread):
         self.waiter.set_result(watch)
         for event in watch:
             self.report(Ok=str(event.value))
+
+    def watch_connection(self, key: str) -> None:
+        for event in self.cluster.watch(key, since=0, on_connection=lambda is_up: self.report(Ok=json.dumps(is_up))):
+            self.report(Ok=str(event.value))
+
+    def put_many(self, prefix: str, puts: str, keys: str, size: str) -> None:
+        pairs = [(f"{prefix}{n % int(keys)}", str(n) + "x" * int(size)) for n in range(int(puts))]
+        for result in self.cluster.kv.put_many(pairs):
+            if not result:
+                raise result
 
     def report(self, **report: Any) -> None:
         with OUTPUT:

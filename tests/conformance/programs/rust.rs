@@ -92,6 +92,18 @@ fn run(client: &Client, command: &str, reports: &Sender<Report>, left: &Receiver
                 _ = reports.send(Ok(event.value.unwrap().to_string()));
             }
         }
+        ["watch-connection", key] => {
+            let states = reports.clone();
+            for event in client.watch::<i64>(key, 0).on_connection(move |is_up| _ = states.send(Ok(is_up.to_string())))
+            {
+                _ = reports.send(Ok(event?.value.unwrap().to_string()));
+            }
+        }
+        ["put-many", prefix, puts, keys, bytes] => {
+            let [puts, keys, bytes] = [puts, keys, bytes].map(|word| word.parse::<usize>().unwrap());
+            let pairs = (0..puts).map(|n| (format!("{prefix}{}", n % keys), format!("{n}{}", "x".repeat(bytes))));
+            client.put_many(pairs).into_iter().try_for_each(|result| result.map(drop))?;
+        }
         _ => panic!("unknown command '{command}'"),
     }
     Ok(String::new())
