@@ -65,9 +65,9 @@ fn load(args: &LoadArgs, interrupted: &AtomicBool) -> Result<Status, Failure> {
     for option in &args.ignored {
         warn!("--{option} has no effect with --workload {}", report::name_of(args.workload));
     }
-    // Ignore the default context: a benchmark never removes the data that it writes, so it uses an existing cluster
-    // only if the user names one.
-    let connection = Connection::find(&args.connection, false)?;
+    // Ignore the default context and a wrapper's connection: a benchmark never removes the data that it writes, so it
+    // uses an existing cluster only if the user names one.
+    let connection = Connection::find(&args.connection.clone().without_inherited_cluster(), false)?;
     if args.node_down && args.own.nodes < 3 {
         return Err(Failure::Usage("--node-down needs at least three nodes".to_owned()));
     }

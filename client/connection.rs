@@ -121,7 +121,7 @@ impl FromArgMatches for ConnectArgs {
             context: given(matches, "context", context),
             is_local: false,
         };
-        Ok(args.without_overridden_inheritance())
+        Ok(args.with_inheritance())
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {

@@ -88,17 +88,18 @@ impl Source {
     /// which is the one that `nohup` ignores.
     pub(crate) fn ignored_signals(self) -> u64 {
         match self {
-            Self::Procfs => {
-                status_field("self", "SigIgn:").and_then(|bits| u64::from_str_radix(&bits, 16).ok()).unwrap_or(0)
-            }
+            Self::Procfs => status_field("self", "SigIgn:")
+                .and_then(|bits| u64::from_str_radix(&bits, 16).ok())
+                .unwrap_or_else(|| Self::Ps.ignored_signals()),
             Self::Ps => u64::from(survives_sighup(&mut Command::new("/bin/sh"))) << (Signal::HUP.as_raw() - 1),
         }
     }
 }
 
-/// The path of this executable. On Linux it works even if the file has been replaced, as by a build.
+/// The path of this executable. On Linux it works even if the file has been replaced, as by a build. Without `/proc`
+/// it is the name under which the program was started.
 pub(crate) fn this_program() -> io::Result<PathBuf> {
-    let program = env::current_exe()?;
+    let program = env::current_exe().or_else(|error| env::args_os().next().map(PathBuf::from).ok_or(error))?;
     let running = Path::new("/proc/self/exe");
     Ok(if !program.exists() && running.exists() { running.to_owned() } else { program })
 }

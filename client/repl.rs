@@ -197,6 +197,10 @@ impl Executor for Lab {
                 self.fail(&Failed::usage("cannot read a value from stdin, which holds the script; name a file"));
             return self.console.end(&command.to_string(), status);
         }
+        if let Some(port) = command.ambiguous_node.filter(|port| self.cluster.member(*port).is_some()) {
+            self.console
+                .warn(&format!("'on {port}' selects node {port} and is not stored; quotes show where the text ends"));
+        }
         for warning in &command.warnings {
             if warning.node.is_none_or(|port| self.cluster.member(port).is_some()) {
                 self.console.warn(&warning.text);

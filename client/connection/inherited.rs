@@ -1,12 +1,13 @@
 //! The connection that `lock` and `watch` pass to their programs in the environment.
 //!
-//! The settings belong together. So they come with a record of what they have replaced, and a `synod` command that selects
-//! another cluster undoes them all.
+//! The user's own variables stay, except that a relative path becomes absolute. If they select another cluster, nothing is
+//! passed. The passed settings belong together, so they come with a record, and a `synod` command that selects another
+//! cluster undoes them all.
 
 use std::collections::BTreeMap;
 use std::env;
 use std::ffi::OsString;
-use std::path::{self, Path};
+use std::path::{self, Path, PathBuf};
 
 use synod::rpc::client::UNIX;
 use synod_client::environment::SECRET_FILE;
@@ -20,6 +21,8 @@ const TLS_CA: &str = "SYNOD_TLS_CA";
 const CLIENT_CERT: &str = "SYNOD_CLIENT_CERT";
 /// Holds a [`Record`] as JSON.
 const RECORD: &str = "SYNOD_INHERITED";
+/// The record's entry for all known addresses, which the user's own `SYNOD_CONNECT` may lack.
+const ADDRESSES: &str = "addresses";
 
 /// For each variable, the value that the wrapper has passed, and the user's own.
 type Record = BTreeMap<String, (Option<String>, Option<String>)>;
@@ -34,36 +37,77 @@ impl Connection {
             let socket = address.strip_prefix(UNIX).map(|socket| absolute(socket.as_ref()));
             socket.map_or_else(|| address.clone(), |socket| format!("{UNIX}{}", socket.display()))
         });
+        let addresses = Vec::from_iter(addresses);
+        if !self.agrees_with_variables(&addresses) {
+            // Undo what an outer wrapper has passed.
+            let passed = [CONTEXT, CONNECT, USER, TLS_CA, CLIENT_CERT].into_iter().filter(|name| own(name).is_none());
+            return passed.chain([RECORD]).map(|name| (name, None)).collect();
+        }
+        let word = |name, used: Option<String>| (name, own(name).or(used).map(OsString::from));
+        let file = |name, used: &Option<Given<PathBuf>>| {
+            let own = own(name).and_then(|_| env::var_os(name)).map(PathBuf::from);
+            (name, own.as_ref().or_else(|| Some(&used.as_ref()?.value)).map(|file| absolute(file)))
+        };
         // The local lab is called without credentials and TLS.
         let used = if given.is_empty() { &Self::default() } else { self };
-        let mut variables: Vec<(_, Option<OsString>)> = vec![
-            (CONTEXT, None),
-            (CONNECT, Some(Vec::from_iter(addresses).join(",").into())),
-            (USER, used.user.as_ref().map(|user| user.value.clone().into())),
-            (TLS_CA, used.tls_ca.as_ref().map(|file| absolute(&file.value))),
-            (CLIENT_CERT, used.client_cert.as_ref().map(|file| absolute(&file.value))),
+        let mut variables = vec![
+            word(CONTEXT, None),
+            word(CONNECT, Some(addresses.join(","))),
+            word(USER, used.user.as_ref().map(|user| user.value.clone())),
+            file(TLS_CA, &used.tls_ca),
+            file(CLIENT_CERT, &used.client_cert),
         ];
         let entry = |(name, value): &(&str, Option<OsString>)| ((*name).to_owned(), (text(value.clone()), own(name)));
-        let record: Record = variables.iter().map(entry).collect();
-        variables.push((RECORD, serde_json::to_string(&record).ok().map(Into::into)));
-        variables.push((SECRET_FILE, env::var_os(SECRET_FILE).map(|file| absolute(file.as_ref()))));
+        let mut record: Record = variables.iter().map(entry).collect();
+        record.insert(ADDRESSES.to_owned(), (Some(addresses.join(",")), None));
+        variables.extend([(RECORD, serde_json::to_string(&record).ok().map(Into::into)), file(SECRET_FILE, &None)]);
         variables
+    }
+
+    /// Whether the user's own variables are meant for this connection's cluster.
+    fn agrees_with_variables(&self, addresses: &[String]) -> bool {
+        let Some(connect) = &self.connect else {
+            return [CONTEXT, CONNECT, USER, TLS_CA, CLIENT_CERT].into_iter().all(|name| own(name).is_none());
+        };
+        match (own(CONNECT), own(CONTEXT)) {
+            _ if connect.origin == Origin::Environment => true,
+            (Some(own), _) => own.split(',').all(|own| addresses.iter().any(|address| address == own)),
+            (None, Some(own)) => connect.origin == Origin::File && self.context.iter().any(|it| it.value == own),
+            (None, None) => true,
+        }
     }
 }
 
 impl ConnectArgs {
-    /// Undoes a wrapper's settings if these arguments select a cluster of their own.
-    pub(super) fn without_overridden_inheritance(mut self) -> Self {
-        let Some((passed, _)) = record().remove(CONNECT) else { return self };
-        let is_inherited = self.connect.as_ref().map(|connect| connect.value.join(",")) == passed;
-        if !is_inherited || self.context.is_some() {
-            self.connect.take_if(|connect| is_inherited && connect.origin == Origin::Environment);
-            restore(&mut self.context, CONTEXT);
-            restore(&mut self.user, USER);
-            restore(&mut self.tls_ca, TLS_CA);
-            restore(&mut self.client_cert, CLIENT_CERT);
+    /// Completes a wrapper's settings, or undoes them if these arguments select a cluster of their own.
+    pub(super) fn with_inheritance(mut self) -> Self {
+        let Some(passed_connect) = passed(CONNECT) else { return self };
+        let is_same_context =
+            |it: &Given<_>| it.origin == Origin::Environment && passed(CONTEXT).as_ref() == Some(&it.value);
+        match self.connect.as_mut().filter(|_| self.context.as_ref().is_none_or(is_same_context)) {
+            Some(Given { value, origin: Origin::Environment }) if env::var(CONNECT).as_ref() == Ok(&passed_connect) => {
+                *value = passed(ADDRESSES).unwrap_or(passed_connect).split(',').map(str::to_owned).collect();
+            }
+            Some(connect) if connect.value.join(",") == passed_connect => {}
+            _ => self.undo_inheritance(),
         }
         self
+    }
+
+    /// These arguments without a cluster that only a wrapper has selected.
+    pub(crate) fn without_inherited_cluster(mut self) -> Self {
+        if !self.is_named_by_option() && own(CONNECT).is_none() && own(CONTEXT).is_none() {
+            self.undo_inheritance();
+        }
+        self
+    }
+
+    fn undo_inheritance(&mut self) {
+        self.connect.take_if(|connect| connect.origin == Origin::Environment && own(CONNECT).is_none());
+        restore(&mut self.context, CONTEXT);
+        restore(&mut self.user, USER);
+        restore(&mut self.tls_ca, TLS_CA);
+        restore(&mut self.client_cert, CLIENT_CERT);
     }
 }
 
@@ -77,6 +121,10 @@ fn restore<T: From<String>>(setting: &mut Option<Given<T>>, name: &str) {
 fn own(name: &str) -> Option<String> {
     let current = text(env::var_os(name));
     record().remove(name).filter(|(passed, _)| *passed == current).map_or(current, |(_, own)| own)
+}
+
+fn passed(name: &str) -> Option<String> {
+    record().remove(name)?.0
 }
 
 fn record() -> Record {

@@ -34,6 +34,8 @@ pub(crate) struct Arguments<'a> {
     pub(super) runs_program: bool,
     /// See [`Command::warnings`].
     pub(super) warnings: Vec<Warning>,
+    /// See [`Command::ambiguous_node`].
+    pub(super) ambiguous_node: Option<Port>,
 }
 
 impl<'a> Arguments<'a> {
@@ -52,6 +54,7 @@ impl<'a> Arguments<'a> {
             reads_stdin: false,
             runs_program: false,
             warnings: Vec::new(),
+            ambiguous_node: None,
         }
     }
 
@@ -239,6 +242,7 @@ impl<'a> Arguments<'a> {
         let (start, rest) = (self.offset(), self.rest());
         let (text, on) = split_node(rest).unzip();
         let text = text.unwrap_or(rest);
+        self.ambiguous_node = on;
         self.check_free_text(text, start, what);
         Ok((bare(self, text, what)?, on))
     }

@@ -147,7 +147,13 @@ fn parse_line<'a>(line: &'a str, removed: Option<&'a [(usize, &'a str)]>) -> Res
     match parse_arguments(Arguments::new(words, definition, removed)) {
         Ok(command) if definition.takes_node && matches!(command.work, Work::Lab(_)) => {
             let (spelling, as_data) = (format!("{command} on {port}"), whole.ok().map(Box::new));
-            Ok(Some(Command { spelling, on: Some(port), as_data, ..command }))
+            Ok(Some(Command {
+                spelling,
+                on: Some(port),
+                ambiguous_node: as_data.as_ref().map(|_| port),
+                as_data,
+                ..command
+            }))
         }
         Ok(command) if OF_EVERY_NODE.contains(&&*command.spelling) => Ok(Some(Command { on: Some(port), ..command })),
         Ok(command) => Err(UsageError::new(
@@ -162,8 +168,8 @@ fn parse_arguments(mut words: Arguments<'_>) -> Result<Command, UsageError> {
     let definition = words.definition;
     let command = (definition.parse)(&mut words)?;
     words.end(&format!("for '{}'", definition.name()))?;
-    let Arguments { reads_stdin, runs_program, warnings, .. } = words;
-    Ok(Command { reads_stdin, runs_program, warnings, ..command })
+    let Arguments { reads_stdin, runs_program, warnings, ambiguous_node, .. } = words;
+    Ok(Command { reads_stdin, runs_program, warnings, ambiguous_node, ..command })
 }
 
 /// The command whose name or alias is `word`, ignoring case.

@@ -9,11 +9,12 @@
 //!
 //! Without a subreaper, a process is missed if its parent exits before the next scan, and the process is not in a group
 //! that the shell leads. The lock is then released while that process runs; its fencing token still protects its writes.
+//! On Linux without `/proc`, only the program and a process group that it leads can be found.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, WaitOptions, getpgrp, getpid, kill_process, waitpid};
+use rustix::process::{Pid, Signal, WaitOptions, getpgrp, getpid, kill_process, kill_process_group, waitpid};
 
 use crate::cluster::Processes;
 use crate::process::{ProcessInfo, Source};
@@ -113,9 +114,12 @@ impl ProcessTree {
     /// have already received the signal.
     pub(super) fn signal(&mut self, signal: Signal, signalled: &mut BTreeSet<i32>) {
         let descendants = self.descendants();
+        // Without a process table, the program's own group is the only way to its descendants.
+        let kill_group = |pid| descendants.is_empty() && kill_process_group(pid, signal).is_ok();
         for id in self.program.into_iter().chain(descendants.iter().map(|descendant| descendant.id)) {
             if signalled.insert(id)
                 && let Some(pid) = Pid::from_raw(id)
+                && !kill_group(pid)
                 && let Err(error) = kill_process(pid, signal)
             {
                 log::debug!("cannot send signal {} to process {id}: {error}", signal.as_raw());

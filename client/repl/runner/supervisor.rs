@@ -2,6 +2,9 @@
 //!
 //! Its stdin is a socket, which the kernel closes however the shell exits. The shell passes its own stdin through it, and
 //! then both exchange lines of JSON. A shell that is done with its programs kills the supervisor, which spares them.
+//!
+//! It has its own process group, so that it outlives a `kill -9 %1`. The programs join the shell's group, which gives them
+//! the terminal and its signals.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -20,7 +23,7 @@ use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage, SendFlags,
     recvmsg, sendmsg,
 };
-use rustix::process::{Signal, WaitOptions, getppid, kill_process, wait};
+use rustix::process::{Signal, WaitOptions, getppid, kill_process, setpgid, wait};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use signal_hook::consts::SIGCHLD;
@@ -110,17 +113,18 @@ pub(crate) fn run() -> io::Result<()> {
     let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     let (stdin, shell) = (receive_stdin(&socket)?, getppid().ok_or(io::ErrorKind::NotFound)?);
     _ = fs::write("/proc/self/comm", NAME);
-    // It shares the shell's process group, and must survive the signals to that.
     let mut guard = SignalGuard::new(&Arc::default())?;
     guard.defer();
     let (wakeups, mut tree) = (wakeups(&socket)?, ProcessTree::new(Processes::default(), shell, None));
+    // A group outside this PID namespace has the ID 0, and the programs could not join it again.
+    let group = Some(nix::unistd::getpgrp().as_raw()).filter(|group| *group > 0 && setpgid(None, None).is_ok());
     let (mut program, mut has_relayed) = (None, false);
     loop {
         match wakeups.recv_timeout(SIGNAL_POLL) {
             Ok(Wakeup::ShellExited) => break,
             Ok(Wakeup::Job(job)) => {
                 tree.spares_daemons = job.spares_daemons;
-                let started = job.spawn(&stdin).inspect(|id| program = Some(*id));
+                let started = job.spawn(&stdin, group).inspect(|id| program = Some(*id));
                 let failure = |error| Event::NotStarted { code: not_started(&error).code(), why: format!("{error}") };
                 send(&socket, &started.map_or_else(failure, |id| Event::Started { id }));
             }
@@ -160,7 +164,7 @@ fn wakeups(socket: &UnixStream) -> io::Result<Receiver<Wakeup>> {
 }
 
 impl Job {
-    fn spawn(self, stdin: &OwnedFd) -> io::Result<u32> {
+    fn spawn(self, stdin: &OwnedFd, group: Option<i32>) -> io::Result<u32> {
         let stdin: Stdio = match self.input {
             None => stdin.try_clone()?.into(),
             Some(input) if input.is_empty() => Stdio::null(),
@@ -172,6 +176,9 @@ impl Job {
             }
         };
         let mut command = Command::new(self.program);
+        if let Some(group) = group {
+            command.process_group(group);
+        }
         for (name, value) in self.variables {
             command.env_remove(&name).envs(value.map(|value| (name, value)));
         }

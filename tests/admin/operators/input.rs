@@ -77,3 +77,16 @@ fn the_parents_of_a_new_data_directory_are_synced() {
         assert!(work.read("calls").contains(&format!("<{}>", parent.display())), "{}", work.read("calls"));
     }
 }
+
+#[test]
+fn a_final_on_port_that_could_be_text_is_reported() {
+    let nodes = Nodes::lab(1);
+    let (work, port) = (Workdir::connect(&nodes), nodes.ports.first());
+    work.run("synod create log").success();
+    for command in ["append log", "put k", "queue put q", "board post", "register write r"] {
+        work.fails(&format!("synod {command} server started on {port}"), 0, &format!("selects node {port}"));
+        work.run(&format!(r#"synod -c '{command} "server started" on {port}'"#)).success();
+    }
+    assert_eq!(work.run("synod read log").success(), ["server started"; 2]);
+    assert!(work.run(&format!("synod board eventual post hi on {port}")).success()[0].contains(&format!("at {port}")));
+}

@@ -117,7 +117,7 @@ fn a_program_inherits_the_connection_and_no_secret() {
     let other = format!("[contexts.other]\nconnect = ['{}']", work.connect);
     fs::create_dir_all(work.path(".config/synod")).unwrap();
     work.write(".config/synod/config.toml", format!("[contexts.test]\nconnect = ['{address}']\nuser = 'ann'\n{other}"));
-    let synod = "SYNOD_SECRET_FILE=secret synod --context test --tls-ca certs/ca.pem";
+    let synod = "SYNOD_CONNECT= SYNOD_SECRET_FILE=secret synod --context test --tls-ca certs/ca.pem";
     wait_for("the node to serve", || work.run(&format!("{synod} locks")).code == Some(0));
     work.run(&format!("{synod} put k test")).success();
     for wrapper in WRAPPERS {
@@ -135,5 +135,51 @@ fn a_program_inherits_the_connection_and_no_secret() {
     {
         let nested = format!("{synod} lock a -- synod lock b -- env {variable} synod {option} get --raw k");
         work.run(&format!("other=$SYNOD_CONNECT; {nested} | cmp value -")).success();
+    }
+}
+
+#[test]
+fn the_users_own_variables_stay() {
+    let ((_from, source), nodes) = (cluster(), Nodes::production(3));
+    let (work, a) = (Workdir::connect(&nodes), &source.connect);
+    let b = work.connect.split(',').next().unwrap();
+    fs::create_dir_all(work.path(".config/synod")).unwrap();
+    work.write(".config/synod/config.toml", format!("[contexts.b]\nconnect = ['{b}']"));
+    for own in [format!("SYNOD_CONNECT={b}"), "SYNOD_CONNECT= SYNOD_CONTEXT=b".to_owned()] {
+        work.run(&format!("{own} synod --connect {a} watch k 0 since 0 -- synod put copy")).success();
+        assert_eq!(work.last_line("synod get copy"), source.read("value"));
+        work.run("synod del copy").success();
+        source.run("synod get copy").assert_exit(1);
+    }
+    let echo = "sh -c 'echo $SYNOD_CONNECT $SYNOD_USER'";
+    let seen = work.last_line(&format!("SYNOD_CONNECT={b} SYNOD_USER=bob synod --user ann lock job -- {echo}"));
+    assert_eq!(seen, format!("{b} bob"));
+}
+
+#[test]
+fn a_benchmark_under_a_lock_starts_its_own_nodes() {
+    let (_nodes, work) = cluster();
+    let bench = "synod bench --nodes 1 --clients 1 --seconds 1";
+    work.run(&format!("SYNOD_CONNECT= synod --connect {} lock job -- {bench}", work.connect)).assert_exit(0);
+    assert_eq!(work.json("list")["entries"].as_array().unwrap().len(), 1);
+}
+
+#[test]
+#[cfg(target_os = "linux")] // needs `setsid`, `timeout` and mount namespaces
+fn a_program_in_its_own_group_ends_with_the_wrappers_group_also_without_proc() {
+    let (_nodes, work) = cluster();
+    work.write("without-proc", r#"mount -t tmpfs none /proc && exec "$@""#);
+    for launcher in [""].into_iter().chain(crate::support::tools::may_mount().then_some("unshare -rm sh without-proc"))
+    {
+        for wrapper in WRAPPERS {
+            work.run(&format!("{launcher} synod {wrapper} -- sh -c 'exit 7'")).assert_exit(7);
+            let running = work
+                .start(&format!("echo $$ > group; exec setsid {launcher} synod {wrapper} -- timeout 600 sh idle main"));
+            let program = pid(&work, "main");
+            work.run("kill -KILL -$(cat group)").success();
+            wait_until_reaped(program);
+            running.finish();
+            fs::remove_file(work.path("main")).unwrap();
+        }
     }
 }

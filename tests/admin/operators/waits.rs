@@ -42,6 +42,10 @@ fn check_outage(killed: usize) {
     nodes.start_stopped_nodes();
     work.run("synod put k after; synod unlock job other; synod election resign boss ann").success();
     WAITS.iter().enumerate().for_each(|(at, wait)| work.wait_for(&format!("patient{at}"), wait.2));
+    for output in (0..WAITS.len()).map(|at| work.read(&format!("patient{at}"))) {
+        assert_eq!(output.matches("still waiting").count(), 1, "{output}");
+    }
+    (0..WAITS.len()).for_each(|at| work.wait_for(&format!("patient{at}"), "available again"));
 }
 
 #[test]
@@ -59,7 +63,7 @@ fn a_script_continues_after_all_members_were_replaced_during_a_watch() {
     let (mut nodes, ports) = (Nodes::production(1), Ports::take(1));
     let (work, old, new) = (Workdir::connect(&nodes), nodes.ports.first(), ports.first());
     let address = address_of(new);
-    work.write("job", "echo $SYNOD_CONNECT > known; [ $(cat) != last ] || { synod get k; exit 7; }");
+    work.write("job", "synod config > known; [ $(cat) != last ] || { synod get k; exit 7; }");
     let script = work.start("exec synod --keep-going -c 'watch k since 0 -- sh job' -c 'get k'");
     work.run("synod put k first").success();
     work.wait_for("known", &work.connect);

@@ -89,7 +89,8 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
             });
             delete.beginning_a_run()
         }
-        "eventual" => return eventual::parse(words),
+        // Its confirmations name the node.
+        "eventual" => return eventual::parse(words).inspect(|_| words.ambiguous_node = None),
         "diff" => Command::new("board diff", (), diff::diff),
         _ => {
             let port = words.on_node()?;
