@@ -43,7 +43,7 @@ import time
 import uuid
 import warnings
 from base64 import b64encode
-from collections import UserDict, UserList, UserString, deque
+from collections import UserList, UserString, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from datetime import datetime, timedelta, timezone
@@ -342,8 +342,10 @@ class _Encoders(dict[Any, Any]):
         base = next(base for base in kind.__mro__ if base in self)
 
         def encode(marshaller: Any, value: object, write: Any) -> None:
-            if dropped := [name for name in _attributes(value) if not name.startswith("_") and not _is_item(value, name)]:
-                warnings.warn(f"{kind.__name__} is stored as {base.__name__}, without its attributes {dropped}", RuntimeWarning)
+            # The private attributes of these only repeat the value.
+            is_known = isinstance(value, (Enum, _TruncatedDate))
+            if dropped := [name for name in _data_attributes(value) if not (is_known and name.startswith("_"))]:
+                _warn_of_dropped(value, dropped)
             self[base](marshaller, value, write)
 
         return self[base] if base is object else encode
@@ -355,29 +357,35 @@ _OPAQUE = (set, frozenset, deque, Enum, complex, Decimal, io.IOBase, type, Funct
 
 def _attributes(value: object) -> dict[str, Any]:
     """An object's `vars` and slots, and an exception's `args` unless the other attributes hold them."""
-    found = dict(getattr(value, "__dict__", {}))
+    found, slots = dict(getattr(value, "__dict__", {})), {}
     for kind in () if isinstance(value, (tuple, dict)) else type(value).__mro__:
-        for name, member in vars(kind).items():
+        # An `AttributeError` refers to the whole object that lacked the attribute.
+        for name, member in () if kind is AttributeError else vars(kind).items():
             if isinstance(member, MemberDescriptorType) and not name.startswith("__") and getattr(value, name, None) is not None:
-                found[name] = getattr(value, name)
-    if isinstance(value, BaseException) and not all(any(arg is kept for kept in found.values()) for arg in value.args):
-        found["args"] = value.args
-    return found
+                slots[name] = getattr(value, name)
+    held = {id(member) for member in (*found.values(), *slots.values())}
+    if isinstance(value, BaseException) and not held.issuperset(map(id, value.args)):
+        found["args"] = [arg if _is_storable(arg) else repr(arg) for arg in value.args]
+    return {**found, **{name: member if _is_storable(member) else repr(member) for name, member in slots.items()}}
 
 
-def _is_item(value: object, name: str) -> bool:
-    """Whether a mapping has this attribute among its items too."""
-    return isinstance(value, Mapping) and name in value and value[name] is getattr(value, name)
+def _is_storable(value: object) -> bool:
+    try:
+        _encode("", [value])
+    except (TypeError, ValueError, OverflowError):
+        return False
+    return True
 
 
-def _is_plain_container(value: object) -> bool:
-    """Whether this is a container without data beside its contents."""
-    attributes = _attributes(value)
-    if isinstance(value, (UserDict, UserList, UserString)):
-        return all(name == "data" or _is_item(value, name) for name in attributes)
-    # A mapping keeps its contents in one attribute, or in private ones.
-    names = [name for name, member in attributes.items() if not callable(member) and not _is_item(value, name)]
-    return isinstance(value, Mapping) and (len(names) <= 1 or all(name.startswith("_") for name in names))
+def _data_attributes(value: object) -> list[str]:
+    """The names of an object's attributes, without functions and without those that a mapping has as items too."""
+    items = value if isinstance(value, Mapping) else {}
+    found = getattr(value, "__dict__", {}).items()
+    return [name for name, member in found if not callable(member) and not (name in items and items[name] is member)]
+
+
+def _warn_of_dropped(value: object, names: list[str]) -> None:
+    warnings.warn(f"only the contents of a {type(value).__name__} are stored, not its attributes {names}", RuntimeWarning)
 
 
 class _Marshaller(Marshaller):
@@ -395,9 +403,14 @@ class _Marshaller(Marshaller):
         write(f"<value><double>{float.__repr__(value)}</double></value>\n")
 
     def _object(self, value: object, write: Any) -> None:
-        if isinstance(value, Mapping) and _is_plain_container(value):
+        # A container keeps its contents in one attribute. With further public ones it is a record.
+        if isinstance(value, (Mapping, UserList, UserString)) and len(names := _data_attributes(value)) > 1:
+            if not all(name.startswith("_") for name in names) and _is_storable(vars(value)):
+                return self._struct(vars(value), write)
+            _warn_of_dropped(value, names)
+        if isinstance(value, Mapping):
             self.dump_struct(value, write, _escape)
-        elif isinstance(value, (UserList, UserString)) and _is_plain_container(value):
+        elif isinstance(value, (UserList, UserString)):
             self.dispatch[type(value.data)](self, value.data, write)
         elif isinstance(value, _OPAQUE) or not hasattr(value, "__dict__"):
             raise TypeError(f"cannot marshal {type(value)} objects: convert the value to a dict, list, string or number")
@@ -1087,7 +1100,7 @@ class Cluster:
                 raise ValueError(f"missing secret for {user!r}: pass secret= or set SYNOD_SECRET or SYNOD_SECRET_FILE")
             self._head = f"Authorization: Basic {b64encode(f'{user}:{secret}'.encode()).decode()}\r\n"
         self._tls = _context(ca) if ca is not None or any(node.tls for node in self._given) else None
-        self.timeout = _seconds(timeout)
+        self._timeout = timeout
         # The options that fence writes to keys and files by default.
         self._fence: dict[str, Any] = {}
         # How often it was closed. Each time ends the waits and renewals that began before.
@@ -1108,6 +1121,15 @@ class Cluster:
         #: The board, which all nodes show in one order.
         self.board = Board(self)
 
+    @property
+    def timeout(self) -> float:
+        """The timeout of all calls that are given none, in seconds."""
+        return _seconds(self._timeout)
+
+    @timeout.setter
+    def timeout(self, timeout: _Duration) -> None:
+        self._timeout = timeout
+
     @classmethod
     def from_env(cls, *, timeout: _Duration = 10.0) -> Self:
         """Connects with the variables of the `synod` program, which `synod lock` and `synod watch` also export.
@@ -1117,6 +1139,8 @@ class Cluster:
         """
         names = ("CONNECT", "USER", "TLS_CA", "CLIENT_CERT", "LOCK")
         addresses, user, ca, certificate, lock = (os.environ.get(f"SYNOD_{name}") or None for name in names)
+        if not addresses and os.environ.get("SYNOD_CONTEXT"):
+            raise ValueError("the Python client cannot read the context in SYNOD_CONTEXT: set SYNOD_CONNECT")
         context = _context(ca) if ca else None
         if certificate and not user:
             if context is None:
@@ -2423,9 +2447,9 @@ class Lock(_Renewed):
         self._cancel.set()
 
     def acquire(self) -> Self:
-        """Takes the lock, and keeps it until `release`. Raises `LockBusy` when the time to wait is over.
+        """Takes the lock, and keeps it until `release`, or the end of this thread's next `with` block on it.
 
-        If that time ends during an outage, it raises `Unavailable` or `IndefiniteError`.
+        Raises `LockBusy` when the time to wait is over, or `Unavailable` or `IndefiniteError` during an outage.
         """
         for thread, grant in self._grants.copy().items():
             if grant.is_inherited:
@@ -2711,7 +2735,9 @@ class Election:
 
         Once `cancel` is set, it raises `Cancelled`. `on_connection` is as for `Cluster.watch`.
         """
-        wait = _Wait(_Waiter(self._cluster, cancel, on_connection), None)
+        return self._leaders(_Wait(_Waiter(self._cluster, cancel, on_connection), None))
+
+    def _leaders(self, wait: _Wait) -> Iterator[str | None]:
         ask = partial(self._cluster._ask, identity=self._cluster._identity, wait=wait)
         answer: dict[str, Any] = wait.retry(ask, "election.leader", (self.name,)).answer
         while True:
@@ -2754,7 +2780,12 @@ class Service:
 
         Once `cancel` is set, it raises `Cancelled`.
         """
-        watch = self._cluster.watch(self._prefix, existing=True, idle=idle, cancel=cancel, on_connection=on_connection)
+        start = partial(self._cluster.watch, self._prefix, existing=True, idle=idle, cancel=cancel, on_connection=on_connection)
+        return self._changes(_Waiter(self._cluster), start)
+
+    def _changes(self, waiter: _Waiter, start: Callable[[], Watch]) -> Iterator[dict[str, Any]]:
+        waiter.check()
+        watch = start()
         instances: dict[str, Any] = {}
         # All that were there come as one answer.
         for event in [next(watch) for _ in watch._listed]:

@@ -10,6 +10,7 @@ import threading
 import unittest
 from collections import UserDict
 from concurrent.futures import ThreadPoolExecutor
+from configparser import ConfigParser
 from datetime import timedelta
 from pathlib import Path
 from queue import SimpleQueue
@@ -92,7 +93,8 @@ class Traps(unittest.TestCase):
     def test_close_ends_watches_waits_and_renewals(self):
         cluster = self.cluster
         held, session = cluster.lock("closed", 600).acquire(), cluster.session(2).open()
-        unread, leaders = cluster.watch("quiet"), cluster.election("closed").observe()
+        unread = [cluster.watch("quiet"), cluster.election("closed").observe(), cluster.service("web").watch()]
+        leaders = cluster.election("closed").observe()
         next(leaders)
         with ThreadPoolExecutor() as pool:
             waits = [pool.submit(next, each) for each in (cluster.watch("quiet"), leaders)]
@@ -101,7 +103,8 @@ class Traps(unittest.TestCase):
             cluster.close()
             for wait in waits:
                 self.assertRaises(Cancelled, wait.result, 60)
-        self.assertRaises(Cancelled, next, unread)
+        for each in unread:
+            self.assertRaises(Cancelled, next, each)
         self.assertTrue(session.wait_until_lost(MINUTE))
         self.assert_no_thread()
         held.release()
@@ -124,9 +127,12 @@ class Traps(unittest.TestCase):
             value.label = "new"
             return value
 
+        with self.assertRaises(AttributeError) as typo:
+            labelled(object).lable()
         for value, read in [
             (labelled(Exception, "new"), {"label": "new"}),
-            (ValueError("boom", 5), {"args": ["boom", 5]}),
+            (ValueError("boom", 5, None), {"args": ["boom", 5, "None"]}),
+            (typo.exception, {"args": [str(typo.exception)]}),
             (FileNotFoundError(2, "gone", "a.txt"), {"errno": 2, "strerror": "gone", "filename": "a.txt"}),
             (labelled(UserDict, {"a": 1}), {"data": {"a": 1}, "label": "new"}),
             (labelled(object, __slots__=("label", "__dict__")), {"label": "new"}),
@@ -134,6 +140,7 @@ class Traps(unittest.TestCase):
             self.cluster.kv.put("record", {"held": value})
             self.assertEqual(self.cluster.kv.get("record"), {"held": read})
         self.assertWarnsRegex(RuntimeWarning, "label", self.cluster.kv.put, "record", labelled(dict))
+        self.assertWarns(RuntimeWarning, self.cluster.kv.put, "record", ConfigParser())
 
     def test_from_env_has_the_connection_and_the_fence_of_synod_lock(self):
         code = "import synod; synod.Cluster.from_env().kv.put('inherited', 1)"

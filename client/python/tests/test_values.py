@@ -64,7 +64,7 @@ AWKWARD = [
 
 Color = Enum("Color", {"RED": "red"}, type=str)
 UNSTORABLE = [None, 2**63, float("nan"), float("inf"), "\0", "\udc80", {1: 2}, {"\uffff": 1}, {1}, 1j, Decimal(1), object()]
-UNSTORABLE += [type("Tags", (set,), {})("ab"), Enum("Plain", "A").A, KeyError(None), nested, nested(66, 1)]
+UNSTORABLE += [type("Tags", (set,), {})("ab"), Enum("Plain", "A").A, nested, nested(66, 1)]
 
 
 def disguise(rng, value):

@@ -19,14 +19,15 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 use std::{fs, thread};
 
+use nix::unistd::{getpgrp, getsid};
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage, SendFlags,
     recvmsg, sendmsg,
 };
-use rustix::process::{Signal, WaitOptions, getppid, kill_process, setpgid, wait};
+use rustix::process::{Pid, Signal, WaitOptions, getppid, kill_process, kill_process_group, setpgid, wait};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use signal_hook::consts::SIGCHLD;
+use signal_hook::consts::{SIGCHLD, SIGTSTP};
 use signal_hook::iterator::Signals;
 
 use super::POLL;
@@ -74,6 +75,9 @@ impl Supervisor {
     pub(super) fn start(is_json: bool) -> io::Result<Self> {
         let ((socket, theirs), (sender, events)) = (UnixStream::pair()?, channel());
         send_stdin(&socket)?;
+        if unstoppable_group().is_some() {
+            signal_hook::flag::register(SIGTSTP, Arc::default())?;
+        }
         let mut incoming = messages(socket.try_clone()?);
         thread::Builder::new().spawn(move || incoming.try_for_each(|event| sender.send(event)))?;
         let mut command = Command::new(this_program()?);
@@ -116,8 +120,10 @@ pub(crate) fn run() -> io::Result<()> {
     let mut guard = SignalGuard::new(&Arc::default())?;
     guard.defer();
     let (wakeups, mut tree) = (wakeups(&socket)?, ProcessTree::new(Processes::default(), shell, None));
-    // A group outside this PID namespace has the ID 0, and the programs could not join it again.
-    let group = Some(nix::unistd::getpgrp().as_raw()).filter(|group| *group > 0 && setpgid(None, None).is_ok());
+    let unstoppable = unstoppable_group();
+    // A group outside this PID namespace has the ID 0, and the programs could not join it again. With group 1 the whole
+    // namespace ends.
+    let group = Some(getpgrp().as_raw()).filter(|group| *group > 1 && setpgid(None, None).is_ok());
     let (mut program, mut has_relayed) = (None, false);
     loop {
         match wakeups.recv_timeout(SIGNAL_POLL) {
@@ -135,8 +141,10 @@ pub(crate) fn run() -> io::Result<()> {
             has_relayed = true;
             _ = kill_process(shell, Signal::from_named_raw(signal.into()).unwrap_or(Signal::TERM));
         }
-        while let Ok(Some((child, status))) = wait(WaitOptions::NOHANG) {
-            if program.take_if(|id| id.cast_signed() == child.as_raw_pid()).is_some() {
+        while let Ok(Some((child, status))) = wait(WaitOptions::NOHANG | WaitOptions::UNTRACED) {
+            if let Some(signal) = status.stopping_signal() {
+                _ = unstoppable.filter(|_| signal == SIGTSTP).map(|group| kill_process_group(group, Signal::CONT));
+            } else if program.take_if(|id| id.cast_signed() == child.as_raw_pid()).is_some() {
                 send(&socket, &Event::Exited { code: code_of(ExitStatus::from_raw(status.as_raw())) });
             }
         }
@@ -152,6 +160,13 @@ pub(crate) fn run() -> io::Result<()> {
             return Ok(());
         }
     }
+}
+
+/// This process's group, if no job control would resume it after Ctrl-Z, as under `ssh -t`. The kernel protects such a
+/// group only while no member has a parent in another group of its session, as a program has in the supervisor.
+fn unstoppable_group() -> Option<Pid> {
+    // A signal to group 1 would go to all processes.
+    Pid::from_raw(getpgrp().as_raw()).filter(|group| !group.is_init() && getsid(None) == Ok(getpgrp()))
 }
 
 fn wakeups(socket: &UnixStream) -> io::Result<Receiver<Wakeup>> {

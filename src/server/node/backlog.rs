@@ -4,7 +4,7 @@
 //! their messages never wait here. Clients' inputs are admitted in their order within each [`Lane`], under two limits:
 //!
 //! - A turn admits inputs until it has spent its [`Allowance`].
-//! - Commands and proposals cause work in later turns and on other nodes, so each kind has a [`WINDOW_BYTES`] in flight.
+//! - Commands and proposals cause work in later turns and on other nodes, so each lane has a [`WINDOW_BYTES`] in flight.
 //!
 //! A command or proposal that has waited for half of its deadline fails definitely. Started later, it would probably time
 //! out, and its retry would add to the load.
@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use synod_base::clock;
 use synod_protocol::Record;
-use synod_protocol::ask::{ClientRequest, ClientResult};
+use synod_protocol::ask::{ClientRequest, ClientResult, Run};
 use synod_protocol::paxos::Outcome;
 use synod_protocol::strong::Failure;
 use synod_protocol::types::NodeId;
@@ -24,13 +24,17 @@ use super::input::{Action, Input};
 const WINDOW_BYTES: usize = 4 << 20;
 /// What a call counts for besides its data.
 const CALL_BYTES: usize = 1 << 10;
+const BULK_BYTES: usize = 16 << 10;
 const TURN_BYTES: usize = 1 << 20;
 /// The time that a turn may spend on starting calls, and again on serving reads.
 pub(super) const SLICE: Duration = Duration::from_millis(10);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Lane {
+    /// Small single commands, such as the renewals of locks.
     Commands,
+    /// Large commands, and those of a run, which must stay in their order.
+    Bulk,
     Proposals,
     Others,
 }
@@ -43,9 +47,12 @@ pub(super) struct Load {
 }
 
 impl Load {
-    pub(super) const fn of(ask: &ClientRequest) -> Self {
+    pub(super) const fn of(ask: &ClientRequest, run: Option<Run>) -> Self {
         match ask {
-            ClientRequest::Command { command, .. } => Self { lane: Lane::Commands, bytes: CALL_BYTES + command.len() },
+            ClientRequest::Command { command, .. } => {
+                let lane = if run.is_some() || command.len() > BULK_BYTES { Lane::Bulk } else { Lane::Commands };
+                Self { lane, bytes: CALL_BYTES + command.len() }
+            }
             // Paxos itself limits the bytes of its running proposals.
             ClientRequest::Propose(_) => Self { lane: Lane::Proposals, bytes: CALL_BYTES },
             _ => Self { lane: Lane::Others, bytes: 0 },
@@ -67,7 +74,7 @@ struct Queue {
 }
 
 pub(super) struct Backlog {
-    lanes: [Queue; 3],
+    lanes: [Queue; 4],
     /// The lanes take turns, so that none starves.
     last_lane: usize,
     allowance: Allowance,
@@ -91,7 +98,7 @@ impl Backlog {
     /// Returns the input if it may be handled now, and otherwise keeps it.
     pub(super) fn admit(&mut self, input: Input, now_ticks: u64) -> Option<Input> {
         let lane = match &input {
-            Input::Ask { ask, .. } => Load::of(ask).lane,
+            Input::Ask { ask, run, .. } => Load::of(ask, *run).lane,
             Input::Act(_) | Input::Look(_) | Input::Watch { .. } | Input::Status { .. } => Lane::Others,
             Input::Call { sender, .. } if sender.from == NodeId::GUEST => Lane::Others,
             _ => return Some(input),
@@ -153,8 +160,10 @@ impl Backlog {
             return;
         }
         self.next_expiry = u64::MAX;
+        let overloaded = ClientResult::Applied { result: Err(Failure::Overloaded), entry: None };
         for (lane, refusal) in [
-            (Lane::Commands, ClientResult::Applied { result: Err(Failure::Overloaded), entry: None }),
+            (Lane::Commands, overloaded.clone()),
+            (Lane::Bulk, overloaded),
             (Lane::Proposals, ClientResult::Chosen(Outcome::Unavailable { silent: Vec::new(), attempts: 0 })),
         ] {
             self.lanes[lane as usize].inputs.retain_mut(|(since, input)| {
@@ -197,18 +206,20 @@ mod tests {
 
     #[test]
     fn commands_beyond_the_window_wait_in_order_or_fail_definitely() {
-        let (mut backlog, large, mut actions) = (Backlog::new(), Load::of(&command(WINDOW_BYTES)), Vec::new());
+        let (mut backlog, large, mut actions) = (Backlog::new(), Load::of(&command(WINDOW_BYTES), None), Vec::new());
         begin_turn(&mut backlog);
         backlog.on_started(large);
-        assert!([100, 20, 200].iter().all(|&deadline| backlog.admit(call(command(1), deadline), 0).is_none()));
-        assert!(backlog.admit(call(ClientRequest::Read, 100), 0).is_some() && !backlog.is_ready());
+        assert!(
+            [100, 20, 200].iter().all(|&deadline| backlog.admit(call(command(BULK_BYTES + 1), deadline), 0).is_none())
+        );
+        assert!(backlog.admit(call(command(1), 100), 0).is_some() && !backlog.is_ready());
         backlog.expire(10, &mut actions);
         assert!(matches!(
             actions[..],
             [Action::End(_, ClientResult::Applied { result: Err(Failure::Overloaded), .. })]
         ));
         backlog.on_ended(large);
-        assert!(backlog.is_ready() && backlog.admit(call(command(1), 300), 10).is_none());
+        assert!(backlog.is_ready() && backlog.admit(call(command(BULK_BYTES + 1), 300), 10).is_none());
         for left in [90, 190, 300] {
             assert!(matches!(backlog.next(10), Some(Input::Ask { deadline_ticks, .. }) if deadline_ticks == left));
         }

@@ -531,7 +531,7 @@ impl Driver {
             self.counters.proposals += 1;
             self.tracer.record(&mut self.clocks, Kind::Call, || Description::wish(instance, value));
         }
-        let load = Load::of(&ask);
+        let load = Load::of(&ask, run);
         // Otherwise the callback is dropped, which notifies the client that no response will come.
         if self.host.ask_in(run, request, ask, deadline_ticks, &mut self.out) {
             self.backlog.on_started(load);
