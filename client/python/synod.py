@@ -636,7 +636,7 @@ class _Wait:
         seconds = None if duration is None else _seconds(duration)
         self._ends = time.monotonic() + (float("inf") if seconds is None else max(0.0, seconds))
         # No call lasts beyond this time. A wait of zero is an ordinary call.
-        self.limit = self._ends + (_GRACE if seconds is None or seconds > 0 else cluster.timeout)
+        self.limit = self._ends + (_GRACE if seconds is None or seconds > 0 else _seconds(cluster.timeout))
 
     def left(self) -> float:
         return max(0.0, self._ends - time.monotonic())
@@ -1100,7 +1100,7 @@ class Cluster:
                 raise ValueError(f"missing secret for {user!r}: pass secret= or set SYNOD_SECRET or SYNOD_SECRET_FILE")
             self._head = f"Authorization: Basic {b64encode(f'{user}:{secret}'.encode()).decode()}\r\n"
         self._tls = _context(ca) if ca is not None or any(node.tls for node in self._given) else None
-        self._timeout = timeout
+        self.timeout = _seconds(timeout)
         # The options that fence writes to keys and files by default.
         self._fence: dict[str, Any] = {}
         # How often it was closed. Each time ends the waits and renewals that began before.
@@ -1120,15 +1120,6 @@ class Cluster:
         self.files = Files(self)
         #: The board, which all nodes show in one order.
         self.board = Board(self)
-
-    @property
-    def timeout(self) -> float:
-        """The timeout of all calls that are given none, in seconds."""
-        return _seconds(self._timeout)
-
-    @timeout.setter
-    def timeout(self, timeout: _Duration) -> None:
-        self._timeout = timeout
 
     @classmethod
     def from_env(cls, *, timeout: _Duration = 10.0) -> Self:
@@ -1490,7 +1481,7 @@ class Cluster:
         """
         identity = identity or self._identity
         call = resumed or _Call(method, args, options or {})
-        timeout = self.timeout + poll if timeout is None else _seconds(timeout)
+        timeout = _seconds(self.timeout) + poll if timeout is None else _seconds(timeout)
         until = min(time.monotonic() + timeout, wait.limit if wait else float("inf"))
         poll_until = time.monotonic() + poll
         delay = min(_HEDGE, lease / 8, timeout / 4)
@@ -2155,7 +2146,7 @@ class _Lease:
     def renew(self, wait: _Wait | None = None) -> None:
         """Sends a renewal, within the remaining TTL. A new grant has no known expiry, and gets a whole TTL."""
         begun, lease = _lease_time(), self.remaining() or self.ttl
-        timeout = min(self._cluster.timeout, lease)
+        timeout = min(_seconds(self._cluster.timeout), lease)
         self._cluster._ask(self.renewal[0], self.renewal[1:], timeout=timeout, lease=lease, identity=self.identity, wait=wait)
         self.until = begun + self.ttl
 
@@ -2519,7 +2510,7 @@ class Lock(_Renewed):
         self, grant: _Grant, method: str, args: Sequence[Any], options: dict[str, Any], wait: _Wait | None = None
     ) -> dict[str, Any]:
         # In a wait, a healthy node takes up to 1.5 s to respond.
-        timeout = self._cluster.timeout + (1.5 if wait else 0.0)
+        timeout = _seconds(self._cluster.timeout) + (1.5 if wait else 0.0)
         options = {"request": options.get("request") or grant.client.next(), **options}
         answer: dict[str, Any] = self._cluster._ask(
             method, args, options, timeout=timeout, identity=grant.identity, wait=wait
@@ -2887,7 +2878,7 @@ class Watch:
     def _read_current(self, method: str, args: Sequence[Any], wait: _Wait | None = None) -> Any:
         """A local read at a node that has just served a linearizable one, and so has every acknowledged write."""
         ask = partial(self._cluster._ask, identity=self._identity, wait=wait)
-        until = time.monotonic() + self._cluster.timeout
+        until = time.monotonic() + _seconds(self._cluster.timeout)
         options = {"limit": 1, "keys": True}
         while True:
             # What is watched may be all that this caller may read.

@@ -56,7 +56,11 @@ pub(crate) struct Runner<'a> {
     program: &'a Program<'a>,
     /// Dropped first, so that the shell does not adopt the daemons that the supervisor leaves.
     tree: ProcessTree,
+    /// That of the current run, or of the first one before it begins.
     supervisor: Supervisor,
+    has_run: bool,
+    /// Those of earlier runs, which may have left descendants.
+    earlier: Vec<Supervisor>,
 }
 
 impl Lab {
@@ -67,13 +71,12 @@ impl Lab {
         program: &Program<'_>,
         command: impl FnOnce(&mut Self, &mut Runner<'_>) -> Ended,
     ) -> Ended {
-        let failed = |error| Failed::refused(format!("cannot supervise a program: {error}; nothing was run"));
-        let supervisor = Supervisor::start(self.console.is_json()).map_err(failed)?;
-        let guard = self.guard.take().map_or_else(|| SignalGuard::new(&self.interrupted), Ok).map_err(failed)?;
+        let supervisor = Supervisor::start(self.console.is_json()).map_err(unsupervised)?;
+        let guard = self.guard.take().map_or_else(|| SignalGuard::new(&self.interrupted), Ok).map_err(unsupervised)?;
         self.guard.insert(guard).defer();
-        let mut tree = ProcessTree::new(self.cluster.processes.clone(), getpid(), Some(supervisor.id()));
+        let mut tree = ProcessTree::new(self.cluster.processes.clone(), getpid());
         tree.spares_daemons = program.lock.is_none();
-        let mut runner = Runner { program, tree, supervisor };
+        let mut runner = Runner { program, tree, supervisor, has_run: false, earlier: Vec::new() };
         let ended = command(self, &mut runner);
         if self.is_interrupted() {
             // Earlier runs may have left descendants.
@@ -95,6 +98,10 @@ impl Lab {
     }
 }
 
+fn unsupervised(error: std::io::Error) -> Failed {
+    Failed::refused(format!("cannot supervise a program: {error}; nothing was run"))
+}
+
 impl Runner<'_> {
     /// Runs the program, and returns its exit code. Without `input` it reads the shell's stdin, unless that holds the
     /// script. If `why_stop` returns a message, that is reported and the program is stopped.
@@ -108,6 +115,12 @@ impl Runner<'_> {
         if let Some(why) = why_stop() {
             return Err(Failed::refused(format!("{why}; nothing was run")));
         }
+        if std::mem::replace(&mut self.has_run, true) {
+            let next = Supervisor::start(lab.console.is_json()).map_err(unsupervised)?;
+            self.earlier.push(std::mem::replace(&mut self.supervisor, next));
+            self.earlier.retain_mut(Supervisor::is_running);
+        }
+        self.tree.supervisors = self.earlier.iter().chain([&self.supervisor]).map(Supervisor::id).collect();
         let is_direct = lab.connection.connect.is_none() || lab.cluster.is_direct();
         let members = if is_direct { lab.caller.addresses() } else { Vec::new() };
         let variables = variables.iter().map(|&(name, value)| (name, Some(value.into())));

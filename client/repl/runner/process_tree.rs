@@ -29,8 +29,10 @@ const INIT: i32 = 1;
 pub(super) struct ProcessTree {
     source: Source,
     shell: i32,
-    /// The supervisor, if it adopts the orphans instead of the shell.
-    reaper: Option<i32>,
+    /// The session in which the program starts.
+    session: Option<i32>,
+    /// The shell's supervisors, which adopt the orphans instead of it.
+    pub(super) supervisors: Vec<i32>,
     /// Whether daemons do not count as descendants.
     pub(super) spares_daemons: bool,
     /// The program's process ID; `None` unless the program is running, because the ID may be reused after it exits.
@@ -63,7 +65,7 @@ pub(super) struct Descendant {
 
 impl ProcessTree {
     /// Prepares for a program that is about to start. `leader` is the process that the user has started.
-    pub(super) fn new(nodes: Processes, leader: Pid, supervisor: Option<i32>) -> Self {
+    pub(super) fn new(nodes: Processes, leader: Pid) -> Self {
         #[cfg(target_os = "linux")]
         if let Err(error) = rustix::process::set_child_subreaper(Some(getpid())) {
             log::debug!("cannot become a subreaper, so orphaned processes are not tracked: {error}");
@@ -71,9 +73,12 @@ impl ProcessTree {
         let (source, shell) = (Source::NATIVE, getpid().as_raw_pid());
         let group = || (getpgrp() == leader).then(|| leader.as_raw_pid());
         let tracking = (!cfg!(target_os = "linux")).then(|| Tracking::new(group()));
-        let (reaper, unrelated) = (supervisor.filter(|_| tracking.is_none()), BTreeSet::new());
-        let mut tree = Self { source, shell, reaper, spares_daemons: false, program: None, unrelated, nodes, tracking };
-        tree.unrelated = tree.table().iter().filter(|row| tree.is_root(row)).map(|row| row.id).collect();
+        let (session, supervisors, unrelated, spares_daemons) = Default::default();
+        let mut tree =
+            Self { source, shell, session, supervisors, spares_daemons, program: None, unrelated, nodes, tracking };
+        let table = tree.table();
+        tree.session = table.iter().find(|row| row.id == shell).and_then(ProcessInfo::session);
+        tree.unrelated = table.iter().filter(|row| tree.is_root(row)).map(|row| row.id).collect();
         tree
     }
 
@@ -103,9 +108,8 @@ impl ProcessTree {
             }
             tracking.next_scan = Instant::now() + SCAN_INTERVAL;
         }
-        let own_session = table.iter().find(|row| row.id == self.shell).and_then(ProcessInfo::session);
         let is_detached =
-            |row: &ProcessInfo| own_session.is_some_and(|own| row.session().is_some_and(|its| its != own));
+            |row: &ProcessInfo| self.session.is_some_and(|own| row.session().is_some_and(|its| its != own));
         let all = running.iter().map(|row| Descendant { id: row.id, is_detached: is_detached(row) });
         all.filter(|process| !(self.spares_daemons && process.is_detached)).collect()
     }
@@ -136,13 +140,21 @@ impl ProcessTree {
         let is_tracked = |tracking: &Tracking| {
             tracking.seen.contains(&row.id) || (row.parent == INIT && Some(row.group) == tracking.group)
         };
-        [Some(self.shell), self.reaper, self.program].contains(&Some(row.parent))
+        [Some(self.shell), self.program].contains(&Some(row.parent))
+            || self.tracking.is_none() && self.supervisors.contains(&row.parent)
             || self.tracking.as_ref().is_some_and(is_tracked)
     }
 
     /// The program's descendants in a process table, zombies included.
     fn find(&self, table: &[ProcessInfo]) -> Vec<ProcessInfo> {
-        let excluded: Vec<i32> = self.nodes.ids().into_iter().chain(self.program).chain([self.shell]).collect();
+        let excluded: Vec<i32> = self
+            .nodes
+            .ids()
+            .into_iter()
+            .chain(self.program)
+            .chain([self.shell])
+            .chain(self.supervisors.clone())
+            .collect();
         let candidates = table.iter().filter(|row| !excluded.contains(&row.id) && !self.unrelated.contains(&row.id));
         let (mut found, mut rest): (Vec<ProcessInfo>, Vec<ProcessInfo>) = candidates.partition(|row| self.is_root(row));
         let mut next = 0;
@@ -183,7 +195,8 @@ mod tests {
         ProcessTree {
             source: Source::Ps,
             shell: 10,
-            reaper: None,
+            session: None,
+            supervisors: Vec::new(),
             spares_daemons: false,
             program,
             unrelated,

@@ -1,10 +1,12 @@
-//! The process between the shell and its programs. It starts them, reaps their orphans, and kills them if the shell dies.
+//! The process between the shell and one run of a program. It starts the program, reaps its orphans, and kills them all if
+//! the shell dies. It exits after the last of them.
 //!
 //! Its stdin is a socket, which the kernel closes however the shell exits. The shell passes its own stdin through it, and
 //! then both exchange lines of JSON. A shell that is done with its programs kills the supervisor, which spares them.
 //!
-//! It has its own process group, so that it outlives a `kill -9 %1`. The programs join the shell's group, which gives them
-//! the terminal and its signals.
+//! The program stays in the shell's process group, with the terminal and its signals. The supervisor then begins its own
+//! session, so that it outlives a `kill -9 %1`. Another group in the same session would change whether the shell's group
+//! counts as orphaned, and so how the kernel treats its stopped processes.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -19,15 +21,14 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 use std::{fs, thread};
 
-use nix::unistd::{getpgrp, getsid};
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage, SendFlags,
     recvmsg, sendmsg,
 };
-use rustix::process::{Pid, Signal, WaitOptions, getppid, kill_process, kill_process_group, setpgid, wait};
+use rustix::process::{Signal, WaitOptions, getppid, kill_process, setsid, wait};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use signal_hook::consts::{SIGCHLD, SIGTSTP};
+use signal_hook::consts::SIGCHLD;
 use signal_hook::iterator::Signals;
 
 use super::POLL;
@@ -75,9 +76,6 @@ impl Supervisor {
     pub(super) fn start(is_json: bool) -> io::Result<Self> {
         let ((socket, theirs), (sender, events)) = (UnixStream::pair()?, channel());
         send_stdin(&socket)?;
-        if unstoppable_group().is_some() {
-            signal_hook::flag::register(SIGTSTP, Arc::default())?;
-        }
         let mut incoming = messages(socket.try_clone()?);
         thread::Builder::new().spawn(move || incoming.try_for_each(|event| sender.send(event)))?;
         let mut command = Command::new(this_program()?);
@@ -90,6 +88,10 @@ impl Supervisor {
 
     pub(super) fn id(&self) -> i32 {
         self.process.id().cast_signed()
+    }
+
+    pub(super) fn is_running(&mut self) -> bool {
+        matches!(self.process.try_wait(), Ok(None))
     }
 
     pub(super) fn send(&self, job: &Job) {
@@ -119,18 +121,16 @@ pub(crate) fn run() -> io::Result<()> {
     _ = fs::write("/proc/self/comm", NAME);
     let mut guard = SignalGuard::new(&Arc::default())?;
     guard.defer();
-    let (wakeups, mut tree) = (wakeups(&socket)?, ProcessTree::new(Processes::default(), shell, None));
-    let unstoppable = unstoppable_group();
-    // A group outside this PID namespace has the ID 0, and the programs could not join it again. With group 1 the whole
-    // namespace ends.
-    let group = Some(getpgrp().as_raw()).filter(|group| *group > 1 && setpgid(None, None).is_ok());
-    let (mut program, mut has_relayed) = (None, false);
+    let (wakeups, mut tree) = (wakeups(&socket)?, ProcessTree::new(Processes::default(), shell));
+    let (mut program, mut has_relayed, mut has_run) = (None, false, false);
     loop {
         match wakeups.recv_timeout(SIGNAL_POLL) {
             Ok(Wakeup::ShellExited) => break,
             Ok(Wakeup::Job(job)) => {
                 tree.spares_daemons = job.spares_daemons;
-                let started = job.spawn(&stdin, group).inspect(|id| program = Some(*id));
+                let started = job.spawn(&stdin).inspect(|id| program = Some(*id));
+                _ = setsid();
+                has_run = true;
                 let failure = |error| Event::NotStarted { code: not_started(&error).code(), why: format!("{error}") };
                 send(&socket, &started.map_or_else(failure, |id| Event::Started { id }));
             }
@@ -141,14 +141,17 @@ pub(crate) fn run() -> io::Result<()> {
             has_relayed = true;
             _ = kill_process(shell, Signal::from_named_raw(signal.into()).unwrap_or(Signal::TERM));
         }
-        while let Ok(Some((child, status))) = wait(WaitOptions::NOHANG | WaitOptions::UNTRACED) {
-            if let Some(signal) = status.stopping_signal() {
-                _ = unstoppable.filter(|_| signal == SIGTSTP).map(|group| kill_process_group(group, Signal::CONT));
-            } else if program.take_if(|id| id.cast_signed() == child.as_raw_pid()).is_some() {
+        let mut reaped = wait(WaitOptions::NOHANG);
+        while let Ok(Some((child, status))) = reaped {
+            if program.take_if(|id| id.cast_signed() == child.as_raw_pid()).is_some() {
                 send(&socket, &Event::Exited { code: code_of(ExitStatus::from_raw(status.as_raw())) });
             }
+            reaped = wait(WaitOptions::NOHANG);
         }
         tree.set_program(program);
+        if has_run && reaped.is_err() && tree.descendants().is_empty() {
+            return Ok(());
+        }
         tree.track();
     }
     // There is no grace period, because nobody renews the lock any more.
@@ -162,13 +165,6 @@ pub(crate) fn run() -> io::Result<()> {
     }
 }
 
-/// This process's group, if no job control would resume it after Ctrl-Z, as under `ssh -t`. The kernel protects such a
-/// group only while no member has a parent in another group of its session, as a program has in the supervisor.
-fn unstoppable_group() -> Option<Pid> {
-    // A signal to group 1 would go to all processes.
-    Pid::from_raw(getpgrp().as_raw()).filter(|group| !group.is_init() && getsid(None) == Ok(getpgrp()))
-}
-
 fn wakeups(socket: &UnixStream) -> io::Result<Receiver<Wakeup>> {
     let (sender, wakeups) = channel();
     let (mut exits, on_exit) = (Signals::new([SIGCHLD])?, sender.clone());
@@ -179,7 +175,7 @@ fn wakeups(socket: &UnixStream) -> io::Result<Receiver<Wakeup>> {
 }
 
 impl Job {
-    fn spawn(self, stdin: &OwnedFd, group: Option<i32>) -> io::Result<u32> {
+    fn spawn(self, stdin: &OwnedFd) -> io::Result<u32> {
         let stdin: Stdio = match self.input {
             None => stdin.try_clone()?.into(),
             Some(input) if input.is_empty() => Stdio::null(),
@@ -191,9 +187,6 @@ impl Job {
             }
         };
         let mut command = Command::new(self.program);
-        if let Some(group) = group {
-            command.process_group(group);
-        }
         for (name, value) in self.variables {
             command.env_remove(&name).envs(value.map(|value| (name, value)));
         }
