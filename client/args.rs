@@ -43,6 +43,17 @@ use crate::simulate::args::SimArgs;
 use crate::simulate::explore::{self, ExploreArgs, MuseumArgs};
 use crate::status::Status;
 
+/// The subcommands in `-h`.
+const COMMANDS: &str = "\
+Commands:
+  run nodes               up, serve, reload
+  inspect a cluster       status, doctor, report, config
+  save and repair data    backup, restore, export, import, verify, recover
+  control access          credentials, certs
+  learn and teach         explore, museum, lab, grade
+  test and measure        sim, check, bench
+  get help                help, man, completions";
+
 /// What `--version` prints after the program's name: one line, because scripts take its second word.
 fn version() -> String {
     let format = |(name, Versions { reads_from, writes })| match reads_from == writes {
@@ -190,11 +201,10 @@ impl Args {
         if words.iter().any(|word| word.as_ref() == "--help") {
             return command;
         }
-        let about = command.get_about().map(ToString::to_string).unwrap_or_default();
-        let names = Vec::from_iter(command.get_subcommands().map(clap::Command::get_name)).join(" ");
-        let (about, names) = (wrap(&about, 79).join("\n"), wrap(&names, 77).join("\n  "));
+        let about = wrap(&command.get_about().map(ToString::to_string).unwrap_or_default(), 79).join("\n");
+        let examples = Vec::from_iter(EXAMPLES.lines().take(4)).join("\n");
         command.override_help(format!(
-            "{about}\n\nUsage: synod [OPTIONS] [COMMAND]\n\nCommands:\n  {names}\n\n{EXAMPLES}\n\
+            "{about}\n\nUsage: synod [OPTIONS] [COMMAND]\n\n{COMMANDS}\n\n{examples}\n\nType 'help' in the shell for its commands.\n\
              'synod --help' lists all options, and 'synod help COMMAND' explains a command."
         ))
     }

@@ -1,6 +1,8 @@
 //! Golden tests: `--help` of every subcommand and the shell's `help` of every command (`tests/data/record/help.txt`), and
 //! the generated tables of the README and the manual. `src/server/record.rs` describes how to regenerate them.
 
+use std::collections::BTreeSet;
+
 use clap::{Command, CommandFactory};
 
 use crate::admin::doctor::rules::RULES;
@@ -40,6 +42,9 @@ fn help_matches_golden_file() {
 #[test]
 fn short_help_fits_one_screen() {
     let help = help_output(&["-h"]);
+    let groups = help.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
+    let listed = BTreeSet::from_iter(groups.flat_map(|line| line.rsplit("  ").next().unwrap().split(", ")));
+    assert_eq!(listed, Args::command_for(&["-h"]).get_subcommands().map(clap::Command::get_name).collect());
     assert!(help.trim_end().lines().count() < 24 && help.lines().all(|line| line.len() < 80), "{help}");
 }
 

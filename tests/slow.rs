@@ -97,6 +97,7 @@ mod teaching {
     mod lessons;
     mod pictures;
     pub(crate) mod scenarios;
+    mod screen;
     mod simulate;
     mod student;
     pub(crate) mod trace_commands;

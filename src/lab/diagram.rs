@@ -11,6 +11,7 @@
 //! [`Picture`] holds this layout, and [`terminal`], [`svg`] and [`html`] render it; [`mermaid`] and [`shiviz`] export
 //! the input formats of those tools.
 
+mod brief;
 pub mod html;
 mod layout;
 mod legend;
@@ -52,6 +53,8 @@ pub struct Picture {
     pub names: Names,
     /// The events of the rows that were omitted at the beginning.
     pub(super) earlier: Vec<usize>,
+    /// The index of each row's step; empty if each row is one.
+    pub(super) steps: Vec<usize>,
 }
 
 /// One row.
@@ -180,12 +183,28 @@ impl Picture {
     /// Like [`Picture::of`], with custom node names, which also appear in ballots.
     #[must_use]
     pub fn named(trace: &Trace, scope: Scope, max_rows: usize, names: Names) -> Self {
+        Self::laid_out(trace, scope, max_rows, names, false)
+    }
+
+    /// Like [`Picture::named`] and [`Picture::until_answered`], with late messages in the row of their broadcast, and only
+    /// the main candidates of an election.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn brief(trace: &Trace, max_rows: usize, names: Names) -> Self {
+        Self::laid_out(trace, Scope::Fitting, max_rows, names, true).until_answered()
+    }
+
+    fn laid_out(trace: &Trace, scope: Scope, max_rows: usize, names: Names, is_brief: bool) -> Self {
         let client = trace.events.iter().any(Event::is_manual_call).then_some(CLIENT);
         let nodes = Vec::from_iter(client.into_iter().chain(trace.header.nodes.iter().copied()));
         let mut rows = layout::rows(trace, &nodes, scope, &names);
+        if is_brief && client.is_none() {
+            rows = brief::rows(&trace.events, &rows);
+            layout::finish(&mut rows, &nodes, &names);
+        }
         let cut = rows.len() > max_rows;
         let earlier = rows.drain(..rows.len().saturating_sub(max_rows)).flat_map(|row| row.events).collect();
-        Self { nodes, rows, cut, later: 0, names, earlier }
+        Self { nodes, rows, cut, later: 0, names, earlier, steps: Vec::new() }
     }
 
     /// Removes the rows after the last response to a client, provided that those rows show only late messages of

@@ -5,6 +5,8 @@
 
 mod quiz;
 mod sentences;
+#[doc(hidden)]
+pub mod slides;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -173,6 +173,10 @@ fn transition(transition: Transition, epoch: &str, names: &Names) -> Option<Word
     })
 }
 
+/// When the default election replaces a leader.
+pub const LEADER_RULE: &str = "A leader stays while it reaches a majority, unless a requested election finds a higher rank: a \
+                               more up-to-date log, or an equal log and a higher ID.";
+
 const NO_OK: &str = "No higher node responded, so it is the coordinator.";
 
 #[rustfmt::skip]
@@ -205,10 +209,10 @@ fn message(event: &Event, names: &Names) -> Words {
         (TextbookOk, _) => label("OK").sends("OK").why("A higher node is alive, so the lower one drops out."),
         (TextbookWon, _) => label("I won").why(NO_OK),
 
-        (BullyElection, _) => label("Candidacy").does("announce", "its candidacy")
+        (BullyElection, _) => label("Candidacy").does("announce", "a candidacy")
             .why("The most up-to-date log wins; the highest ID breaks a tie."),
         (_, Detail::Stance(Stance::HasLeader)) => label("I still have a leader").does("report", "an existing leader")
-            .why("A working leader is kept."),
+            .why(LEADER_RULE),
         (_, Detail::Stance(Stance::TakesOver)) => label("Outranked").does("report", "a higher rank")
             .why("A node of higher rank takes over the election."),
         (_, Detail::Stance(Stance::Yields)) => label("No objection").sends("no objection")

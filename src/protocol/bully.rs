@@ -442,10 +442,14 @@ impl Bully {
     /// Starts an election on a client's request, even if a coordinator is alive. An ineligible node cannot start one,
     /// except in textbook mode.
     pub fn elect(&mut self, out: &mut Out) {
+        self.force_election(Cause::Requested, out);
+    }
+
+    pub(crate) fn force_election(&mut self, cause: Cause, out: &mut Out) {
         if self.is_textbook() {
-            self.textbook.elect(Cause::Requested, &self.members, out);
+            self.textbook.elect(cause, &self.members, out);
         } else if self.is_eligible() {
-            self.start_election(true, Cause::Requested, out);
+            self.start_election(true, cause, out);
             self.reevaluate(out);
         }
     }

@@ -293,7 +293,11 @@ impl Replica {
 
     /// The lab's `elect`: starts an election on this node, even if a coordinator is alive.
     pub fn elect(&mut self, out: &mut Out) {
-        self.bully.elect(out);
+        self.force_election(bully::Cause::Requested, out);
+    }
+
+    pub(crate) fn force_election(&mut self, cause: bully::Cause, out: &mut Out) {
+        self.bully.force_election(cause, out);
         self.settle(out);
     }
 

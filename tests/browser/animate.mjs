@@ -23,7 +23,7 @@ try {
     await page.locator('#position').fill(`${step}`);
     const path = `${WORK}/animation-${step}.png`;
     await page.locator('#stage').screenshot({ path });
-    const hundredths = await page.locator('#past .turning-point').count() ? '170' : '80';
+    const hundredths = await page.locator('#past .turning-point').count() ? '330' : '200';
     frames.push('-delay', step + 1 === steps ? '400' : hundredths, path);
   }
   const options = '+dither +remap -loop 0 -layers Optimize'.split(' ');

@@ -414,13 +414,14 @@ describe('the live page', () => {
       await page.getByText(/^Posted with ID/).waitFor();
       await page.goto(url);
       await page.locator('#live.on').waitFor();
+      await page.getByText('Other Paxos instances').click();
       await page.getByLabel('Value', { exact: true }).fill('secretive');
       await page.getByLabel('Instance').last().fill('addressed');
       await page.getByRole('button', { name: 'Propose here' }).click();
       await page.getByText("Value 'secretive' has been updated and committed.").waitFor();
       // An instance of one's own choice is fetched by the page, too; and so is the news where there is no stream.
       await page.goto(`${url}?instance=addressed`);
-      await page.locator('[data-panel="acceptors"]').getByText('secretive').first().waitFor();
+      await page.locator('[data-panel="stage"]').getByText('secretive').first().waitFor();
       assert.deepEqual(errors, []);
     } finally {
       await context.close();
@@ -429,11 +430,12 @@ describe('the live page', () => {
 
   check('a proposal shows in the acceptors of all nodes, and a later one is told that it lost', async () => {
     await withPage(0, { path: '/', expected: [/status of 409/] }, async (page) => {
+      await page.getByText('Other Paxos instances').click();
       await page.getByLabel('Value', { exact: true }).fill('green');
       await page.getByLabel('Instance').last().fill('colour');
       await page.getByRole('button', { name: 'Propose here' }).click();
       await page.getByText("Value 'green' has been updated and committed.").waitFor();
-      await page.getByText('so it is chosen').waitFor();
+      await page.locator('[data-panel="stage"]').getByText("'green' is chosen").waitFor();
       const quorum = page.locator('[data-panel="acceptors"] td.quorum').filter({ hasText: 'green' });
       await until('all acceptors', async () => (await quorum.count()) >= 3);
       await page.getByLabel('Value', { exact: true }).fill('pink');

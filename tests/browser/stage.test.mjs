@@ -44,7 +44,7 @@ async function usePlayer(page) {
   assert.match(await card(page, 1).textContent(), /wants blue/);
   await press(page, 'Step');
   await shows(page, `Accept 2.${b} red`);
-  assert.equal(await page.locator('#run .now:visible').getAttribute('data-step'), `${adopted}`);
+  assert.equal(await page.locator('#run .now:visible').first().getAttribute('data-step'), `${adopted}`);
   await press(page, 'Step back');
   assert.equal(await page.locator('#past').textContent(), before);
 }
@@ -72,7 +72,7 @@ async function playEachRace(page, size) {
   for (const [name, message, chosen] of [
     ['Single proposer', `Accept 1.${cluster.ports[4]} <b>tea`, '<b>tea'],
     ['A wins', `Accept 2.${cluster.ports[2]} <b>tea`, '<b>tea'],
-    ['Livelock', 'Reject 6.', ''],
+    ['Livelock', '8 more ballots', ''],
     ['BB wins', `Accept 2.${cluster.ports[2]} milk`, 'milk'],
   ]) {
     await race(page, name);
@@ -106,7 +106,7 @@ describe('the stage at each size', () => {
         await race(page, 'B wins');
         await usePlayer(page);
         assert.deepEqual(await unreadableLabels(page), []);
-        await slide(page, await find(page, `Promise 2.${b}: red`));
+        await slide(page, await find(page, `Promise 2.${b}`));
         await shoot(page, `stage-${size}-${colorScheme}`);
         await assertAccessible(page);
         if (size !== 'phone') {
@@ -147,11 +147,9 @@ const moments = (page) => page.locator('#position').evaluate((slider) => [...Arr
   const texts = (selector, root) => all(selector, root).map((part) => part.textContent);
   return {
     cards: all('.node').map((node) => [...texts('dd', node), texts('.knows .value', node)[0] ?? 'none']),
-    rows: all('#acceptors tbody tr').map((row) => texts('td', row)),
     chosen: texts('.chosen .value')[0],
     verdicts: texts('.about').filter((text) => text.includes('chosen')),
     ballots: texts('#xray dt'),
-    held: [texts('.facts li:not(.chosen)'), texts('#faults li').filter((text) => text.startsWith('Held'))],
     headings: texts('.moment h3'),
     marked: document.querySelector('#run .now').dataset.step,
     ending: texts('#ending').join(),
@@ -160,6 +158,13 @@ const moments = (page) => page.locator('#position').evaluate((slider) => [...Arr
 }));
 
 describe('the races', () => {
+  check('a first visit has the player on the screen, and no control below the stage', () => onStage({}, async (page) => {
+    await page.locator('#welcome').waitFor();
+    const bottom = await page.locator('#player').evaluate((player) => player.getBoundingClientRect().bottom);
+    assert.ok(bottom <= SIZES.projector.height, `the player ends at ${bottom} px`);
+    assert.equal(await page.locator('main > :not(#stage) :is(button, input, select):visible').count(), 0);
+  }));
+
   check('all panels agree at every step of every race, and its end names the winners', () => onStage({}, async (page) => {
     const [a, b] = cluster.ports;
     await press(page, 'Restart');
@@ -173,17 +178,15 @@ describe('the races', () => {
     ]) {
       await race(page, name);
       const all = await moments(page);
-      assert.ok(all.length > 5, name);
+      assert.ok(all.length >= 4 && all.length <= 15, name);
       for (const [at, moment] of all.entries()) {
-        const { cards, chosen, held: [held] } = moment;
+        const { cards, chosen } = moment;
         assert.deepEqual({ ...moment, ballots: new Set(moment.ballots) }, {
           cards,
-          rows: cards,
           chosen,
-          verdicts: Array(2).fill(chosen ? `'${chosen}' is chosen.` : 'No value is chosen yet.'),
+          verdicts: [chosen ? `'${chosen}' is chosen.` : 'No value is chosen yet.'],
           ballots: new Set(cards.flatMap((cells) => cells.slice(0, 2)).filter((ballot) => ballot !== 'none')),
-          held: [held, held],
-          headings: Array(3).fill(`At step ${at + 1}`),
+          headings: [`At step ${at + 1}`],
           marked: `${at}`,
           ending: at + 1 === all.length ? ending : '',
           outOfPlace: [],
@@ -217,7 +220,7 @@ describe('the races', () => {
       await slide(page, 0);
       await page.getByLabel('Speed').selectOption(speed);
       await press(page, 'Play');
-      await page.clock.runFor(8000);
+      await page.clock.runFor(5000);
       await press(page, 'Pause');
       reached.push(await position());
     }
@@ -260,7 +263,7 @@ describe('the races', () => {
     for (const [name, step] of [['Step', 2], ['Step', 3], ['Step back', 2]]) {
       await page.getByRole('link', { name, exact: true }).click();
       await shows(page, `Step ${step} of`);
-      assert.equal(await page.locator('#run .now:visible').getAttribute('data-step'), `${step - 1}`);
+      assert.equal(await page.locator('#run .now:visible').first().getAttribute('data-step'), `${step - 1}`);
     }
     await page.emulateMedia({ media: 'print' });
     assert.equal(await page.locator('button:visible').count(), 0);
@@ -292,7 +295,7 @@ describe('faults on the stage', () => {
     assert.doesNotMatch(await page.locator('main').innerText(), /★/);
     await page.getByRole('link', { name: 'Last election or write' }).click();
     await page.locator('.leader:visible').waitFor();
-    await page.locator('#faults').getByRole('button', { name: 'Hold an election here' }).click();
+    await cluster.post(0, '/lab', { do: 'elect' });
     await until('the election', async () => await find(page, 'Candidacy') >= 0);
     await page.getByRole('link', { name: 'Crash…' }).click();
     await button(page, `Crash ${cluster.ports[0]}`).waitFor();

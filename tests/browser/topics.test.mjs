@@ -53,9 +53,11 @@ async function play(page, button, count) {
   await button.click();
   await page.locator('#stage[aria-busy="false"]').waitFor();
   assert.deepEqual(await page.locator('#said.bad').allTextContents(), []);
+  assert.doesNotMatch(await page.locator('#said').textContent(), /stays down/, 'the replay has only begun');
   for (const width of [390, 1440]) {
     await page.setViewportSize({ width, height: 900 });
     assert.deepEqual(await disagreements(page), [], name);
+    if (width === 390 && await page.locator('#past .is-down').count()) await page.locator('#said').getByText('stays down').waitFor();
     assert.equal(await page.locator('#past .texts:visible').count(), count);
     assert.equal(await page.locator('#ending').textContent(), await page.locator('#past .what').textContent());
     await page.locator('#stage').screenshot({ path: join(WORK, `${name}-${count}-${width}.png`), animations: 'disabled' });
@@ -111,7 +113,8 @@ check('topics: an operation from the shell is drawn with the states before and a
     ['board', 'board post my-board', 'board.strong.post'],
     ['eventual', 'board eventual post my-eventual', 'board.eventual.post'],
     ['log', 'put my-log 1', 'kv.put'],
-    ['quorum', 'register write stage my-quorum', 'register.write'],
+    ['quorum', 'register write mine my-quorum', 'register.write'],
+    ['mutex', 'lock printer my-mutex', 'lock.acquire'],
   ]) {
     await onView(topic, {}, async (page) => {
       for (const node of cluster.ports.keys()) {

@@ -346,3 +346,18 @@ fn every_protocol_has_steps_and_a_picture_without_inline_style() {
 fn an_accept_refused_by_the_proposers_own_acceptor_is_not_a_vote() {
     assert_eq!(draw(&["1>1 Accept", "1>2 Accept"]), ["    ●──────▶│       │    Accept 1.1"]);
 }
+
+#[test]
+fn a_race_has_about_a_dozen_slides_with_the_states_and_questions_of_its_rows() {
+    for (name, count) in [("A_wins", 9), ("B_wins", 11), ("BB_wins", 15), ("livelock", 14)] {
+        let trace = recorded(name);
+        let rows = steps::of(&trace, &Picture::of(&trace, Scope::Fitting, 500).until_answered());
+        let slides = steps::slides::of(&trace, &mut Picture::brief(&trace, 500, Names::default()));
+        assert_eq!(slides.len(), count, "{name}");
+        for steps::slides::Slide { step, .. } in &slides {
+            assert!(rows.iter().any(|row| row.nodes == step.nodes && row.chosen == step.chosen), "{name}: {step:?}");
+            assert!(rows.iter().any(|row| row.question == step.question), "{name}: {step:?}");
+        }
+        assert_eq!(slides[count - 1].step.nodes, rows[rows.len() - 1].nodes, "{name}");
+    }
+}

@@ -89,3 +89,15 @@ fn the_checks_find_the_false_claims_of_release_0_3() {
         assert!(findings.iter().any(|finding| finding.contains(expected)), "{expected}: {findings:#?}");
     }
 }
+
+#[test]
+fn the_views_show_the_students_own_objects_also_after_a_scenario() {
+    let mut student = Student::new(SYNOD.as_ref(), 3);
+    let node = student.notes.nodes[0];
+    for (view, scenario) in [("mutex", "mutex-queue"), ("quorum", "quorum-overlap"), ("log", "log-catch-up")] {
+        [Action::Use(view, node), Action::Scenario(scenario), Action::Use(view, node)]
+            .iter()
+            .for_each(|it| student.take(it));
+    }
+    assert_eq!(student.findings, [] as [String; 0]);
+}

@@ -12,7 +12,7 @@ pub(super) static CHAPTER: Chapter = Chapter {
         ("OK", "A higher node responds, and starts its own election. The lower one waits."),
         ("I won", "A node that gets no OK is the coordinator, and notifies all lower IDs."),
     ],
-    remark: "Synod's default election differs: it needs a majority, prefers the newest log, and keeps a working leader.",
+    remark: "Synod's default election differs: it needs a majority, prefers the newest log, and lets no returning node take over.",
     next: &[
         Suggestion { text: "Crash a real coordinator", command: "scenario bully-crash", path: "/stage?show=bully" },
         Suggestion {

@@ -70,8 +70,14 @@ pub(super) fn rows(trace: &Trace, nodes: &[u32], scope: Scope, names: &Names) ->
             None => layout.add_event(at, &words),
         }
     }
+    finish(&mut layout.rows, nodes, names);
+    layout.rows
+}
+
+/// Marks the nodes that are down, orders each row's arrows, and labels the rows whose messages differ.
+pub(super) fn finish(rows: &mut [Row], nodes: &[u32], names: &Names) {
     let mut down = BTreeSet::new();
-    for row in &mut layout.rows {
+    for row in rows {
         match &row.shape {
             Shape::Marks(Mark::Starts, lanes) => lanes.iter().for_each(|lane| _ = down.remove(lane)),
             Shape::Marks(Mark::Crashes, lanes) => down.extend(lanes),
@@ -83,11 +89,10 @@ pub(super) fn rows(trace: &Trace, nodes: &[u32], scope: Scope, names: &Names) ->
             row.first = arrows.first().map_or(row.first, |arrow| arrow.ends.1);
         }
         if row.arrows().iter().any(|arrow| arrow.label != row.label) {
-            let senders = |part: &[Arrow]| names.list(&Vec::from_iter(part.iter().map(|it| layout.nodes[it.from])));
+            let senders = |part: &[Arrow]| names.list(&Vec::from_iter(part.iter().map(|it| nodes[it.from])));
             row.label = Vec::from_iter(row.parts().map(|it| format!("{}: {}", senders(it), it[0].label))).join("; ");
         }
     }
-    layout.rows
 }
 
 #[derive(Default)]

@@ -8,6 +8,7 @@ use super::story::group_nodes;
 use super::textbook::Election;
 use super::{list, plural};
 use crate::trace::{Detail, Event, Family, Kind, Name, Stance, Trace};
+use crate::words::LEADER_RULE;
 
 const NO_LEADER: &str = "No new leader has been elected yet. An election requires a majority of the members.";
 
@@ -48,7 +49,7 @@ impl Leadership {
             }
             let Some(transition) = event.transition() else { continue };
             match transition.change {
-                Change::Stands if transition.cause == Some(Cause::Requested) => requested = Some(at),
+                Change::Stands if transition.cause.is_some_and(Cause::is_forced) => requested = Some(at),
                 Change::StepsDown if event.ballot() >= this.epoch => {
                     (this.epoch, this.ended) = (event.ballot(), this.ended.or(Some(at)));
                     this.leaderless.insert(node);
@@ -132,9 +133,7 @@ impl Leadership {
         sentences.extend((!refused.is_empty()).then(|| format!("It rejected the candidacy of {}.", list(&refused))));
         let looking = Vec::from_iter(self.looking.keys().copied());
         sentences.extend((!looking.is_empty()).then(|| format!("It is out of reach of {}.", list(&looking))));
-        let rule = "A leader stays while it reaches a majority, unless a requested election finds a higher rank: a \
-                    more up-to-date log, or an equal log and a higher ID.";
-        vec![sentences.join(" "), rule.to_owned()]
+        vec![sentences.join(" "), LEADER_RULE.to_owned()]
     }
 }
 
@@ -219,17 +218,19 @@ fn describe_events(events: &[Event]) -> Option<String> {
 fn clauses<'a>(events: impl Iterator<Item = &'a Event>) -> Option<String> {
     let mut resigned = BTreeSet::new();
     let mut predicate = |event: &Event| {
-        resigned
-            .extend(event.ballot().filter(|_| event.transition().is_some_and(|it| it.cause == Some(Cause::Requested))));
+        resigned.extend(
+            event.ballot().filter(|_| event.transition().is_some_and(|it| it.cause.is_some_and(Cause::is_forced))),
+        );
         let old = event.ballot().map(|(_, leader)| leader);
         Some(match (event.kind, event.transition().map(|it| (it.change, it.cause))) {
             (Kind::Crash, _) => (0, "crashed".to_owned()),
             (Kind::Start, _) => (1, "started".to_owned()),
             (_, Some((Change::Stands, Some(Cause::Requested)))) => (2, "stood at a client's request".to_owned()),
+            (_, Some((Change::Stands, Some(cause @ Cause::Restarted)))) => (2, format!("stood because {cause}")),
             (_, Some((Change::Stands, Some(Cause::Outranks)))) => (2, "challenged a leader of lower rank".to_owned()),
             // These follow from an election.
             (_, Some((Change::Looks, _))) if resigned.contains(&event.ballot()?) => return None,
-            (_, Some((_, Some(Cause::Requested | Cause::Superseded)))) => return None,
+            (_, Some((_, Some(Cause::Requested | Cause::Restarted | Cause::Superseded)))) => return None,
             (_, Some((Change::StepsDown, Some(cause)))) => (3, format!("stepped down because {cause}")),
             (_, Some((Change::StepsDown, None))) => (3, "stepped down".to_owned()),
             (_, Some((Change::Looks, Some(Cause::Resigned(_) | Cause::Removed)))) => {

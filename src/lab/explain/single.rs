@@ -55,6 +55,8 @@ pub fn tell_ballot(story: &Story, ballot: &Ballot) -> String {
         parts.push(format!("It received promises from {}: {enough} majority.", list(&ballot.promisers())));
         parts.push(if ballot.value.is_some() {
             describe_value(story, ballot, &Names::default())
+        } else if let unreached @ [_, ..] = &story.unreached(ballot)[..] {
+            format!("Lost messages cut it off from {}. It sent no Accept.", list(unreached))
         } else {
             "It sent no Accept.".to_owned()
         });
@@ -191,17 +193,25 @@ fn describe_outcome(story: &Story) -> String {
 pub fn otherwise(story: &Story) -> Option<String> {
     let found = counterfactual::find(story)?;
     let (wish, nodes, proposer) = (quoted(&found.value), list(&found.majority), found.proposer);
+    let unreached = story.ballots.iter().filter(|it| it.proposer() == proposer).flat_map(|it| story.unreached(it));
+    let needed = Vec::from_iter(found.majority.iter().copied().filter(|node| unreached.clone().any(|it| it == *node)));
+    let (only, but) = match needed[..] {
+        [] => ("only had", String::new()),
+        _ => {
+            ("would have had", format!(" But {proposer} was cut off from {}: their messages were lost.", list(&needed)))
+        }
+    };
     let way = match found.branch {
         Branch::Begin(number) => format!(
-            "When {0} started, {nodes} had accepted nothing. They only had to promise and accept {0} before receiving \
+            "When {0} started, {nodes} had accepted nothing. They {only} to promise and accept {0} before receiving \
              any other message.",
             shown(number)
         ),
         Branch::Before(node, number) => format!(
-            "{nodes} had accepted nothing until {node} accepted {}. {proposer} only had to start by then, with those \
+            "{nodes} had accepted nothing until {node} accepted {}. {proposer} {only} to start by then, with those \
              nodes promising and accepting its ballot before receiving any other message.",
             shown(number)
         ),
     };
-    Some(format!("Could {wish} have been chosen? {way} A simulation of that order chooses {wish}."))
+    Some(format!("Could {wish} have been chosen? {way} A simulation of that order chooses {wish}.{but}"))
 }

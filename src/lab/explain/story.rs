@@ -32,6 +32,8 @@ pub struct Story {
     states: BTreeMap<u32, Vec<(usize, Acceptor)>>,
     /// For each node, the values proposed by clients that may still be waiting there for a response.
     requested: BTreeMap<u32, Vec<String>>,
+    /// The ballots and the running nodes between which a Prepare or a Promise was lost.
+    losses: BTreeSet<(Number, u32)>,
 }
 
 /// A node's state in one instance, as reconstructed from the trace.
@@ -205,6 +207,13 @@ impl Story {
         self.ballots.iter().filter(differs).find(|ballot| ballot.accepted.len() >= self.majority())
     }
 
+    /// The nodes whose promises a ballot lacks because messages were lost.
+    pub(super) fn unreached(&self, ballot: &Ballot) -> Vec<u32> {
+        let is_unreached =
+            |&node: &u32| self.losses.contains(&(ballot.number, node)) && !ballot.promisers().contains(&node);
+        self.nodes.iter().copied().filter(is_unreached).collect()
+    }
+
     /// A node's last state.
     #[must_use]
     pub fn acceptor(&self, node: u32) -> Acceptor {
@@ -275,6 +284,10 @@ impl Story {
                 self.record_acceptance(at, node, number);
             }
             (Kind::Save, Name::Inherit) => self.change(at, node, |state| state.accepted = Some(number).zip(value)),
+            (Kind::Lose, Name::Prepare | Name::Promise) => {
+                let other = if node == number.1 { peer } else { node };
+                self.losses.extend((!self.acceptor(other).is_down).then_some((number, other)));
+            }
             (Kind::Send, Name::Prepare) => _ = self.ballot_mut(at, number),
             (Kind::Send | Kind::Receive, Name::Accept) => self.ballot_mut(at, number).value = value,
             (Kind::Send, Name::Promise) => self.merge_revealed(at, node, number, reported),

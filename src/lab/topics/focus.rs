@@ -48,7 +48,8 @@ pub fn focus_on(events: &mut Vec<Event>, topic: Topic, is_shown: impl Fn(usize, 
             states.remove(&event.node);
         }
         if let Some((_, state)) = NodeState::in_event(event) {
-            let shown = (state.fields(topic), state.leads(), state.textbook, state.is_watched);
+            let shown =
+                (state.fields(topic), state.leads(), state.textbook, state.is_watched, state.object(topic).to_owned());
             kept.extend((states.insert(event.node, shown.clone()) != Some(shown)).then_some(at));
             event.peer = hidden_senders.get(&event.node).copied().flatten();
         } else if event.kind == Kind::Send || is_delivery(event) && !reduce_to_news(event, &mut seen) {

@@ -10,8 +10,9 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use synod_protocol::host::Host;
 
-use super::{NodeState, Topic};
+use super::{NodeState, ObjectNames, Topic};
 use crate::trace::ring::Row;
 use crate::trace::{Facts, Kind, Name, Trace};
 
@@ -28,6 +29,7 @@ pub struct Recorder {
 struct Inner {
     watched_until: Option<Instant>,
     changes: VecDeque<Change>,
+    last_used: ObjectNames,
     replays: BTreeMap<Topic, (Instant, Arc<Trace>)>,
     last_replay: Option<(u64, Arc<Trace>)>,
 }
@@ -51,6 +53,17 @@ impl Recorder {
     #[must_use]
     pub fn is_watched(&self) -> bool {
         self.is_watched.load(Ordering::Relaxed)
+    }
+
+    /// The node's present state.
+    #[must_use]
+    pub fn state_of(&self, host: &Host) -> NodeState {
+        NodeState::with_last_used(host, &mut self.inner.lock().last_used)
+    }
+
+    /// Notes the use of a register. That of a file or lock is in the log.
+    pub fn use_register(&self, name: &str) {
+        self.inner.lock().last_used.insert(Topic::Quorum.name().to_owned(), name.to_owned());
     }
 
     /// Records a state, unless it equals the last one.
@@ -82,7 +95,7 @@ impl Recorder {
 
     pub fn clear_replays(&self) {
         let mut inner = self.inner.lock();
-        (inner.replays, inner.last_replay) = Default::default();
+        (inner.replays, inner.last_replay, inner.last_used) = Default::default();
     }
 
     /// The trace of the most recent scenario of any topic, with the number of the node's first event after that

@@ -1,5 +1,7 @@
 //! A small summary of one node's state in all topics.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use synod_protocol::bully::State;
 use synod_protocol::eventual::Eventual;
@@ -17,6 +19,8 @@ use crate::trace::{Event, Kind, Name};
 /// The maximum number of items that the summary keeps of a board, a file or a queue.
 const MAX_ITEMS: usize = 5;
 const MAX_ENTRIES: u64 = 4;
+/// How many entries are searched for the last used objects, and for an earlier copy of a request.
+const RECENT_ENTRIES: u64 = 256;
 const MAX_CHARS: usize = 60;
 
 /// A node's local state, which may be behind that of the others.
@@ -46,9 +50,17 @@ pub struct NodeState {
     pub register: Option<(String, String)>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lock: Option<Lock>,
+    /// The names of these three, if they are not the scenarios' [`NAME`].
+    pub names: ObjectNames,
+    /// The same with the objects that were last used, unless those are the scenarios' own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_used: Option<Box<Self>>,
     /// In a recorded state: whether the next change is recorded too. Otherwise only the election's part stays valid.
     pub is_watched: bool,
 }
+
+/// The name of the file, register or lock that a topic shows, by the topic's name.
+pub type ObjectNames = BTreeMap<String, String>;
 
 /// A node's role in the election.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,6 +92,9 @@ pub struct Entry {
     pub epoch: String,
     pub command: String,
     pub progress: Progress,
+    /// Whether an earlier entry has the same request ID, so that this one changes nothing.
+    #[serde(default)]
+    pub is_duplicate: bool,
 }
 
 /// How far a node has processed an entry.
@@ -117,16 +132,64 @@ impl NodeState {
             state.eventual = newest.map(|(id, _, text)| Post { id: id.to_string(), text: short(text) }).collect();
             state.eventual.reverse();
         }
-        let held = host.protocol::<Register>().and_then(|register| register.durable().registers.get(NAME));
-        state.register = held.map(|held| (short(&unambiguous(&held.value)), held.timestamp.to_string()));
-        state
+        state.with_objects(host)
+    }
+
+    /// Like [`Self::of`], with [`Self::last_used`]. `names` are the objects that were last used, as far as is known.
+    pub(super) fn with_last_used(host: &Host, names: &mut ObjectNames) -> Self {
+        use Action::{
+            FileAppend, FileCreate, FileDelete, LockAcquire, LockRelease, LockShare, LockSteal, LockTake, LockTakeFor,
+        };
+        let recent =
+            host.strong().into_iter().flat_map(|strong| commands_through(strong, strong.log().durable().length()));
+        let used = recent.filter_map(|command| match command.action {
+            FileCreate { name, .. } | FileAppend { name, .. } | FileDelete { name, .. } => Some((Topic::Log, name)),
+            LockAcquire { name, .. }
+            | LockTake { name, .. }
+            | LockTakeFor { name, .. }
+            | LockShare { name, .. }
+            | LockSteal { name, .. }
+            | LockRelease { name, .. } => Some((Topic::Mutex, name)),
+            _ => None,
+        });
+        names.extend(BTreeMap::from_iter(used).into_iter().map(|(topic, name)| (topic.name().into(), name.into())));
+        names.retain(|_, name| name != NAME);
+        let state = Self::of(host);
+        let last_used =
+            (!names.is_empty()).then(|| Self { names: names.clone(), ..state.clone() }.with_objects(host).into());
+        Self { last_used, ..state }
+    }
+
+    fn with_objects(mut self, host: &Host) -> Self {
+        let held = host.protocol::<Register>().and_then(|it| it.durable().registers.get(self.object(Topic::Quorum)));
+        self.register = held.map(|held| (short(&unambiguous(&held.value)), held.timestamp.to_string()));
+        let Some(services) = host.strong().map(Replica::services) else { return self };
+        let lines = services.file_read(self.object(Topic::Log)).map(|file| file.lines).unwrap_or_default();
+        self.file = lines.iter().rev().take(MAX_ITEMS).rev().map(|line| short(line)).collect();
+        self.lock = services.lock(self.object(Topic::Mutex)).first().map(|lock| Lock {
+            holder: short(&lock.owner),
+            token: lock.token,
+            queue: lock.queue.iter().take(MAX_ITEMS).map(|owner| short(owner)).collect(),
+        });
+        self
+    }
+
+    /// The name of the topic's file, register or lock.
+    #[must_use]
+    pub fn object(&self, topic: Topic) -> &str {
+        self.names.get(topic.name()).map_or(NAME, String::as_str)
+    }
+
+    /// What the page shows outside a scenario.
+    #[must_use]
+    pub fn into_last_used(mut self) -> Self {
+        self.last_used.take().map(|state| Self { is_watched: self.is_watched, ..*state }).unwrap_or(self)
     }
 
     fn from_log_state(strong: &Replica) -> Self {
         let (bully, services) = (strong.bully(), strong.services());
         let status = bully.status();
         let posts = services.board_newest(MAX_ITEMS).into_iter();
-        let lines = services.file_read(NAME).map(|file| file.lines).unwrap_or_default();
         let length = strong.log().durable().length();
         Self {
             role: match status.state {
@@ -145,12 +208,6 @@ impl NodeState {
             board: posts.map(|(id, post)| Post { id: id.to_string(), text: short(&post.text) }).collect(),
             entries: (length.saturating_sub(MAX_ENTRIES - 1)..=length).filter_map(|at| Entry::of(strong, at)).collect(),
             last_index: length,
-            file: lines.iter().rev().take(MAX_ITEMS).rev().map(|line| short(line)).collect(),
-            lock: services.lock(NAME).first().map(|lock| Lock {
-                holder: short(&lock.owner),
-                token: lock.token,
-                queue: lock.queue.iter().take(MAX_ITEMS).map(|owner| short(owner)).collect(),
-            }),
             ..Self::default()
         }
     }
@@ -247,18 +304,31 @@ impl Entry {
             _ => Progress::Accepted,
         };
         let position = format!("({}, {index})", entry.epoch.round);
-        Some(Self { position, index, epoch: entry.epoch.to_string(), command, progress })
+        let request = service_command(&entry.command).and_then(|command| command.request);
+        let is_duplicate = request.is_some() && commands_through(strong, index - 1).any(|it| it.request == request);
+        Some(Self { position, index, epoch: entry.epoch.to_string(), command, progress, is_duplicate })
     }
 
     fn line(&self) -> Line {
         let status = match self.progress {
             Progress::Accepted => "accepted",
             Progress::Committed => "committed",
+            Progress::Applied if self.is_duplicate => "duplicate",
             Progress::Applied => "applied",
         };
         let key = if self.epoch.is_empty() { self.position.clone() } else { format!("#{} {}", self.index, self.epoch) };
         Line { key, text: self.command.clone(), status }
     }
+}
+
+/// The recent commands up to this log index, oldest first.
+fn commands_through(strong: &Replica, last: u64) -> impl Iterator<Item = ServiceCommand<'_>> {
+    (last.saturating_sub(RECENT_ENTRIES)..=last)
+        .filter_map(|at| service_command(&strong.log().durable().entries.get(at)?.command))
+}
+
+fn service_command(command: &Command) -> Option<ServiceCommand<'_>> {
+    if let Command::Service(bytes) = command { ServiceCommand::decode(bytes).ok() } else { None }
 }
 
 fn lines(texts: impl IntoIterator<Item = impl ToString>) -> Vec<Line> {

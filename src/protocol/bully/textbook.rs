@@ -87,7 +87,7 @@ impl Textbook {
         if self.deferred.is_none() {
             self.sent = MessageCounts::default();
         }
-        if self.is_held && cause != Cause::Requested {
+        if self.is_held && !cause.is_forced() {
             self.deferred.get_or_insert(cause);
         } else {
             self.send_election(cause, members, out);

@@ -53,6 +53,7 @@ pub enum Cause {
     Removed,
     Unfit,
     Transferred,
+    Restarted,
 }
 
 // Trace files contain these names and clauses, so a change of wording makes `decode` miss the causes in older files.
@@ -78,6 +79,7 @@ impl fmt::Display for Cause {
             Self::Challenged(node) => write!(f, "the candidate {node} ranks lower"),
             Self::Rival(node) => write!(f, "the rival {node} has a lower ID"),
             Self::Requested => f.write_str("a client requested an election"),
+            Self::Restarted => f.write_str("the lab was restarted"),
             Self::NoLeader => f.write_str("no leader was known"),
             Self::Outranks => f.write_str("the leader ranks lower"),
             Self::Joined => f.write_str("a node does so when it recovers or adopts these rules"),
@@ -92,12 +94,29 @@ impl fmt::Display for Cause {
 }
 
 impl Cause {
+    /// Whether a user's command has started the election.
+    #[must_use]
+    pub const fn is_forced(self) -> bool {
+        matches!(self, Self::Requested | Self::Restarted)
+    }
+
     fn decode(clause: &str) -> Option<Self> {
         use Cause::*;
         let node = clause.split(' ').find_map(|word| word.parse::<NodeId>().ok());
         let with_node = [Exited, Silent, Resigned, Challenged, Rival].into_iter().filter_map(|cause| node.map(cause));
-        let plain =
-            [Requested, NoLeader, Outranks, Joined, NoWinner, NoMajority, Superseded, Removed, Unfit, Transferred];
+        let plain = [
+            Requested,
+            NoLeader,
+            Outranks,
+            Joined,
+            NoWinner,
+            NoMajority,
+            Superseded,
+            Removed,
+            Unfit,
+            Transferred,
+            Restarted,
+        ];
         with_node.chain(plain).find(|cause| cause.to_string() == clause)
     }
 }

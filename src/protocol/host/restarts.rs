@@ -94,7 +94,7 @@ impl Host {
         if let Some(strong) = self.strong.as_mut().filter(|_| extent == Extent::Instances)
             && strong.bully().status().hears.iter().all(|peer| *peer <= self.id)
         {
-            strong.elect(out);
+            strong.force_election(crate::bully::Cause::Restarted, out);
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use synod_lab::topics::{Change, NodeState};
+use synod_lab::topics::Change;
 use synod_lab::trace::Kind;
 use synod_lab::trace::MessageId;
 use synod_lab::trace::ring::Ring;
@@ -11,6 +11,8 @@ use synod_protocol::bully::State;
 use synod_protocol::clock::{Clocks, Stamp};
 use synod_protocol::description::Description;
 use synod_protocol::host::Host;
+use synod_protocol::register::{self, Query, Store};
+use synod_protocol::registry;
 use synod_protocol::types::{Ballot, NodeId};
 use synod_protocol::{Event, Message, Record};
 
@@ -48,6 +50,12 @@ impl Tracer {
 
     /// Records the receipt of a message. The clocks already include it.
     pub(super) fn record_receive(&self, clocks: &Clocks, from: NodeId, clock: Option<&Stamp>, message: &Message) {
+        if let Message::Registered(registry::Message::Register(message)) = message
+            && let register::Message::Query(Query { name, .. }) | register::Message::Store(Store { name, .. }) = message
+            && self.ring.is_on()
+        {
+            self.ring.topics().use_register(name);
+        }
         let id = clock.map(|clock| MessageId::of(from, clock));
         self.ring.message(Kind::Receive, clocks.now(), id, from, message);
     }
@@ -81,7 +89,7 @@ impl Tracer {
         let status = strong.bully().status();
         let role = (status.state, status.epoch, strong.bully().elected());
         if self.role.replace(role) != Some(role) || self.is_watched() {
-            self.ring.topics().record(Change { seq: self.ring.next(), state: NodeState::of(host) });
+            self.ring.topics().record(Change { seq: self.ring.next(), state: self.ring.topics().state_of(host) });
         }
     }
 }

@@ -21,7 +21,8 @@ methods! {
 
 method! {
     /// Returns what the stage shows of this node. The member now has its role in the election, its last posts and log
-    /// entries, and the file, register and lock named stage. With since, the number of a trace event, the member changes is
+    /// entries, and the file, register and lock named stage; its last_used has those that were last used, if they differ.
+    /// With since, the number of a trace event, the member changes is
     /// an array of structs of seq and state. A node records the changes of its role, and for record_ms (at most 60000) all
     /// others too.
     lab admin reads "lab.state" as State(since: Option<u64>, record_ms: Option<u32>) -> States
@@ -43,7 +44,7 @@ impl Method for State {
             return Err(BAD_OPTION.fault("record_ms must be at most 60000; nothing was done"));
         }
         Ok(Plan::Look(Box::new(move |host| {
-            let now = NodeState::of(host);
+            let now = ring.topics().state_of(host);
             if let Some(duration) = duration {
                 ring.topics().watch(duration);
                 ring.topics().record(Change { seq: ring.next(), state: now.clone() });

@@ -57,6 +57,9 @@ impl TracedCall {
             let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one((key.client, key.sequence));
             self.request.write = u32::try_from(hash >> 32).ok();
         }
+        if self.request.method.starts_with("register.") && matches!(plan, Plan::Ask { .. }) {
+            self.ring.topics().use_register(&self.request.object);
+        }
         self.ring.record(Kind::Call, &Stamp::default(), || self.request.about());
     }
 

@@ -23,7 +23,7 @@ pub(super) const STAGE: &str = "/stage";
 pub(super) const DASHBOARD: &str = "/dashboard";
 
 pub(super) static PAGES: [Page; 8] = [
-    Page { path: STAGE, title: "Stage", rows: &[&[Panel::Acceptors, Panel::Faults]] },
+    Page { path: STAGE, title: "Stage", rows: &[&[Panel::Acceptors]] },
     Page { path: DASHBOARD, title: "Dashboard", rows: &[&[Panel::Cluster], &[Panel::Health, Panel::Xray]] },
     Page {
         path: "/boards",
@@ -76,9 +76,9 @@ pub(super) fn live(page: &Page, selection: Option<&Selection<'_>>, view: &View, 
                 } @else if page.path == STAGE {
                     p class="note" { "Only administrators can see the nodes' messages." }
                 }
-                @for row in page.rows.iter().filter(|_| selection.is_none_or(|it| it.topic.view().is_none())) {
+                @for row in page.rows.iter().filter(|_| selection.is_none()) {
                     div class="row" {
-                        @for panel in *row { (panels::section(*panel, view, context, selection)) }
+                        @for panel in *row { (panels::section(*panel, view, context, None)) }
                     }
                 }
             }

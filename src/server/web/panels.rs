@@ -147,7 +147,7 @@ impl Panel {
 pub(super) fn section(panel: Panel, view: &View, context: &Context<'_>, selection: Option<&Selection<'_>>) -> Markup {
     let exists = match panel {
         Panel::Eventual => view.eventual.is_some(),
-        Panel::Faults => view.is_lab(),
+        Panel::Faults | Panel::Links => view.is_lab(),
         _ => true,
     };
     let (id, title, hint) = panel.labels();
@@ -156,7 +156,7 @@ pub(super) fn section(panel: Panel, view: &View, context: &Context<'_>, selectio
             section id=(id) aria-labelledby={ (id) "-title" } {
                 h2 id={ (id) "-title" } { (title) }
                 @if !hint.is_empty() { p class="hint" { (hint) } }
-                @if let Some(selection) = selection { div class="moment" data-moment=(id) { (selection.moment(panel)) } }
+                @if let Some(selection) = selection { div class="moment" data-moment=(id) { (selection.moment()) } }
                 (container(panel, view, context.token))
             }
         }

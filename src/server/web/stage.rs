@@ -35,9 +35,9 @@ pub(super) struct Selection<'a> {
 }
 
 impl Selection<'_> {
-    /// A panel at the selected step; empty for the live state.
-    pub(super) fn moment(&self, panel: Panel) -> Markup {
-        self.step.map(|at| moment::draw(panel, self.run, at)).unwrap_or_default()
+    /// The x-ray at the selected step; empty for the live state.
+    pub(super) fn moment(&self) -> Markup {
+        self.step.map(|at| moment::draw(self.run, at)).unwrap_or_default()
     }
 }
 
@@ -57,13 +57,6 @@ pub(super) fn draw(selection: &Selection<'_>, view: &View, context: &Context<'_>
         (Topic::Replication, "/stage?show=replication", "Last election or write"),
     ];
     html! {
-        @if context.site == Site::Lab && shown.is_none() {
-            aside id="welcome" aria-label="Guided tour" hidden {
-                p { b { "New to Paxos? " } "A few short scenes show what it is for, and why it works." }
-                a class="button" href=(TOUR) { "Take the five-minute tour" }
-                button class="plain" { "Not now" }
-            }
-        }
         section id="stage" class=(class) aria-labelledby="stage-title" {
             h2 id="stage-title" class="sr" { "Stage" }
             @if view.is_lab() {
@@ -75,6 +68,13 @@ pub(super) fn draw(selection: &Selection<'_>, view: &View, context: &Context<'_>
             }
             div class="banner" {
                 p id="said" class="said" role="status" aria-live="polite" {}
+                @if context.site == Site::Lab && shown.is_none() {
+                    aside id="welcome" aria-label="Guided tour" hidden {
+                        p { b { "New to Paxos? " } "It makes these servers agree on one value, despite crashes." }
+                        a class="button" href=(TOUR) { "Take the five-minute tour" }
+                        button class="plain" { "Not now" }
+                    }
+                }
                 p id="ending" { @if step.is_none_or(|step| step + 1 == selection.run.frames.len()) { (selection.run.ending) } }
                 p class="purpose" { (shown.map_or(PURPOSE, topics::Topic::purpose)) }
             }
@@ -98,9 +98,17 @@ pub(super) fn draw(selection: &Selection<'_>, view: &View, context: &Context<'_>
                 }
                 (selection.run.draw(step))
             }
-            @match shown {
-                Some(_) => (panels::section(Panel::Links, view, context, None)),
-                None => (panels::section(Panel::Xray, view, context, Some(selection))),
+            div class="side" {
+                @if shown.is_none() { (panels::section(Panel::Xray, view, context, Some(selection))) }
+                (panels::section(Panel::Links, view, context, None))
+                @if shown.is_none() {
+                    section id="acceptors" {
+                        details open[context.pinned.is_some() || !view.is_lab()] {
+                            summary { "Other Paxos instances" }
+                            (panels::container(Panel::Acceptors, view, context.token))
+                        }
+                    }
+                }
             }
         }
     }

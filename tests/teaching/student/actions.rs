@@ -20,6 +20,8 @@ pub(super) enum Action {
     Race(&'static str, u16, u16),
     Post(u16),
     EventualPost(u16),
+    /// Uses a lock, register or file with a new name, given the view that shows it.
+    Use(&'static str, u16),
     Scenario(&'static str),
     Restart,
 }
@@ -34,7 +36,7 @@ impl Action {
         // The highest node usually leads.
         let victim = if rng.random() { highest } else { up[0] };
         loop {
-            return match (rng.random_range(0..33), down) {
+            return match (rng.random_range(0..39), down) {
                 (0..4, _) if up.len() > 1 => Self::Crash(victim),
                 (4..13, Some(node)) => Self::Start(node),
                 (4..6, None) => Self::Elect(up[0]),
@@ -55,6 +57,9 @@ impl Action {
                 (29..31, _) => Self::EventualPost(victim),
                 (31, _) => Self::Scenario(SCENARIOS.choose(rng).unwrap().name),
                 (32, _) => Self::Restart,
+                (33.., _) if notes.is_clean() && notes.able().contains(&up[0]) => {
+                    Self::Use(["mutex", "quorum", "log"].choose(rng).unwrap(), up[0])
+                }
                 _ => continue,
             };
         }
@@ -77,6 +82,9 @@ impl Action {
             Self::Race(case, a, b) => format!("{case} {a} {b} {text}a {text}b"),
             Self::Post(node) => format!("board post {text} on {node}"),
             Self::EventualPost(node) => format!("board eventual post {text} on {node}"),
+            Self::Use("mutex", node) => format!("lock {text} in-{text} 3600 on {node}"),
+            Self::Use("quorum", node) => format!("register write {text} 'in-{text}' on {node}"),
+            Self::Use(_, node) => format!("append {text} 'in-{text}' on {node}"),
             Self::Scenario(name) => format!("scenario {name}"),
             Self::Restart => "restart".to_owned(),
         }
@@ -98,7 +106,7 @@ impl Action {
             Self::Scenario(_) => (notes.cut, notes.down) = Default::default(),
             Self::Textbook(on) => notes.is_textbook = *on,
             Self::EventualPost(node) => _ = notes.eventual.insert(text.to_owned(), [*node].into()),
-            Self::Elect(_) | Self::Propose(_) | Self::Race(..) | Self::Post(_) => {}
+            Self::Elect(_) | Self::Propose(_) | Self::Race(..) | Self::Post(_) | Self::Use(..) => {}
         }
         notes.spread();
     }

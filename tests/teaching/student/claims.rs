@@ -42,6 +42,9 @@ impl Student {
         let text = format!("v{}x", self.history.len());
         let (line, marks, before) = (action.line(&text), lab::marks(&self.notes.up()), self.leader);
         self.history.push(line.clone());
+        if let Action::Use("log", node) = action {
+            self.lab.run(&format!("create {text} on {node}"));
+        }
         let summary = self.lab.run(&line);
         action.note(&text, &mut self.notes);
         eprintln!("> {line}\n{}", summary.text);
@@ -64,6 +67,9 @@ impl Student {
         let up = self.notes.up();
         let page = up[self.history.len() % up.len()];
         self.eventually(|notes| views::check(page, notes, settled_leader(notes)?));
+        if let Action::Use(view, node) = *action {
+            self.eventually(|_| views::check_object(page, view, node, &text));
+        }
         // After a wrong verdict, this would only time out.
         if self.findings.is_empty() {
             let has_verdict = || get(page, "/panel/cluster", &[]).body.contains(&verdict);

@@ -38,3 +38,13 @@ pub(super) fn check(page: u16, notes: &Notes, leader: Option<Epoch>) -> Result<(
     }
     Ok(())
 }
+
+/// Checks that a view shows the object that was last used through a node, and replays that call.
+pub(super) fn check_object(page: u16, view: &str, node: u16, name: &str) -> Result<(), String> {
+    let [now, run] =
+        [format!("/panel/stage-{view}"), format!("/run?show={view}")].map(|path| get(page, &path, &[]).body);
+    let texts = [node.to_string(), name.to_owned(), format!("in-{name}")].map(|text| format!(">{text}<"));
+    let is_on_card = now.split("<li class=\"node ").any(|card| texts.iter().all(|text| card.contains(text)));
+    let is_named = [now, run].iter().all(|html| html.contains(&format!("'{name}'")));
+    if is_on_card && is_named { Ok(()) } else { Err(format!("the view {view} on {page} does not show '{name}'")) }
+}

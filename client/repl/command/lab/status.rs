@@ -25,7 +25,8 @@ pub(crate) const COMMAND: Definition = Definition {
     help: "\
 The first table shows, for each node: whether it is up, the highest ballot it
 has promised, the value it has accepted and in which ballot, and the value it
-has learned (knows to be chosen). Ballot 3.8000 is round 3 of node 8000.
+has learned (knows to be chosen). Ballot 3.8000 is round 3 of node 8000. The
+generation counts a lab's restarts.
 
 Watch for: a node can accept a value without learning that it is chosen, and a
 node that was down shows no learned value until it catches up. A 'closed' node
@@ -34,11 +35,11 @@ tables. For production nodes, the cluster ID is shown too. A warning appears if
 nodes have learned different values, and for each problem that a node reports.
 
 The second table shows the replicated log: each node's view of the leader and
-epoch, the highest index it knows to be committed, the highest it has applied,
-and whether it votes. A node with wiped or corrupt state does not vote until
-its peers have repaired it. A warning follows if the key-value store is close
-to a limit: see 'limits'. A lab shows this table only while the store has data,
-or with --log.
+epoch, its role in the election, the highest index it knows to be committed,
+the highest it has applied, and whether it is voting. A replica with wiped or
+corrupt state does not vote until its peers have repaired it. A warning follows
+if the key-value store is close to a limit: see 'limits'. A lab shows this
+table only while the store has data, or with --log.
 
 Examples:
   status

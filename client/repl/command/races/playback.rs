@@ -5,8 +5,10 @@ use std::fmt;
 use std::time::Duration;
 
 use synod::control::race::Played;
-use synod::lab::diagram::{Picture, Scope, terminal};
-use synod::lab::steps::{self, Question};
+use synod::lab::diagram::{Picture, terminal};
+use synod::lab::steps::Question;
+use synod_lab::names::Names;
+use synod_lab::steps::slides::{self, Slide};
 
 use crate::repl::command::{Lab, and};
 use crate::repl::shell::pause;
@@ -54,15 +56,16 @@ impl Playback {
         played.narration.iter().for_each(|line| lab.console.tell(&line.text));
     }
 
-    /// Draws the diagram row by row, each with its explanation. Records in `answers` whether each answer was correct.
+    /// Draws the diagram step by step, each with its explanation. Records in `answers` whether each answer was correct.
     fn show_steps(&self, lab: &mut Lab, played: &Played, answers: &mut Vec<bool>) -> Option<()> {
-        let mut picture = Picture::of(&played.trace, Scope::Fitting, usize::MAX).until_answered();
-        let steps = steps::of(&played.trace, &picture);
-        for (row, step) in std::mem::take(&mut picture.rows).into_iter().zip(steps) {
+        let mut picture = Picture::brief(&played.trace, usize::MAX, Names::default());
+        let (slides, all) = (slides::of(&played.trace, &mut picture), std::mem::take(&mut picture.rows));
+        for Slide { rows, heading, step, .. } in slides {
             if let Some(question) = step.question.as_ref().filter(|_| self.quiz) {
                 answers.push(ask(lab, question)?);
             }
-            picture.rows = vec![row];
+            picture.rows =
+                if step.at.is_empty() && step.messages.is_empty() { vec![heading] } else { all[rows].to_vec() };
             terminal::draw(&picture, screen::width()).lines().for_each(|line| lab.console.tell(line));
             lab.console.say(format!("{} {}", step.what, step.why).trim_end());
             self.wait(lab)?;

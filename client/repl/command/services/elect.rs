@@ -5,6 +5,7 @@ pub(super) mod textbook;
 use serde_json::json;
 use synod::api::StrongStatus;
 use synod::rpc::client::CallError;
+use synod_lab::words::LEADER_RULE;
 
 use self::textbook::{Election, TIMEOUT};
 use super::leader::ELECTION_TIMEOUT;
@@ -31,7 +32,7 @@ lowest ID is the worst case, and the highest is the best. In a partition each
 side elects a coordinator, but only the majority's can write. The mode lasts
 until 'elect default' or 'restart --all', or until all nodes have stopped.
 
-Watch for: the epoch in 'leader' and 'status' increases with each new leader.
+Watch for: the epoch in 'leader' increases with each new leader.
 
 Examples:
   elect 8001
@@ -62,7 +63,7 @@ fn switch(lab: &mut Lab, &mode: &&'static str) -> Ended {
     }
     lab.console.put("mode", json!(mode));
     if mode == "default" {
-        lab.console.say("Default election: the most up-to-date log wins, and a running leader stays.");
+        lab.console.say(format!("Default election: the most up-to-date log wins. {LEADER_RULE}"));
         return Ok(Status::Done);
     }
     lab.console.say("Textbook election: the highest running ID wins.");

@@ -43,7 +43,7 @@ pub(crate) const COMMAND: Definition = Definition {
         ("diagram <file> --size 1280x720", "set the size of a PNG, PDF or SVG in pixels"),
         ("diagram <file> --dark", "use a dark theme"),
         ("diagram --names S1,S2,S3,S4,S5", "rename the nodes"),
-        ("diagram --all", "include messages after the last response"),
+        ("diagram --all", "include late messages, and all candidates"),
         ("diagram --from <file>", "draw a saved or simulated trace"),
     ],
     help: "\
@@ -69,7 +69,7 @@ struct Request {
     scope: Scope,
     /// The file to write; its extension selects the format.
     file: Option<String>,
-    /// Whether to include messages after the last response.
+    /// Whether to draw every message in its place, also after the last response.
     is_whole: bool,
     theme: Theme,
     size: Option<(u32, u32)>,
@@ -148,8 +148,12 @@ impl Request {
     fn picture(&self, trace: &Trace, max_rows: usize) -> Result<Picture, Failed> {
         let names = self.names.as_ref().map(|list| Names::parse(&trace.header.nodes, list)).transpose();
         let names = names.map_err(|error| Failed::usage(format!("--names: {error}")))?;
-        let picture = Picture::named(trace, self.scope, max_rows, names.unwrap_or_default());
-        Ok(if self.is_whole || self.scope == Scope::All { picture } else { picture.until_answered() })
+        let (names, is_whole) = (names.unwrap_or_default(), self.is_whole || self.scope == Scope::All);
+        if !is_whole && trace.instances().is_empty() {
+            return Ok(Picture::brief(trace, max_rows, names));
+        }
+        let picture = Picture::named(trace, self.scope, max_rows, names);
+        Ok(if is_whole { picture } else { picture.until_answered() })
     }
 }
 

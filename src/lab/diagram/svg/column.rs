@@ -121,14 +121,18 @@ impl<'a> Column<'a> {
             let row = &self.picture.rows[at];
             let (height, heading) = (self.height_of(row), self.heading_height(row));
             let middle = top + heading.midpoint(height);
-            out += &format!("\n<g class=\"r\" data-step=\"{at}\"><g class=\"{}\">", class_of(row.tone));
+            let step_of = |row: usize| self.picture.steps.get(row).copied().unwrap_or(row);
+            let step = step_of(at);
+            out += &format!("\n<g class=\"r\" data-step=\"{step}\"><g class=\"{}\">", class_of(row.tone));
             if self.is_narrow {
                 // Paint the background behind the label, so that the lane lines do not run through its text.
                 out += &rect("paper", (0.0, top), (self.width(), heading), 0.0);
             }
             out += &rect("focus", (0.0, top), (self.width(), height), 6.0);
             let baseline = if self.is_narrow { top + LINE - 4.0 } else { middle + 4.0 };
-            out += &text("number", (29.0, baseline), &(at + 1).to_string());
+            if at == 0 || step_of(at - 1) != step {
+                out += &text("number", (29.0, baseline), &(step + 1).to_string());
+            }
             for &lane in row.quorum.iter().flat_map(|quorum| &quorum.lanes) {
                 out += &rect("voter", (self.x(lane) - 13.0, middle - 19.0), (26.0, 38.0), 13.0);
             }

@@ -273,7 +273,11 @@ async function send(action, fields) {
   const answer = post(action, fields);
   const { ok, message, notice = '' } = await (isRace ? stage.awaitRace(answer) : answer);
   // An error is always shown, even if a newer request was answered before. The end of a race is for the stage to tell.
-  if (isNewest() || !ok) say(ok && isRace ? notice : message, !ok);
+  // A scenario's notice describes the lab after its last step.
+  const isEarly = ok && isRace && new URLSearchParams(fields).has('scenario') && !stage.isNow;
+  if (isEarly) stage.onEnd = () => isNewest() && say(notice, false);
+  const text = ok && isRace ? notice : message;
+  if (isNewest() || !ok) say(isEarly ? '' : text, !ok);
   return ok;
 }
 

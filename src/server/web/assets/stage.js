@@ -126,6 +126,10 @@ export class Stage {
     past.querySelectorAll('[data-for]').forEach((part) => part.remove());
     const ending = this.position + 1 < this.frames.length ? null : this.run.querySelector('[data-ending]');
     byId('ending').replaceChildren(...ending?.cloneNode(true).childNodes ?? []);
+    if (ending) {
+      this.onEnd?.();
+      this.onEnd = null;
+    }
     // The words of a step may give away the answer to the question that follows it.
     const next = this.position + 1;
     if (this.quiz.asks(next) && this.frames[next]?.content.querySelector('.question')) past.querySelector('.why').replaceChildren();
@@ -165,6 +169,7 @@ export class Stage {
   async awaitRace(answer) {
     this.setPlaying(false);
     this.isRacing = true;
+    this.onEnd = null;
     this.requests += 1;
     document.body.classList.toggle('predicting', this.quiz.isOn);
     byId('stage').ariaBusy = 'true';

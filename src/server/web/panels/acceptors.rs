@@ -1,5 +1,5 @@
 //! The panel of single-decree Paxos: the state of each acceptor of one instance, in the lecture's terms, and a form to
-//! propose a value.
+//! propose a value. Under the stage, which only administrators see, the state is hidden.
 
 use std::collections::BTreeMap;
 
@@ -48,7 +48,7 @@ pub(super) fn draw(view: &View, token: &str) -> Markup {
 }
 
 /// The table around the acceptors' rows.
-pub(in crate::web) fn table(rows: Markup) -> Markup {
+fn table(rows: Markup) -> Markup {
     html! {
         div class="scroll" role="region" aria-label="Acceptors of one instance" tabindex="0" {
             table class="acceptors" {
@@ -70,7 +70,7 @@ pub(in crate::web) fn table(rows: Markup) -> Markup {
 
 /// Renders the table cells of one acceptor. `running` is the ballot that the node is proposing, and `chosen` is the
 /// ballot that a majority has accepted.
-pub(in crate::web) fn columns(cells: &Cells, running: Option<Ballot>, chosen: Option<&str>) -> Markup {
+fn columns(cells: &Cells, running: Option<Ballot>, chosen: Option<&str>) -> Markup {
     let number = |text: &Option<String>| ballot(text.as_deref().unwrap_or("none"));
     let value = |text: &Option<String>| short(text.as_deref().unwrap_or("none"));
     let class = if chosen.is_some() && chosen == cells.accepted_ballot.as_deref() { "quorum" } else { "" };

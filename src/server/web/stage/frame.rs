@@ -5,9 +5,10 @@
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
-use synod_lab::diagram::{Delivery, Mark, Picture, Shape};
+use synod_lab::diagram::{Delivery, Mark, Shape};
 use synod_lab::explain::list;
-use synod_lab::steps::{Cells, LECTURE, Message, Question, Step};
+use synod_lab::steps::slides::Slide;
+use synod_lab::steps::{Cells, LECTURE, Message, Question};
 use synod_lab::topics::{self, Moment};
 use synod_lab::trace::CLIENT;
 use synod_protocol::types::NodeId;
@@ -137,15 +138,14 @@ pub(in crate::web) fn cells_now(view: &View, node: NodeId) -> Cells {
 /// Renders the cluster after one step, and the quiz question to ask before that step.
 /// `wanted` holds the value that each proposer's client has proposed so far.
 pub(super) fn draw_step(
-    steps: &[Step],
+    slides: &[Slide],
     moments: &[Moment],
     at: usize,
-    picture: &Picture,
+    nodes: &[u32],
     wanted: &BTreeMap<u32, &str>,
     topic: Topic,
 ) -> Markup {
-    let (step, before) = (&steps[at], &steps[at.saturating_sub(1)]);
-    let (row, nodes) = (&picture.rows[at], &picture.nodes);
+    let (Slide { step, heading: row, .. }, before) = (&slides[at], &slides[at.saturating_sub(1)].step);
     let moment = moments.get(at);
     let is_caption = moment.is_some_and(|moment| moment.caption.is_some());
     let actor = match (&step.at[..], step.messages.is_empty()) {
@@ -200,7 +200,7 @@ pub(super) fn draw_step(
     let cards = client.into_iter().chain(cards);
     let lecture = step.lecture.last().and_then(|&number| LECTURE.get(usize::from(number).checked_sub(1)?));
     let title =
-        format!("Step {} of {}{}", at + 1, steps.len(), lecture.map(|part| format!(" · {part}")).unwrap_or_default());
+        format!("Step {} of {}{}", at + 1, slides.len(), lecture.map(|part| format!(" · {part}")).unwrap_or_default());
     let facts = html! {
         (held(&step.held, nodes))
         @if let Some(moment) = moment { (topic::facts(&moment.setting)) }
@@ -233,7 +233,7 @@ fn caption(nodes: &[u32], title: &str, what: &str, why: &str, facts: Markup) -> 
 }
 
 /// The messages still in flight; those with the same receivers share a line.
-pub(super) fn held(messages: &[Message], nodes: &[u32]) -> Markup {
+fn held(messages: &[Message], nodes: &[u32]) -> Markup {
     let mut receivers: BTreeMap<&str, Vec<u32>> = BTreeMap::new();
     messages.iter().for_each(|message| receivers.entry(&message.label).or_default().push(message.to));
     let mut labels: BTreeMap<Vec<u32>, Vec<&str>> = BTreeMap::new();

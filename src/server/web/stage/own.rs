@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use synod_lab::explain::call::{Request, Response};
 use synod_lab::explain::operation::Operation;
-use synod_lab::topics::{self, Caption, NAME, NodeState, Setting, Topic};
+use synod_lab::topics::{self, Caption, NodeState, Setting, Topic};
 use synod_lab::trace::{Event, Kind, Name, Trace};
 
 use super::run::context;
@@ -29,12 +29,15 @@ pub(super) fn trace(operation: &Operation, whole: &Trace, topic: Topic) -> Trace
         }
     }
 
-    // The cards show one register and one lock, and the nodes record them only while a view is open.
-    let request = selected.iter().find_map(Request::of).unwrap_or_default();
-    let is_on_cards = request.object == NAME || !matches!(topic, Topic::Quorum | Topic::Mutex);
+    // The nodes record every change only while a view is open.
     let unwatched = events.iter().filter_map(NodeState::in_event).filter(|(_, state)| !state.is_watched);
     let unwatched = BTreeSet::from_iter(unwatched.map(|(node, _)| Some(node)));
-    events.retain(|event| event.name() != Name::State || is_on_cards && !unwatched.contains(&event.node));
+    events.retain(|event| event.name() != Name::State || !unwatched.contains(&event.node));
+    for event in &mut events {
+        if let Some((_, state)) = NodeState::in_event(event) {
+            event.about.note = serde_json::to_string(&state.into_last_used()).ok();
+        }
+    }
     topics::focus(&mut events, topic);
 
     if let Some(response) = selected.iter().find_map(Response::of) {

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use maud::{Markup, html};
-use synod_lab::diagram::{Picture, Scope};
+use synod_lab::diagram::Picture;
 use synod_lab::explain::operation::Operation;
 use synod_lab::explain::outcome::Outcome;
 use synod_lab::names::Names;
-use synod_lab::steps::{self, Step};
+use synod_lab::steps::slides::{self, Slide};
 use synod_lab::topics::{self, Caption};
 use synod_lab::trace::{CLIENT, Event, Kind, Name, Trace};
 use synod_protocol::types::Instance;
@@ -23,8 +23,8 @@ use crate::control::race::trace_in;
 
 /// How long fetched events are reused before the nodes are polled again. All open stage pages share the fetched events.
 const MAX_AGE: Duration = Duration::from_millis(250);
-/// The maximum number of steps in a run; a longer one is truncated at its start.
-const MAX_STEPS: usize = 200;
+/// The maximum number of rows in a run; a longer one is truncated at its start.
+const MAX_ROWS: usize = 200;
 /// A gap of this many microseconds without messages separates two elections or writes.
 const SILENCE_US: u64 = 1_500_000;
 
@@ -48,7 +48,7 @@ pub(in crate::web) struct Run {
     origin: Origin,
     picture: Picture,
     pub(super) frames: Vec<Markup>,
-    pub(super) steps: Vec<Step>,
+    pub(super) slides: Vec<Slide>,
     pub(super) topic: Topic,
     /// The summary of the winning ballot and value.
     pub(super) ending: Markup,
@@ -153,27 +153,28 @@ impl Run {
         let mut pending = PendingProposals::default();
         trace.events.iter().for_each(|event| _ = pending.track(event));
         let is_open = !pending.0.is_empty();
-        let picture = Picture::of(trace, Scope::Fitting, MAX_STEPS).until_answered();
-        let mut steps = steps::of(trace, &picture);
+        let mut picture = Picture::brief(trace, MAX_ROWS, Names::default());
+        let mut slides = slides::of(trace, &mut picture);
         let moments = topic.fields().map(|_| topics::moments(trace, &picture)).unwrap_or_default();
-        for (step, moment) in steps.iter_mut().zip(&moments) {
+        let moments = Vec::from_iter(slides.iter().filter_map(|slide| moments.get(slide.rows.end - 1).cloned()));
+        for (Slide { step, .. }, moment) in slides.iter_mut().zip(&moments) {
             if let Some(Caption { what, why, .. }) = moment.caption.clone() {
                 (step.what, step.why) = (what, why);
             }
         }
         let (mut frames, mut wanted) = (Vec::new(), BTreeMap::new());
-        for (at, step) in steps.iter().enumerate() {
+        for (at, Slide { step, .. }) in slides.iter().enumerate() {
             let proposals =
                 step.events.iter().filter_map(|&at| trace.events.get(at)).filter(|event| is_proposal(event));
             wanted.extend(proposals.filter_map(|event| event.node.zip(event.about.value.as_deref())));
-            frames.push(frame::draw_step(&steps, &moments, at, &picture, &wanted, topic));
+            frames.push(frame::draw_step(&slides, &moments, at, &picture.nodes, &wanted, topic));
         }
         let conclusion = || moments.last()?.caption.as_ref().map(|caption| html! { (caption.what) });
         let ending = Outcome::of(trace)
             .map(|outcome| ending(&outcome, origin == Origin::Race))
             .or_else(conclusion)
             .unwrap_or_default();
-        Self { id, version, is_open, origin, picture, frames, steps, topic, ending }
+        Self { id, version, is_open, origin, picture, frames, slides, topic, ending }
     }
 
     /// Renders the diagram with one step marked, the same diagram as plain text, and the frames as templates for the
@@ -195,8 +196,8 @@ impl Run {
                     details class="events spoiler" {
                         summary { "Text version" }
                         ol {
-                            @for Step { what, why, .. } in &self.steps {
-                                li { (prose(&format!("{what} {why}"), &self.picture.nodes)) }
+                            @for Slide { step, .. } in &self.slides {
+                                li { (prose(&format!("{} {}", step.what, step.why), &self.picture.nodes)) }
                             }
                         }
                     }
@@ -204,9 +205,7 @@ impl Run {
                     @for (at, frame) in self.frames.iter().enumerate() {
                         template {
                             (frame)
-                            @for panel in moment::PANELS.into_iter().filter(|_| self.topic.view().is_none()) {
-                                div data-for=(panel.name()) { (moment::draw(panel, self, at)) }
-                            }
+                            @if self.topic.view().is_none() { div data-for="xray" { (moment::draw(self, at)) } }
                         }
                     }
                 }

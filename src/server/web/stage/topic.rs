@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 use synod_lab::explain::list;
-use synod_lab::topics::{Line, Moment, NAME, NodeState, Role, Setting, Topic};
+use synod_lab::topics::{Line, Moment, NodeState, Role, Setting, Topic};
+use synod_lab::words::LEADER_RULE;
 
 use super::super::drawing::{Card, Field, ballot};
 use super::super::html::post_form;
+use super::super::panels::short;
 use super::super::view::View;
 use crate::control::scenario::SCENARIOS;
 
@@ -42,6 +44,12 @@ pub(super) fn fill(card: &mut Card<'_>, topic: Topic, now: &Moment, before: &Mom
     // Repeat the node's name as a field, because a narrow screen lists the fields separately from the card's heading.
     card.fields = vec![Field { name: "node", content: Some(html! { (node) }), is_changed: false }];
     for (at, (name, lines)) in fields(&state.cloned().unwrap_or_default()).into_iter().enumerate() {
+        // Each node shows the object that it has last seen used, and they may differ.
+        let is_own = now.states.values().any(|state| state.names.contains_key(topic.name()));
+        if is_own && matches!(name, "file" | "value" | "holder") {
+            let content = state.map(|it| line("", &Line { text: it.object(topic).to_owned(), ..Line::default() }));
+            card.fields.push(Field { name: "name", content, is_changed: false });
+        }
         let is_changed = state.is_some() && earlier.as_ref().is_some_and(|earlier| earlier[at].1 != lines);
         let content = match state {
             Some(_) => (!lines.is_empty()).then(|| html! { @for it in &lines { (line(name, it)) } }),
@@ -84,7 +92,10 @@ pub(super) fn facts(setting: &Setting) -> Markup {
 /// The live state of the nodes.
 pub(super) fn live_state(view: &View) -> Moment {
     let up = view.states.iter().filter(|(node, _)| view.up().contains(node));
-    Moment { states: up.map(|(node, state)| (node.number(), state.clone())).collect(), ..Moment::default() }
+    Moment {
+        states: up.map(|(node, state)| (node.number(), state.clone().into_last_used())).collect(),
+        ..Moment::default()
+    }
 }
 
 /// The caption of the live state: whether the nodes agree, and a hint for the user.
@@ -107,23 +118,24 @@ pub(super) fn summary(topic: Topic, now: &Moment, view: &View, unable: &[u32]) -
         _ if agrees && (topic != Topic::Eventual || digests.len() < 2) => "All running nodes agree.".to_owned(),
         _ => "The nodes differ.".to_owned(),
     };
+    let objects = BTreeSet::from_iter(now.states.values().map(|state| format!("'{}'", short(state.object(topic)))));
+    let what = if objects.len() > 1 { "The nodes have last seen different names.".to_owned() } else { what };
+    let object = Vec::from_iter(objects).join(" or ");
     let hint = match topic {
         Topic::Bully if now.states.values().any(|state| state.textbook) => {
             "The textbook's election: the highest running ID wins. Crash the coordinator, and start it again."
                 .to_owned()
         }
-        Topic::Bully => "The default election: the newest log wins, and a working coordinator stays.".to_owned(),
+        Topic::Bully => format!("The default election. {LEADER_RULE}"),
         Topic::Board => "The last posts, in the leader's order. Cut off a node, and post on both sides.".to_owned(),
         Topic::Eventual => {
             "The last posts, by timestamp: clock.node. Cut off a node, and post on both sides.".to_owned()
         }
-        Topic::Log => {
-            format!(
-                "The last log indexes, each with its epoch, and the file '{NAME}'. In the shell: create {NAME}, then append {NAME} tea"
-            )
-        }
-        Topic::Quorum => format!("The register '{NAME}'. In the shell: register write {NAME} 5"),
-        Topic::Mutex => format!("The lock '{NAME}'. In the shell: lock {NAME}"),
+        Topic::Log => format!(
+            "The last log indexes with their epochs, and the file {object}. In the shell: create f, then append f tea"
+        ),
+        Topic::Quorum => format!("The register {object}. In the shell: register write x 5"),
+        Topic::Mutex => format!("The lock {object}. In the shell: lock printer"),
     };
     (what, hint)
 }

@@ -1,0 +1,73 @@
+//! What the lab shows is short, and has happened.
+
+use regex::Regex;
+
+use crate::support::http::{get, post};
+use crate::support::nodes::{Nodes, address_of};
+use crate::support::shell::{Sandbox, Shell};
+use crate::support::until;
+
+/// The output of commands in a new lab, in which `@0` is the first node's port.
+fn output(script: &str) -> String {
+    let sandbox = Sandbox::new();
+    let ports = Vec::from_iter(
+        sandbox.ports.all().into_iter().enumerate().map(|(at, port)| (format!("@{at}"), port.to_string())),
+    );
+    let script = ports.iter().fold(script.to_owned(), |text, (name, port)| text.replace(name, port));
+    let ran = sandbox.shell().with(["--keep-going"]).commands(script.split("; "));
+    ports.iter().fold(ran.stdout, |text, (name, port)| text.replace(port, name))
+}
+
+fn unwrapped(text: &str) -> String {
+    Vec::from_iter(text.split_whitespace()).join(" ")
+}
+
+#[test]
+fn explain_names_the_partition_behind_a_lost_proposal() {
+    for proposals in ["set value a on @0; set value b on @2", "set value b on @2; set value a on @0"] {
+        let text = unwrapped(&output(&format!("partition @0,@1 | @2,@3,@4; {proposals}; explain")));
+        assert!(text.contains("cut it off from @2, @3 and @4") && text.contains("But @0 was cut off from @"), "{text}");
+        assert!(!text.contains("only had to"), "{text}");
+    }
+}
+
+#[test]
+fn the_election_after_a_restart_is_not_a_clients() {
+    let text = unwrapped(&output("put k 1; leader @4; restart; explain"));
+    assert!(text.contains("@4 stood because the lab was restarted") && !text.contains("client's request"), "{text}");
+}
+
+#[test]
+fn a_retried_entry_is_marked_as_a_duplicate() {
+    let text = output("scenario log-failover");
+    assert!(text.contains("append milk, duplicate; file milk"), "{text}");
+}
+
+#[test]
+fn help_explains_every_column_of_status() {
+    let (status, help) = (output("status --log"), output("help status"));
+    let headers = Vec::from_iter(status.lines().filter(|line| line.contains(" promised ") || line.contains(" epoch ")));
+    assert_eq!(headers.len(), 2, "{status}");
+    for column in headers.concat().split(|c: char| !c.is_ascii_alphabetic()) {
+        assert!(help.contains(column), "{column}");
+    }
+}
+
+#[test]
+fn a_requested_election_has_few_steps_and_states_the_shells_rule() {
+    let nodes = Nodes::lab(5);
+    let ports = nodes.ports.all();
+    let shell = |line: String| Shell::bare().with(["--connect", &address_of(ports[0])]).commands([line]).stdout;
+    shell(format!("leader {}", ports[3]));
+    assert_eq!(post(ports[0], "/lab", "do=elect", &[]).status, 200);
+    let run = until("the election", || {
+        Some(get(ports[0], "/run?show=bully", &[]).body).filter(|run| run.contains("reports an existing leader"))
+    });
+    let rule = Regex::new("A leader stays[^.]*").unwrap();
+    let texts = [run, get(ports[0], "/panel/stage-bully", &[]).body, unwrapped(&shell("elect default".into()))];
+    let rules = texts.each_ref().map(|text| rule.find(text).expect(text).as_str());
+    assert!(rules[0].contains("unless a requested election") && rules == [rules[0]; 3], "{rules:?}");
+
+    let diagram = output("put k 1; leader @4; elect @0; diagram");
+    assert!((1..=2).contains(&diagram.matches("Candidacy").count()), "{diagram}");
+}
