@@ -359,6 +359,14 @@ fn a_failure_counts_only_if_it_recurs() {
 }
 
 #[test]
+fn a_post_that_overtakes_an_earlier_one_must_wait_for_it() {
+    let report = Submission::new("labs", "board", "DEFECT=shows-gaps")
+        .has("strong-order", &["Servers show posts in different orders"]);
+    assert!(evidence(&report).starts_with("Server 1 showed") && evidence(&report).ends_with("D E]."), "{report:#}");
+    assert_eq!(Submission::new("labs", "board", "DEFECT=buffers").has("strong-order", &[])["score"], 15.0);
+}
+
+#[test]
 fn a_sample_of_the_generated_class_gets_correct_verdicts() {
     let output =
         Command::new(synod_testkit::root().join("tests/grade/generated")).args([SYNOD, "--sample"]).output().unwrap();

@@ -20,7 +20,7 @@ use serde::Deserialize;
 use self::form::{Form, Operation, Table};
 use self::page::PageParser;
 use super::calls::{Query, describe};
-use super::script::{Abort, Action, Outcome, Plan, Run, Scripts, case, fits, require};
+use super::script::{Abort, Action, Message, Outcome, Plan, Run, Scripts, case, fits, require};
 use crate::defects::Cause;
 use crate::engine::{Case, Driver, RequestId};
 use crate::results::Rule;
@@ -191,18 +191,41 @@ impl Client {
     }
 
     fn same_order(&self, run: &mut Run) -> Outcome {
-        let request_ids = self.post_concurrently(run)?;
+        let (posts, mut allowed) = (self.post_concurrently(run)?, vec![String::new()]);
+        self.expect_prefixes(run, posts, &mut allowed)?;
+        // At least one of the two receivers is a follower.
+        for (from, to, [first, second]) in [(3, 1, ['D', 'E']), (1, 2, ['F', 'G'])] {
+            let text = format!("{}{first}", self.prefix);
+            let is_held = move |message: &Message| message.to == to && message.contains(&text);
+            let is_sent = is_held.clone();
+            run.set_policy(&format!("Hold the messages that carry post {first} to server {to}."), move |message| {
+                if is_held(message) { Action::Hold } else { Action::Deliver }
+            })?;
+            let earlier = self.post(run, from, first)?;
+            run.wait(run.patience / 5, |run| run.messages.iter().any(&is_sent))?;
+            let later = self.post(run, from, second)?;
+            // The wait is short, so that the sender of a held message does not time out.
+            run.settle()?;
+            self.expect_prefixes(run, vec![(earlier, first), (later, second)], &mut allowed)?;
+        }
+        Ok(())
+    }
+
+    /// Reads all boards while messages are held, and expects the final board to extend each of them.
+    fn expect_prefixes(&self, run: &mut Run, posts: Vec<(RequestId, char)>, allowed: &mut Vec<String>) -> Outcome {
+        let has_older_posts = allowed.iter().all(|names| !names.is_empty());
         run.step("Read all boards.");
         // A linearizable board may block a read until the held messages arrive.
         let reads = (1..=3).map(|node| run.send(node, get(&self.path))).collect::<Outcome<Vec<_>>>()?;
         run.await_quiet()?;
         run.heal()?;
-        self.expect_acknowledged(run, request_ids, &ONE_ORDER)?;
+        self.expect_acknowledged(run, posts, allowed, &ONE_ORDER)?;
         let last = self.read(run, 1, &ONE_ORDER)?;
         for (read, node) in reads.into_iter().zip(1..) {
             let early = run.response(read)?.map(|page| self.names(&page.body)).unwrap_or_default();
             let evidence = format!("Server {node} showed {}; the final order is {}.", as_list(&early), as_list(&last));
-            require(last.starts_with(&early), &ONE_ORDER, evidence)?;
+            // Older posts reveal a page that lists the newest post first.
+            require(last.starts_with(&early) || has_older_posts && last.ends_with(&early), &ONE_ORDER, evidence)?;
         }
         Ok(())
     }
@@ -224,10 +247,10 @@ impl Client {
     }
 
     fn converges(&self, run: &mut Run) -> Outcome {
-        let request_ids = self.post_concurrently(run)?;
+        let posts = self.post_concurrently(run)?;
         self.await_sent(run, &[(1, 'A'), (2, 'B'), (3, 'C')])?;
         run.heal()?;
-        self.expect_acknowledged(run, request_ids, &CONVERGES)
+        self.expect_acknowledged(run, posts, &mut vec![String::new()], &CONVERGES)
     }
 
     fn partition(&self, run: &mut Run) -> Outcome {
@@ -355,23 +378,29 @@ impl Client {
     }
 
     /// Posts A, B and C on three servers while all messages between them are held.
-    fn post_concurrently(&self, run: &mut Run) -> Outcome<Vec<RequestId>> {
+    fn post_concurrently(&self, run: &mut Run) -> Outcome<Vec<(RequestId, char)>> {
         run.set_policy("Hold all messages.", |_| Action::Hold)?;
-        let request_ids = (1..=3).zip('A'..).map(|(node, name)| self.post(run, node, name)).collect();
+        let posts = (1..=3).zip('A'..).map(|(node, name)| Ok((self.post(run, node, name)?, name))).collect();
         run.await_quiet()?;
-        request_ids
+        posts
     }
 
-    /// Expects the concurrent posts. A post whose request failed, for example by timeout, may be missing.
-    fn expect_acknowledged(&self, run: &mut Run, request_ids: Vec<RequestId>, rule: &'static Rule) -> Outcome {
-        let mut allowed = vec!["ABC", "AB", "AC", "BC", "A", "B", "C", ""];
-        for (request_id, name) in request_ids.into_iter().zip('A'..) {
-            if run.response(request_id)?.is_some_and(|response| response.status < 400) {
-                allowed.retain(|names| names.contains(name));
-            }
+    /// Adds the posts to the `allowed` sets, and expects one of those. A post whose request failed, for example by
+    /// timeout, may be missing.
+    fn expect_acknowledged(
+        &self,
+        run: &mut Run,
+        posts: Vec<(RequestId, char)>,
+        allowed: &mut Vec<String>,
+        rule: &'static Rule,
+    ) -> Outcome {
+        for (request_id, name) in posts {
+            let is_acknowledged = run.response(request_id)?.is_some_and(|response| response.status < 400);
+            let without = allowed.iter().filter(|_| !is_acknowledged).cloned();
+            *allowed = allowed.iter().map(|names| format!("{names}{name}")).chain(without).collect();
         }
         self.await_service(run, missing_post_rule(rule))?;
-        self.expect(run, &allowed, rule)
+        self.expect(run, &allowed.iter().map(String::as_str).collect::<Vec<_>>(), rule)
     }
 
     /// Waits until all servers show the same posts in the same order, and these are one of the `allowed` sets.
@@ -530,7 +559,7 @@ const ONE_ORDER: Rule = Rule {
     statement: "All servers apply posts in the same order, so each board is always a prefix of the final board.",
     hints: [
         "Which server determines the position of a post?",
-        "Look at when a server first shows a post from its own client.",
+        "Look at when a server first shows a post from its own client, or one that has overtaken another.",
     ],
 };
 const SURVIVES: Rule = Rule {

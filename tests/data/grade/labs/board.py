@@ -11,6 +11,7 @@ from common import DEFECT, DEFECTS, ME, OTHERS, PEERS, PORT, loses_race, periodi
 
 lock = threading.RLock()
 log, unordered = [], []  # strong: [id, text]; a text of None deletes
+arrived = {}  # strong, if each update is sent alone: position -> update
 posts, unsent = {}, set()  # eventual: id -> [clock, server, text]
 IS_LEADERLESS = loses_race()
 # The values of the buttons that edit and delete, if the strong board has forms of its own.
@@ -39,7 +40,17 @@ def order(update):
     with lock:
         log.append([update[0] or str(len(log)), update[1]])
         for node in OTHERS:
-            spawn(send, node, "/log", list(log))
+            if "shows-gaps" in DEFECTS or "buffers" in DEFECTS:
+                spawn(send, node, "/update", [len(log) - 1, log[-1]])
+            else:
+                spawn(send, node, "/log", list(log))
+
+
+def insert(numbered):
+    with lock:
+        arrived.update([numbered])
+        while len(log) in arrived:
+            log.append(arrived.pop(len(log)))
 
 
 def extend(longer):
@@ -96,6 +107,8 @@ class Handler(BaseHTTPRequestHandler):
         with lock:
             if self.path == "/board":
                 early = [("new", text) for text in unordered if text not in [text for _, text in log]]
+                if "shows-gaps" in DEFECTS:
+                    early += [arrived[position] for position in sorted(arrived)]
                 form = '<form method="post" action="/board/{}/"><input name="entry" value="{}"></form>'
                 if DEFECT in ("needs-readonly", "needs-unlisted"):
                     form = form.replace("</form>", '<input type="text" name="version" value="7" readonly></form>')
@@ -130,7 +143,7 @@ class Handler(BaseHTTPRequestHandler):
             write = write_strong if route == "board" else write_eventual
             self.reply(200 if write(key, None if form.get("delete") == "1" else form["entry"]) else 503)
         else:
-            {"order": order, "log": extend, "merge": merge, "replace": replace}[route](json.loads(body))
+            {"order": order, "log": extend, "update": insert, "merge": merge, "replace": replace}[route](json.loads(body))
             self.reply(200)
 
     def reply(self, status, page=""):
