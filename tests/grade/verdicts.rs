@@ -367,6 +367,13 @@ fn a_post_that_overtakes_an_earlier_one_must_wait_for_it() {
 }
 
 #[test]
+fn a_duplicated_post_is_distinguished_from_a_restored_one() {
+    Submission::new("labs", "board", "DEFECT=appends-again").has("eventual-late", &["A post is duplicated"]);
+    Submission::new("labs", "board", "DEFECT=appends-again,no-tombstones")
+        .has("eventual-late", &["A duplicated message undoes a later update"]);
+}
+
+#[test]
 fn a_sample_of_the_generated_class_gets_correct_verdicts() {
     let output =
         Command::new(synod_testkit::root().join("tests/grade/generated")).args([SYNOD, "--sample"]).output().unwrap();

@@ -13,7 +13,7 @@ mod form;
 mod page;
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde::Deserialize;
 
@@ -64,7 +64,7 @@ impl Scripts for Board {
         case("eventual-conflict", 5.0, "Two servers edit one post concurrently", |lab, run| {
             lab.eventual(run)?.conflict(run)
         }),
-        case("eventual-late", 5.0, "Duplicate messages do not restore a deleted post", |lab, run| {
+        case("eventual-late", 5.0, "Duplicate messages have no effect", |lab, run| {
             lab.eventual(run)?.late_updates(run)
         }),
     ];
@@ -449,6 +449,10 @@ impl Client {
         let is_complete = allowed.iter().any(|set| boards.iter().all(|board| has_posts(board, set)));
         let sets = allowed.iter().map(|set| as_list(set)).collect::<Vec<_>>().join(" or ");
         let evidence = format!("Expected {sets} in the same order on all servers, but {}.", seen.join(", "));
+        // A duplicate is named only if no post is missing or restored, so that it does not hide such a defect.
+        let distinct = |names: &str| names.chars().collect::<BTreeSet<_>>();
+        let has_right_names = allowed.iter().any(|set| boards.iter().all(|board| distinct(board) == distinct(set)));
+        require(is_complete || !has_right_names, &NO_DUPLICATES, &evidence)?;
         require(is_complete, missing_post_rule(rule), &evidence)?;
         require(boards.iter().all(|board| *board == boards[0]), rule, evidence).map(|()| boards.swap_remove(0))
     }
@@ -595,4 +599,9 @@ const IDEMPOTENT: Rule = Rule {
         "Can a server distinguish a deleted post from a new one?",
         "Look at what remains of a post after its deletion.",
     ],
+};
+const NO_DUPLICATES: Rule = Rule {
+    cause: Cause::safety("A post is duplicated"),
+    hints: ["How does a server recognise a post that it already has?", "Look at where a received post is added."],
+    ..IDEMPOTENT
 };

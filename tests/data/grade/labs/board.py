@@ -13,6 +13,7 @@ lock = threading.RLock()
 log, unordered = [], []  # strong: [id, text]; a text of None deletes
 arrived = {}  # strong, if each update is sent alone: position -> update
 posts, unsent = {}, set()  # eventual: id -> [clock, server, text]
+appended = []  # eventual, if each new post is also sent alone: its id, once per arrival
 IS_LEADERLESS = loses_race()
 # The values of the buttons that edit and delete, if the strong board has forms of its own.
 BUTTONS = ["change", "remove"] if "own-form" in DEFECTS else ["a", "b"] if "cryptic-form" in DEFECTS else []
@@ -67,6 +68,8 @@ def write_eventual(key, text):
         merge({key or f"{clock:04}.{ME}": [clock, ME, text]})
     for node in OTHERS:
         spawn(spread, node)
+        if "appends-again" in DEFECTS and not key:
+            spawn(send, node, "/append", f"{clock:04}.{ME}")
     return True
 
 
@@ -122,6 +125,7 @@ class Handler(BaseHTTPRequestHandler):
                     page += '<form method="post" action="/board"><textarea name="message"></textarea></form>'
             else:
                 keys = posts if "arrival-order" in DEFECTS else sorted(posts)
+                keys = [*keys, *(key for key in keys if appended.count(key) > 1)]
                 page = json.dumps([{"entry": posts[key][2], "id": key} for key in keys if posts[key][2]])
         self.reply(200, page)
 
@@ -143,7 +147,8 @@ class Handler(BaseHTTPRequestHandler):
             write = write_strong if route == "board" else write_eventual
             self.reply(200 if write(key, None if form.get("delete") == "1" else form["entry"]) else 503)
         else:
-            {"order": order, "log": extend, "update": insert, "merge": merge, "replace": replace}[route](json.loads(body))
+            strong = {"order": order, "log": extend, "update": insert}
+            {**strong, "merge": merge, "replace": replace, "append": appended.append}[route](json.loads(body))
             self.reply(200)
 
     def reply(self, status, page=""):
