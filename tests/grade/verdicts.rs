@@ -374,6 +374,22 @@ fn a_duplicated_post_is_distinguished_from_a_restored_one() {
 }
 
 #[test]
+fn a_committed_transfer_must_survive_a_restart() {
+    for defects in ["DEFECT=resets-balance", "DEFECT=resets-balance,never-asks"] {
+        let report = Submission::new("labs", "2pc", defects)
+            .has("participant-restart", &["A vote or decision is lost in a restart"]);
+        assert!(evidence(&report).ends_with("99 and 101, but they have 100 and 100."), "{report:#}");
+    }
+}
+
+#[test]
+fn a_balance_that_the_setup_call_may_have_set_is_no_defect() {
+    let mut submission = Submission::new("labs", "2pc", "DEFECT=resets-balance");
+    submission.lab += "setup = 'balance()'";
+    assert_eq!(submission.has("participant-restart", &[])["score"], 10.0);
+}
+
+#[test]
 fn a_sample_of_the_generated_class_gets_correct_verdicts() {
     let output =
         Command::new(synod_testkit::root().join("tests/grade/generated")).args([SYNOD, "--sample"]).output().unwrap();

@@ -17,7 +17,7 @@ use crate::results::Rule;
 use crate::servers::Stop;
 use crate::wire::looks_like_failure;
 use crate::wire::message::{Endpoint, Response};
-use crate::wire::pattern::Reply;
+use crate::wire::pattern::{Reply, Signature};
 use crate::wire::transcript::CLIENT;
 
 const COORDINATOR: usize = 1;
@@ -53,7 +53,7 @@ impl Scripts for TwoPhaseCommit {
         case("decision-lost", 10.0, "A commit is lost and learned later", Self::decision_lost),
         case("decision-doubled", 5.0, "A commit arrives twice", Self::decision_duplicated),
         case("in-doubt", 5.0, "An in-doubt participant blocks", |lab, run| lab.in_doubt(run, run.patience / 2)),
-        case("participant-restart", 10.0, "A participant restarts after its vote", Self::participant_restart),
+        case("participant-restart", 10.0, "A participant restarts after a commit or vote", Self::participant_restart),
         case("coordinator-early", 5.0, "The coordinator restarts before it decides", Self::coordinator_early),
         case("coordinator-late", 5.0, "The coordinator restarts between commit messages", Self::coordinator_late),
         case("overdraft", 5.0, "Concurrent transfers cannot overdraw", Self::overdraft),
@@ -202,10 +202,29 @@ impl TwoPhaseCommit {
 
     fn participant_restart(&self, run: &mut Run) -> Outcome {
         run.require_restarts()?;
+        run.require_proxies()?;
+        // The grader repeats the `setup` call after a restart, and its purpose may be to set the balance.
+        if run.submission().settings().setup.as_ref().is_none_or(Signature::passes_peers) {
+            self.restart_after_commit(run)?;
+            run.wipe()?;
+        }
         let (before, _) = self.leave_payee_in_doubt(run)?;
         run.kill(PAYEE)?;
         run.start(PAYEE)?;
         self.resolve_doubt(run, before, 1, &DURABLE).unwrap_or_else(|abort| self.blame_restart(run, abort))
+    }
+
+    /// Needs no control run: the balances are right immediately before the restart.
+    fn restart_after_commit(&self, run: &mut Run) -> Outcome {
+        let before = self.begin(run)?;
+        self.transfer_until(run, &self.commit, 1)?;
+        self.expect(run, before, 1, &ATOMIC)?;
+        run.settle()?;
+        for node in [PAYER, PAYEE] {
+            run.kill(node)?;
+            run.start(node)?;
+        }
+        self.expect(run, before, 1, &DURABLE)
     }
 
     fn coordinator_early(&self, run: &mut Run) -> Outcome {
@@ -492,8 +511,8 @@ const DURABLE: Rule = Rule {
     name: "durable",
     cause: Cause::safety("A vote or decision is lost in a restart"),
     source: BOOK,
-    statement: "A yes vote and a commit decision survive a crash.",
-    hints: ["What did the server promise before it crashed?", "Compare what it has sent with what is on its disk."],
+    statement: "A yes vote, a commit decision and the balances after a committed transfer survive a crash.",
+    hints: ["What did the server promise before it crashed?", "Compare what it has sent with what it loads at start."],
 };
 const ONCE: Rule = Rule {
     name: "once",

@@ -35,7 +35,7 @@ pub(crate) struct Settings {
     /// The factor by which the adapter shortens Python's `time.sleep`.
     pub(super) sleep_scale: Option<f64>,
     /// A call that each server needs after it starts.
-    pub(super) setup: Option<Signature>,
+    pub(crate) setup: Option<Signature>,
     /// How the grader calls a server, copied from the top level of the lab file. `None` during `synod grade init`.
     #[serde(skip)]
     pub(crate) endpoint: Option<Endpoint>,

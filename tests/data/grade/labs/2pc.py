@@ -17,6 +17,8 @@ if "pauses" in DEFECTS and FILE.exists():
     time.sleep(1)
 if "forgets-vote" in DEFECTS:
     state["prepared"] = {}
+if "resets-balance" in DEFECTS:
+    state["balance"] = 100
 if "forgets-decision" in DEFECTS:
     state["committed"] = []
 
