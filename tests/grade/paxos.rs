@@ -146,11 +146,12 @@ fn a_failure_reports_its_minimal_schedule() {
     assert_eq!(cases[0]["evidence"], "Server 2 accepted \"apple\" in ballot 1.1, although it had promised 1.3.");
     let steps = [
         "A client proposes \"apple\" to server 1.",
-        "Server 1 sends Prepare until it has a majority: delivered to 2; lost on the way to 3.",
+        "Server 1 sends Prepare: delivered to 2; lost on the way to 3.",
         "Server 1 sends Accept: lost on the way to 2, 3.",
         "A client proposes \"banana\" to server 3.",
-        "Server 3 sends Prepare until it has a majority: delivered to 2; lost on the way to 1.",
-        "The first Accept from server 1 arrives late at the other servers.",
+        "Server 3 sends Prepare: delivered to 2; lost on the way to 1.",
+        "The first Accept from server 1 arrives late at server 2.",
+        "The first Accept from server 1 arrives late at server 3.",
     ];
     assert_eq!(cases[0]["schedule"], Value::from(steps));
 }

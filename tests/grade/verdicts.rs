@@ -390,6 +390,20 @@ fn a_balance_that_the_setup_call_may_have_set_is_no_defect() {
 }
 
 #[test]
+fn the_steps_omit_calls_to_a_server_that_is_down() {
+    let report = Submission::new("styles", "line", "DEFECT=needs-one-more").grade("one-down");
+    let steps = report["cases"][0]["schedule"].to_string();
+    assert!(steps.contains("Server 1 sends Prepare: delivered to 3.") && !steps.contains("to 2"), "{report:#}");
+}
+
+#[test]
+fn the_steps_show_a_call_to_a_single_threaded_proposer_as_lost() {
+    let report = Submission::new("styles", "http", "DEFECT=one-thread,accepts-all").grade("delays");
+    let steps = report["cases"][0]["schedule"].to_string();
+    assert!(steps.contains("Server 3 sends Prepare: delivered to 2; lost on the way to 1."), "{report:#}");
+}
+
+#[test]
 fn a_sample_of_the_generated_class_gets_correct_verdicts() {
     let output =
         Command::new(synod_testkit::root().join("tests/grade/generated")).args([SYNOD, "--sample"]).output().unwrap();

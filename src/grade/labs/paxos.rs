@@ -130,6 +130,8 @@ struct Counterexample {
     is_timeout: bool,
     has_failed_calls: bool,
     trace: Trace,
+    /// What happened, as opposed to what `steps` asked for.
+    sentences: Vec<String>,
 }
 
 impl<'a> Session<'a> {
@@ -436,7 +438,7 @@ impl<'a> Session<'a> {
         self.instance = run.instance;
         let (recorder, low_promise) = (run.recorder.clone(), run.violation_of(rules::PROMISE));
         let first_unsafe = run.checker.violations.iter().map(Violation::suspected_rule).find(|it| it.cause.is_safety);
-        let is_challenged = run.is_challenged;
+        let (is_challenged, sentences) = (run.is_challenged, std::mem::take(&mut run.sentences));
         let is_timeout = matches!(end, Err(Abort::TimedOut(_)));
         // A call that still waits for a silent server has not failed.
         let is_blocked = is_timeout && run.may_await_silent_server();
@@ -462,7 +464,16 @@ impl<'a> Session<'a> {
         };
         let Some(violation) = violation else { return Ok(None) };
         let (steps, trace) = (played, recorder.finish());
-        Ok(Some(Counterexample { steps, violation, first_unsafe, low_promise, is_timeout, has_failed_calls, trace }))
+        Ok(Some(Counterexample {
+            steps,
+            violation,
+            first_unsafe,
+            low_promise,
+            is_timeout,
+            has_failed_calls,
+            trace,
+            sentences,
+        }))
     }
 }
 

@@ -35,7 +35,7 @@ pub(super) struct Findings {
     /// The rules for which the search for two chosen values has run.
     searched: BTreeSet<&'static str>,
     /// The controls that have passed, with the rule sought and the cluster's size.
-    passed: Vec<(&'static Rule, usize, Vec<String>)>,
+    passed: Vec<(&'static Rule, usize, String)>,
 }
 
 impl Session<'_> {
@@ -125,7 +125,7 @@ impl Session<'_> {
     /// The first run of these schedules that violates `rule`, whatever it has violated before.
     fn search(&mut self, schedules: &[Vec<Step>], rule: &'static Rule) -> Result<Option<Counterexample>, Stop> {
         for steps in schedules {
-            let control = (rule, self.lab.count, steps.iter().map(Step::to_string).collect());
+            let control = (rule, self.lab.count, format!("{steps:?}"));
             if self.findings.passed.contains(&control) {
                 continue;
             }
@@ -282,8 +282,12 @@ impl Counterexample {
     }
 
     fn into_failure(self) -> Failure {
+        let fold = |same: &[String]| match same.len() {
+            1 => same[0].clone(),
+            times => format!("{} This happens {times} times.", same[0]),
+        };
         Failure {
-            schedule: self.steps.iter().map(Step::to_string).collect(),
+            schedule: self.sentences.chunk_by(String::eq).map(fold).collect(),
             picture: Some(Picture::of(&self.trace, Scope::Fitting, MAX_ROWS)),
             ..Failure::new(*self.violation.rule, self.violation.evidence)
         }

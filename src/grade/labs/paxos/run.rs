@@ -84,6 +84,10 @@ pub(super) struct Run<'a> {
     /// How long a server needs to become ready after it starts listening.
     pub(super) warm_up: Duration,
     pub(super) recorder: Recorder,
+    /// The report's steps. They are written with the trace, because a scheduled step may apply in part or not at all.
+    pub(super) sentences: Vec<String>,
+    /// The broadcast that the last sentence describes, while further calls may belong to it.
+    narrated: Option<(Broadcast, Route)>,
     /// The calls that wait for a step, the oldest first.
     held: Vec<(Observed, Call)>,
     /// The calls that were delivered or dropped.
@@ -169,6 +173,8 @@ impl<'a> Run<'a> {
             warm_up: Duration::ZERO,
             checker: Checker::new(lab.majority()),
             recorder: Recorder::new(lab.count),
+            sentences: Vec::new(),
+            narrated: None,
             held: Vec::new(),
             past: Vec::new(),
             clients: BTreeMap::new(),
@@ -202,26 +208,33 @@ impl<'a> Run<'a> {
             Step::Late(node, phase) => self.deliver_late(*node, *phase)?,
             Step::Restart(node) => self.restart(*node)?,
             Step::Down(node) => {
+                self.narrate(format!("Server {node} goes down."));
                 self.record(*node, Kind::Crash, "Down", None);
                 self.cluster.set_down(*node, true)?;
             }
             Step::Silent(node) => {
+                self.narrate(format!("Server {node} accepts connections, but no longer responds."));
                 self.record(*node, Kind::Phase, "stops responding", None);
                 self.router.set_silent(true);
                 self.cluster.set_down(*node, true)?;
                 self.cluster.set_refusing(*node, false);
             }
             Step::Release => self.compete()?,
-            Step::Read => (1..=self.lab.count).try_for_each(|node| self.read(node).map(drop))?,
+            Step::Read => {
+                self.narrate("The grader reads the learned values.");
+                (1..=self.lab.count).try_for_each(|node| self.read(node).map(drop))?;
+            }
             Step::Learn => self.learn()?,
             Step::Reset => {
                 self.finish_all()?;
+                self.narrate("The grader resets every server.");
                 self.reset()?;
                 (1..=self.lab.count).for_each(|node| self.record(node, Kind::Restart, "Reset", None));
                 self.new_decision(rules::RESET);
             }
             Step::NextInstance => {
                 self.finish_all()?;
+                self.narrate("The clients move on to a new instance.");
                 self.instance += 1;
                 self.new_decision(rules::INSTANCES);
             }
@@ -264,6 +277,7 @@ impl<'a> Run<'a> {
         let mut open: BTreeSet<_> =
             self.lab.except(&[node]).into_iter().filter(|&to| self.cluster.network.is_up(to)).collect();
         let mut repeats = 0;
+        self.narrated = None;
         loop {
             let due = |run: &Self| {
                 // A proposer may retry a failed call before it continues. The retries fail, too.
@@ -361,6 +375,7 @@ impl<'a> Run<'a> {
                 .iter()
                 .find(|(observed, _)| (observed.from, observed.to, observed.broadcast.0) == (node, to, phase));
             if let Some((observed, request)) = first.cloned() {
+                self.narrate(format!("The first {phase:?} from server {node} arrives late at server {to}."));
                 self.deliver(&observed, &request, false)?;
             }
         }
@@ -379,6 +394,7 @@ impl<'a> Run<'a> {
         }
         self.lost.retain(|(from, ..)| *from != node);
         self.checker.restarts(node);
+        self.narrate(format!("Server {node} crashes and restarts."));
         self.record(node, Kind::Crash, "Crash", None);
         self.cluster.servers.start(&[node])?;
         self.cluster.set_refusing(node, false);
@@ -395,6 +411,7 @@ impl<'a> Run<'a> {
     }
 
     fn release(&mut self) -> Result<(), Abort> {
+        self.narrate("The servers run freely.");
         self.stop_holding();
         while let Some(node) = self.waiting() {
             let ignored = self.router.ignored_calls();
@@ -430,6 +447,7 @@ impl<'a> Run<'a> {
             return Ok(());
         }
         self.release()?;
+        self.narrate("The grader waits for every running server to learn the value.");
         let end = self.cluster.now() + self.lab.patience;
         for node in self.reachable() {
             while let Err(found) = self.read(node)? {
@@ -601,6 +619,8 @@ impl<'a> Run<'a> {
     fn send_propose(&mut self, node: usize, value: Value) -> Result<RequestId, Stop> {
         let shown = show(&value);
         self.record(node, Kind::Call, "propose", Some(&shown));
+        let client = if self.is_proposing(node) { "Another" } else { "A" };
+        self.narrate(format!("{client} client proposes {shown} to server {node}."));
         self.checker.proposed.insert(shown);
         if self.is_proposing(node) {
             self.checker.concurrent.insert(node);
@@ -745,7 +765,9 @@ impl<'a> Run<'a> {
         let (observed, call) = self.held.remove(at);
         let request = call.request.clone();
         let mut response = None;
-        if delivery == Delivery::Lost || !self.is_reachable(observed.to) {
+        let delivery = if self.is_reachable(observed.to) { delivery } else { Delivery::Lost };
+        self.narrate_call(&observed, delivery);
+        if delivery == Delivery::Lost {
             self.has_failed_calls = true;
             self.recorder.lose(observed.sent);
         } else {
@@ -857,6 +879,23 @@ impl<'a> Run<'a> {
     }
 
     // The trace.
+
+    fn narrate(&mut self, sentence: impl Into<String>) {
+        self.sentences.push(sentence.into());
+        self.narrated = None;
+    }
+
+    /// The calls of one broadcast share a sentence.
+    fn narrate_call(&mut self, &Observed { from, to, ref broadcast, .. }: &Observed, delivery: Delivery) {
+        let mut route = Route { from, deliveries: vec![(to, delivery)] };
+        if let Some((_, earlier)) = self.narrated.take().filter(|it| it.0 == *broadcast && it.1.from == from) {
+            self.sentences.pop();
+            route.deliveries.extend(earlier.deliveries.into_iter().filter(|it| *it != (to, delivery)));
+            route.deliveries.sort_by_key(|(node, _)| *node);
+        }
+        self.narrate(format!("Server {from} sends {:?}: {route}.", broadcast.0));
+        self.narrated = Some((broadcast.clone(), route));
+    }
 
     fn record(&mut self, node: usize, kind: Kind, name: &str, value: Option<&str>) {
         self.recorder.event(node, kind, name, self.facts(None, value));

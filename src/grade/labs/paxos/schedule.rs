@@ -13,7 +13,6 @@ use rand_pcg::Pcg64Mcg;
 use synod_xmlrpc::Value;
 
 use super::config::Paxos;
-use crate::wire::show;
 
 /// One in this many random schedules restarts a process, which takes as long as several schedules.
 const RESTART_EVERY: u64 = 20;
@@ -181,35 +180,6 @@ pub(super) fn random(lab: &Paxos, seed: u64) -> Vec<Step> {
     steps.extend(proposers[..started].iter().rev().map(|&node| lab.finish(node)));
     steps.push(Step::Read);
     steps
-}
-
-impl fmt::Display for Step {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Propose(node, value) => write!(f, "A client proposes {} to server {node}.", show(value)),
-            Self::Join(node, value) => write!(f, "Another client proposes {} to server {node}.", show(value)),
-            Self::Send(Some(phase), route) => write!(f, "Server {} sends {phase:?}: {route}.", route.from),
-            Self::Send(None, route) => write!(f, "Server {} sends its next calls: {route}.", route.from),
-            Self::Prepare(route) => write!(f, "Server {} sends Prepare until it has a majority: {route}.", route.from),
-            Self::Finish(route) => write!(f, "Server {} continues until a value is chosen: {route}.", route.from),
-            Self::Late(node, phase) => {
-                write!(f, "The first {phase:?} from server {node} arrives late at the other servers.")
-            }
-            Self::Restart(node) => write!(f, "Server {node} crashes and restarts."),
-            Self::Down(node) => write!(f, "Server {node} goes down."),
-            Self::Silent(node) => write!(f, "Server {node} accepts connections, but no longer responds."),
-            Self::Release => f.write_str("All further calls are delivered, and the clients wait for their responses."),
-            Self::Read => f.write_str("The grader reads the learned value from each server."),
-            Self::Learn => f.write_str(
-                "All further calls are delivered, and the grader waits for every server to learn the value.",
-            ),
-            Self::Reset => f.write_str("The grader resets every server."),
-            Self::NextInstance => f.write_str("The clients move on to a new instance."),
-            Self::Challenge => f.write_str(
-                "All further calls are delivered. One at a time, clients propose other values to each server.",
-            ),
-        }
-    }
 }
 
 impl fmt::Display for Route {
