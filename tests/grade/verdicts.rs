@@ -404,6 +404,14 @@ fn the_steps_show_a_call_to_a_single_threaded_proposer_as_lost() {
 }
 
 #[test]
+fn a_server_that_neither_reconnects_nor_catches_up_has_both_defects() {
+    let titles = ["A server never learns the chosen value", "A server does not recover from a failed call"];
+    for style in ["line", "http"] {
+        Submission::new("styles", style, "DEFECT=never-reconnects,never-asks").has("commit-missed", &titles);
+    }
+}
+
+#[test]
 fn a_sample_of_the_generated_class_gets_correct_verdicts() {
     let output =
         Command::new(synod_testkit::root().join("tests/grade/generated")).args([SYNOD, "--sample"]).output().unwrap();

@@ -442,7 +442,9 @@ impl<'a> Session<'a> {
         let is_timeout = matches!(end, Err(Abort::TimedOut(_)));
         // A call that still waits for a silent server has not failed.
         let is_blocked = is_timeout && run.may_await_silent_server();
-        let has_failed_calls = (self.router.take_dropped_learning() || run.has_failed_calls) && !is_blocked;
+        let has_failed_calls = (self.router.take_dropped_learning() || run.has_failed_calls)
+            && !is_blocked
+            && requirement != Some(Requirement::IntactConnections);
         if matches!(run.drain(), Ok(true)) && matches!(end, Ok(()) | Err(Abort::Violated(_))) {
             self.state = State::Used;
         }

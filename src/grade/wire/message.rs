@@ -149,6 +149,17 @@ impl Response {
         Self { transport: Transport::XmlRpc, status: 200, headers, body }
     }
 
+    /// The result `false`.
+    pub(crate) fn negative(transport: Transport) -> Self {
+        let mut body = Vec::new();
+        match transport {
+            Transport::XmlRpc => _ = xmlrpc::to_response_with_nil(&false, &mut body),
+            Transport::Multiprocessing => body.extend(b"{\"value\":false}"),
+            _ => body.extend(b"false"),
+        }
+        Self { transport, status: 200, headers: Vec::new(), body }
+    }
+
     /// The result of the call. JSON servers also respond with plain text, such as `OK`, and fail with an HTTP status.
     pub(crate) fn reply(&self) -> Option<Reply> {
         match self.transport {

@@ -43,6 +43,8 @@ pub(super) enum Requirement {
     Concurrency,
     /// A proposer does not wait indefinitely for one server.
     Timeouts,
+    /// No call fails: a lost one gets the response `false`, and `learn` calls pass. Only for a control run.
+    IntactConnections,
     /// Weaker than the common rules: a liveness failure only ends its schedule, and random schedules lose no calls.
     SafetyOnly,
     /// Weakest: the run continues after every violation except that of this rule.

@@ -11,7 +11,7 @@ use synod_base::shrink::shrink;
 use synod_lab::diagram::{Picture, Scope};
 
 use super::cases::{self, Requirement};
-use super::schedule::Step;
+use super::schedule::{Phase, Step};
 use super::{Counterexample, Isolation, MAX_TIMEOUTS, Session, rules};
 use crate::defects::Cause;
 use crate::results::{Failure, Rule};
@@ -61,13 +61,14 @@ impl Session<'_> {
             }
         }
         let (rule, unshrunk) = (self.find_cause(&found)?, found.steps.clone());
+        let mut failures = Vec::from_iter(self.missing_catch_up(&found)?);
         // Do not shrink these two cases: their schedules are minimal, and each attempt would wait for a timeout.
         let can_shrink = !matches!(requirement, Some(Requirement::Concurrency | Requirement::Timeouts));
         if self.findings.reported.insert(rule.cause.title) && can_shrink {
             found = self.minimize(found, requirement)?;
         }
         let violated = found.violation.suspected_rule();
-        let mut failures = vec![Failure { rule, cause: rule.cause, seed, ..found.into_failure() }];
+        failures.push(Failure { rule, cause: rule.cause, seed, ..found.into_failure() });
         let is_first = self.findings.searched.is_empty();
         if !rule.cause.is_safety || !self.findings.searched.insert(violated.name) {
             return Ok(failures);
@@ -173,6 +174,17 @@ impl Session<'_> {
         // A server that never calls a peer again cannot resend a Commit. A stopped proposal does not prevent that.
         let explains = |defect: &&Rule| found.violation.rule != rules::LEARNING || *defect == rules::RECONNECTION;
         self.findings.after_failed_call.filter(|_| found.follows_failed_call()).filter(explains)
+    }
+
+    /// A missed Commit that is blamed on a failed call is also a defect of its own, if the value is not learned over
+    /// intact connections either.
+    fn missing_catch_up(&mut self, found: &Counterexample) -> Result<Option<Failure>, Stop> {
+        let is_missed = found.steps.iter().any(|it| matches!(it, Step::Send(Some(Phase::Commit), _)));
+        if !is_missed || found.violation.rule != rules::LEARNING || self.explanation(found).is_none() {
+            return Ok(None);
+        }
+        let control = self.confirmed_experiment(&found.steps, Some(Requirement::IntactConnections))?;
+        Ok(control.filter(|it| it.violation.rule == rules::LEARNING).map(|_| found.clone().into_failure()))
     }
 
     fn try_single_faults(&mut self) -> Result<Option<&'static Rule>, Stop> {

@@ -185,7 +185,7 @@ impl<'a> Run<'a> {
             requirement,
             decree: 0,
         };
-        router.allow_learning(false);
+        router.allow_learning(requirement == Some(Requirement::IntactConnections));
         router.take_dropped_learning();
         run.new_decision(rules::VALIDITY);
         run
@@ -770,6 +770,8 @@ impl<'a> Run<'a> {
         if delivery == Delivery::Lost {
             self.has_failed_calls = true;
             self.recorder.lose(observed.sent);
+            let is_intact = self.requirement == Some(Requirement::IntactConnections);
+            response = is_intact.then(|| Response::negative(request.transport));
         } else {
             response = self.deliver(&observed, &request, delivery != Delivery::ResponseLost)?;
             if delivery == Delivery::Duplicated {
