@@ -764,20 +764,20 @@ impl<'a> Run<'a> {
     fn dispatch(&mut self, at: usize, delivery: Delivery) -> Result<(), Abort> {
         let (observed, call) = self.held.remove(at);
         let request = call.request.clone();
-        let mut response = None;
         let delivery = if self.is_reachable(observed.to) { delivery } else { Delivery::Lost };
         self.narrate_call(&observed, delivery);
-        if delivery == Delivery::Lost {
+        let response = if delivery == Delivery::Lost {
             self.has_failed_calls = true;
             self.recorder.lose(observed.sent);
             let is_intact = self.requirement == Some(Requirement::IntactConnections);
-            response = is_intact.then(|| Response::negative(request.transport));
+            is_intact.then(|| Response::negative(request.transport))
         } else {
-            response = self.deliver(&observed, &request, delivery != Delivery::ResponseLost)?;
+            let response = self.deliver(&observed, &request, delivery != Delivery::ResponseLost)?;
             if delivery == Delivery::Duplicated {
                 self.deliver(&observed, &request, false)?;
             }
-        }
+            response
+        };
         match response {
             Some(response) => call.respond(response),
             None => _ = self.lost.insert((observed.from, observed.to, observed.broadcast.clone())),

@@ -16,7 +16,7 @@ const MAX_CALLS: usize = 16;
 impl Run<'_> {
     pub(super) fn challenge(&mut self) -> Result<(), Abort> {
         let nodes = self.lab.except(&[]);
-        self.narrate("From now on, the grader causes no faults.");
+        self.narrate("The scheduled faults end.");
         self.is_challenged = true;
         self.checker.requires_unique_ballots = false;
         self.reconnect_all()?;
