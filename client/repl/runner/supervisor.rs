@@ -136,12 +136,12 @@ pub(crate) fn run() -> io::Result<()> {
             }
             Ok(Wakeup::ChildExited) | Err(_) => {}
         }
-        // A program's `kill $PPID` is meant for the shell.
+        let mut reaped = wait(WaitOptions::NOHANG);
+        // A program's `kill $PPID` is meant for the shell, which must learn of it before the program's exit.
         if let Some(signal) = guard.seen().filter(|_| !has_relayed && getppid() == Some(shell)) {
             has_relayed = true;
             _ = kill_process(shell, Signal::from_named_raw(signal.into()).unwrap_or(Signal::TERM));
         }
-        let mut reaped = wait(WaitOptions::NOHANG);
         while let Ok(Some((child, status))) = reaped {
             if program.take_if(|id| id.cast_signed() == child.as_raw_pid()).is_some() {
                 send(&socket, &Event::Exited { code: code_of(ExitStatus::from_raw(status.as_raw())) });
