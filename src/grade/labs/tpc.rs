@@ -17,7 +17,7 @@ use crate::results::Rule;
 use crate::servers::Stop;
 use crate::wire::looks_like_failure;
 use crate::wire::message::{Endpoint, Response};
-use crate::wire::pattern::{Reply, Signature};
+use crate::wire::pattern::Reply;
 use crate::wire::transcript::CLIENT;
 
 const COORDINATOR: usize = 1;
@@ -204,7 +204,7 @@ impl TwoPhaseCommit {
         run.require_restarts()?;
         run.require_proxies()?;
         // The grader repeats the `setup` call after a restart, and its purpose may be to set the balance.
-        if run.submission().settings().setup.as_ref().is_none_or(Signature::passes_peers) {
+        if run.submission().settings().setup.as_ref().is_none_or(|it| it.passes_peers() && !it.passes_constant()) {
             self.restart_after_commit(run)?;
             run.wipe()?;
         }

@@ -185,6 +185,14 @@ impl Pattern {
             Self::Any | Self::Literal(_) | Self::Fault => false,
         }
     }
+
+    fn has_literal(&self) -> bool {
+        match self {
+            Self::Array(patterns) => patterns.iter().any(Self::has_literal),
+            Self::Struct(members) => members.iter().any(|member| member.pattern.has_literal()),
+            other => matches!(other, Self::Literal(_)),
+        }
+    }
 }
 
 impl TryFrom<String> for Pattern {

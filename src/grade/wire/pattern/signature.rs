@@ -55,6 +55,10 @@ impl Signature {
     pub(crate) fn passes_peers(&self) -> bool {
         LISTS.iter().any(|list| self.has(list))
     }
+
+    pub(crate) fn passes_constant(&self) -> bool {
+        self.body.has_literal()
+    }
 }
 
 impl TryFrom<String> for Signature {
