@@ -44,7 +44,7 @@ fn short_help_fits_one_screen() {
     let help = help_output(&["-h"]);
     let groups = help.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
     let listed = BTreeSet::from_iter(groups.flat_map(|line| line.rsplit("  ").next().unwrap().split(", ")));
-    assert_eq!(listed, Args::command_for(&["-h"]).get_subcommands().map(clap::Command::get_name).collect());
+    assert_eq!(listed, Args::command_for(&["-h"]).get_subcommands().map(Command::get_name).collect());
     assert!(help.trim_end().lines().count() < 24 && help.lines().all(|line| line.len() < 80), "{help}");
 }
 

@@ -33,7 +33,7 @@ const find = (page, text) => page.locator('#run template').evaluateAll(
 
 async function usePlayer(page) {
   const [a, b] = cluster.ports;
-  assert.deepEqual(await cells(page, 1), ['none', 'none', 'none']);
+  assert.deepEqual(await cells(page, 1), [`1.${a}`, 'none', 'none']);
   await slide(page, await find(page, `Prepare 1.${a}`));
   const [fill, ink] = await card(page, 0).evaluate((node) => [getComputedStyle(node.firstChild).backgroundColor, getComputedStyle(node).color]);
   assert.equal(fill, ink, 'a proposer has no colour but that of its value');

@@ -140,15 +140,30 @@ fn related_messages_share_a_row_and_keep_causal_order() {
 /// The labels and sentences of a trace outside single-decree Paxos. `1 Stands` is a change of role, and a note follows
 /// the name after a colon.
 fn slides(words: &[&str]) -> Vec<String> {
+    let trace = trace_with_notes(words);
+    let picture = Picture::of(&trace, Scope::Fitting, 100).until_answered();
+    let steps = steps::of(&trace, &picture).into_iter().zip(&picture.rows);
+    steps.map(|(step, row)| format!("{} | {} | {}", row.label, step.what, step.why)).collect()
+}
+
+fn trace_with_notes(words: &[&str]) -> Trace {
     let mut trace = trace(words);
     for event in &mut trace.events {
         let (name, note) = event.text.split_once(": ").unwrap_or((&event.text, ""));
         (event.name, event.about) = (Some(name.to_owned()), Facts { note: Some(note.to_owned()), ..Facts::default() });
         event.kind = if event.kind == Kind::Start { Kind::Tell } else { event.kind };
     }
-    let picture = Picture::of(&trace, Scope::Fitting, 100).until_answered();
-    let steps = steps::of(&trace, &picture).into_iter().zip(&picture.rows);
-    steps.map(|(step, row)| format!("{} | {} | {}", row.label, step.what, step.why)).collect()
+    trace
+}
+
+#[test]
+fn an_abridged_election_shows_its_winner_even_if_a_loser_is_outranked_late() {
+    let contest = ["1>3 bully.election", "3>1 bully.answer: ok", "3>1 bully.election", "2>1 bully.election"];
+    let rest = ["1>3 bully.answer: yields", "3>1 log.prepare", "2>3 bully.election", "3>2 bully.answer: ok"];
+    let trace = trace_with_notes(&[&contest[..], &rest, &["3 Coordinates"]].concat());
+    let rows = Picture::brief(&trace, 100, Names::default()).rows;
+    let senders = |label| Vec::from_iter(rows.iter().filter(|it| it.label == label).map(|it| it.arrows()[0].from + 1));
+    assert_eq!(["Candidacy", "Outranked", "No objection"].map(senders), [vec![1, 3], vec![3], vec![1]]);
 }
 
 #[test]

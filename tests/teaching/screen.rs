@@ -71,3 +71,23 @@ fn a_requested_election_has_few_steps_and_states_the_shells_rule() {
     let diagram = output("put k 1; leader @4; elect @0; diagram");
     assert!((1..=2).contains(&diagram.matches("Candidacy").count()), "{diagram}");
 }
+
+#[test]
+fn a_refused_write_is_marked_and_leaves_the_view_on_the_last_file() {
+    let nodes = Nodes::lab(3);
+    let port = nodes.ports.at(0);
+    Shell::connect(port).commands(["create list", "append list tea", "append typo x"]).assert_exit(1);
+    let view = until("the refusal on every card", || {
+        Some(get(port, "/panel/stage-log", &[]).body).filter(|view| view.matches("<i>refused</i>").count() == 3)
+    });
+    assert!(view.contains(">list<") && !view.contains(">typo<"), "{view}");
+}
+
+#[test]
+fn folded_ballots_blame_no_rival_if_their_messages_were_lost() {
+    let nodes = Nodes::lab(3);
+    let [a, b, c] = [0, 1, 2].map(|at| nodes.ports.at(at));
+    Shell::connect(a).commands([format!("partition {a} | {b},{c}"), format!("set value x on {a}")]);
+    let run = get(a, "/run", &[]).body;
+    assert!(run.contains("succeeds only if a majority responds") && !run.contains("no higher ballot reaches"), "{run}");
+}

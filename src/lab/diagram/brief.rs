@@ -12,10 +12,52 @@ pub(super) fn rows(events: &[Event], rows: &[Row]) -> Vec<Row> {
     let is_of_contest =
         |row: &Row| matches!(events[row.first].name(), BullyElection | BullyAnswer | Stands | Looks | Follows);
     let mut brief = Vec::new();
-    for part in rows.chunk_by(|one, next| is_of_contest(one) && is_of_contest(next)) {
+    for part in gather_candidacies(events, rows).chunk_by(|one, next| is_of_contest(one) && is_of_contest(next)) {
         contest(events, part).unwrap_or_else(|| part.to_vec()).into_iter().for_each(|row| add(events, &mut brief, row));
     }
     brief
+}
+
+/// Moves the candidacies and answers that the winner's next messages have overtaken to the others of their election.
+fn gather_candidacies(events: &[Event], rows: &[Row]) -> Vec<Row> {
+    let mut gathered: Vec<Row> = Vec::new();
+    // The row after the current election's candidacies, and the event that ends it.
+    let mut election: Option<(usize, usize)> = None;
+    for mut row in rows.iter().cloned() {
+        let name = events[row.first].name();
+        let is_after = |end| name == Name::BullyElection && row.arrows().iter().any(|it| it.ends.0 > end);
+        election.take_if(|(_, end)| is_boundary(events, &row) || is_after(*end));
+        match (&mut election, name) {
+            (None, Name::BullyElection) => election = victory(events, row.first).map(|end| (gathered.len() + 1, end)),
+            (Some((next, _)), Name::BullyElection | Name::BullyAnswer) => {
+                if let (Some(last), Shape::Arrows(arrows)) = (gathered[*next..].last_mut(), &mut row.shape) {
+                    // States stay in place, and nothing may report the winner before it has won.
+                    arrows.retain(|it| events[it.ends.1].detail() != Detail::Stance(Stance::HasLeader));
+                    last.events.extend(row.events.extract_if(.., |at| arrows.iter().all(|it| it.ends.1 != *at)));
+                }
+                if !row.arrows().is_empty() {
+                    gathered.insert(*next, row);
+                    *next += 1;
+                }
+                continue;
+            }
+            (Some((next, _)), Name::Stands | Name::Looks | Name::Follows) if *next == gathered.len() => *next += 1,
+            _ => {}
+        }
+        gathered.push(row);
+    }
+    gathered
+}
+
+/// The next event in which a node becomes the leader.
+fn victory(events: &[Event], start: usize) -> Option<usize> {
+    (start..events.len()).find(|&at| events[at].is_a(Kind::Tell, Name::Coordinates))
+}
+
+/// Whether a row shows a request or a fault, which no message may cross.
+fn is_boundary(events: &[Event], row: &Row) -> bool {
+    matches!(row.shape, Shape::Marks(Mark::Asked | Mark::Crashes | Mark::Starts | Mark::Other, _))
+        && events[row.first].transition().is_none()
 }
 
 /// Appends a row, unless it only completes an earlier one.
@@ -55,11 +97,8 @@ fn completed_by(events: &[Event], rows: &[Row], row: &Row) -> Option<usize> {
         if is_settled(earlier) && is_same_exchange(earlier, row) && !is_cause {
             return Some(at);
         }
-        let is_boundary =
-            matches!(earlier.shape, Shape::Marks(Mark::Asked | Mark::Crashes | Mark::Starts | Mark::Other, _))
-                && events[earlier.first].name() != Name::Follows;
         // A late vote must not displace one of the majority.
-        if is_cause || is_boundary || earlier.quorum.is_some() && earlier.tone == row.tone {
+        if is_cause || is_boundary(events, earlier) || earlier.quorum.is_some() && earlier.tone == row.tone {
             break;
         }
     }
@@ -80,8 +119,8 @@ fn is_same_exchange(one: &Row, other: &Row) -> bool {
     all(|a, b| a.from == b.from && a.to != b.to) || all(|a, b| a.to == b.to && a.from != b.from)
 }
 
-/// Reduces an election with several candidates to the messages of the first, and of the last that no node has outranked.
-/// The other candidates share a row between them.
+/// Reduces an election with several candidates to the messages of the first and of the winner, or else of the last that no
+/// node has outranked. The other candidates share a row between them.
 fn contest(events: &[Event], rows: &[Row]) -> Option<Vec<Row>> {
     let named = |name| rows.iter().flat_map(Row::arrows).filter(move |arrow| events[arrow.ends.1].name() == name);
     let (candidacies, answers) = (named(Name::BullyElection), named(Name::BullyAnswer));
@@ -89,7 +128,9 @@ fn contest(events: &[Event], rows: &[Row]) -> Option<Vec<Row>> {
     candidacies.clone().find(|arrow| arrow.from != first)?;
     let outranks = |arrow: &&Arrow| events[arrow.ends.1].detail() == Detail::Stance(Stance::TakesOver);
     let outranked = BTreeSet::from_iter(answers.clone().filter(outranks).map(|arrow| arrow.to));
-    let best = candidacies.clone().rfind(|arrow| !outranked.contains(&arrow.from))?.from;
+    let winner = victory(events, rows[0].first).and_then(|at| events[at].node);
+    let best = candidacies.clone().find(|arrow| events[arrow.ends.0].node == winner);
+    let best = best.or_else(|| candidacies.clone().rfind(|arrow| !outranked.contains(&arrow.from)))?.from;
     let row = |shape, arrow: &Arrow, label| {
         let (tone, first, down) = (Tone::Election, arrow.ends.1, rows[0].down.clone());
         Row { shape, label, tone, is_key: false, quorum: None, down, first, events: Vec::new() }

@@ -86,7 +86,7 @@ impl Deck<'_> {
             }
             Some(message) if message.fate == Delivery::Arrives && is_decided(at) => {
                 let senders = Vec::from_iter(step.messages.iter().map(|message| message.from));
-                format!("The response of {} is not needed.", self.picture.names.list(&senders))
+                format!("The proposer no longer needs a response from {}.", self.picture.names.list(&senders))
             }
             // The Prepare names the new ballot.
             None if at + 1 == main => String::new(),
@@ -125,11 +125,16 @@ impl Deck<'_> {
                 let (proposers, count) = (self.picture.names.list(&Vec::from_iter(proposers)), retries.len() - 1);
                 let mut slide = self.slide(slides[first].rows.start..slides[last].rows.start);
                 let (shape, label) = (Shape::Marks(Mark::Other, Vec::new()), format!("{count} more ballots"));
-                slide.heading = Row { shape, label, tone: Tone::Reject, is_key: true, quorum: None, ..slide.heading };
+                let (tone, why) = if self.picture.rows[slide.rows.clone()].iter().any(|row| row.tone == Tone::Reject) {
+                    (Tone::Reject, "succeeds only with a majority that no higher ballot reaches first")
+                } else {
+                    (Tone::Prepare, "succeeds only if a majority responds")
+                };
+                slide.heading = Row { shape, label, tone, is_key: true, quorum: None, ..slide.heading };
                 let (lecture, at, messages, question) = Default::default();
                 let what = format!("{count} more ballots of {proposers} follow. Meanwhile no node accepts a value.");
-                let why = "Paxos is always safe, but a ballot succeeds only with a majority that no higher ballot reaches first.";
-                slide.step = Step { what, why: why.to_owned(), lecture, at, messages, question, ..slide.step };
+                let why = format!("Paxos is always safe, but a ballot {why}.");
+                slide.step = Step { what, why, lecture, at, messages, question, ..slide.step };
                 slides.splice(first..last, [slide]);
             }
             at += 1;

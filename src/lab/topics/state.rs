@@ -95,6 +95,9 @@ pub struct Entry {
     /// Whether an earlier entry has the same request ID, so that this one changes nothing.
     #[serde(default)]
     pub is_duplicate: bool,
+    /// Whether it is an applied write to a file, and has changed none.
+    #[serde(default)]
+    pub is_refused: bool,
 }
 
 /// How far a node has processed an entry.
@@ -140,9 +143,10 @@ impl NodeState {
         use Action::{
             FileAppend, FileCreate, FileDelete, LockAcquire, LockRelease, LockShare, LockSteal, LockTake, LockTakeFor,
         };
-        let recent =
-            host.strong().into_iter().flat_map(|strong| commands_through(strong, strong.log().durable().length()));
-        let used = recent.filter_map(|command| match command.action {
+        let recent = host.strong().into_iter().flat_map(|strong| {
+            commands_through(strong, strong.log().durable().length()).filter(|(at, it)| !is_refused(strong, *at, it))
+        });
+        let used = recent.filter_map(|(_, command)| match command.action {
             FileCreate { name, .. } | FileAppend { name, .. } | FileDelete { name, .. } => Some((Topic::Log, name)),
             LockAcquire { name, .. }
             | LockTake { name, .. }
@@ -305,8 +309,10 @@ impl Entry {
         };
         let position = format!("({}, {index})", entry.epoch.round);
         let request = service_command(&entry.command).and_then(|command| command.request);
-        let is_duplicate = request.is_some() && commands_through(strong, index - 1).any(|it| it.request == request);
-        Some(Self { position, index, epoch: entry.epoch.to_string(), command, progress, is_duplicate })
+        let is_duplicate =
+            request.is_some() && commands_through(strong, index - 1).any(|(_, it)| it.request == request);
+        let is_refused = service_command(&entry.command).is_some_and(|it| is_refused(strong, index, &it));
+        Some(Self { position, index, epoch: entry.epoch.to_string(), command, progress, is_duplicate, is_refused })
     }
 
     fn line(&self) -> Line {
@@ -314,6 +320,7 @@ impl Entry {
             Progress::Accepted => "accepted",
             Progress::Committed => "committed",
             Progress::Applied if self.is_duplicate => "duplicate",
+            Progress::Applied if self.is_refused => "refused",
             Progress::Applied => "applied",
         };
         let key = if self.epoch.is_empty() { self.position.clone() } else { format!("#{} {}", self.index, self.epoch) };
@@ -321,10 +328,17 @@ impl Entry {
     }
 }
 
-/// The recent commands up to this log index, oldest first.
-fn commands_through(strong: &Replica, last: u64) -> impl Iterator<Item = ServiceCommand<'_>> {
+/// The recent commands up to this log index with their indexes, oldest first.
+fn commands_through(strong: &Replica, last: u64) -> impl Iterator<Item = (u64, ServiceCommand<'_>)> {
     (last.saturating_sub(RECENT_ENTRIES)..=last)
-        .filter_map(|at| service_command(&strong.log().durable().entries.get(at)?.command))
+        .filter_map(|at| Some((at, service_command(&strong.log().durable().entries.get(at)?.command)?)))
+}
+
+fn is_refused(strong: &Replica, index: u64, command: &ServiceCommand<'_>) -> bool {
+    let changes = || strong.services().files_history(index.checked_sub(1), 1);
+    matches!(command.action, Action::FileCreate { .. } | Action::FileAppend { .. } | Action::FileDelete { .. })
+        && index <= strong.applied()
+        && changes().is_ok_and(|changes| changes.events.iter().all(|(at, _)| at.counter != index))
 }
 
 fn service_command(command: &Command) -> Option<ServiceCommand<'_>> {

@@ -60,3 +60,15 @@ pub struct Stored {
     /// The timestamp of the value.
     pub timestamp: Timestamp,
 }
+
+impl crate::registry::Message {
+    /// The register that this message reads or writes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn register(&self) -> Option<&str> {
+        match self {
+            Self::Register(Message::Query(Query { name, .. }) | Message::Store(Store { name, .. })) => Some(name),
+            _ => None,
+        }
+    }
+}

@@ -11,8 +11,6 @@ use synod_protocol::bully::State;
 use synod_protocol::clock::{Clocks, Stamp};
 use synod_protocol::description::Description;
 use synod_protocol::host::Host;
-use synod_protocol::register::{self, Query, Store};
-use synod_protocol::registry;
 use synod_protocol::types::{Ballot, NodeId};
 use synod_protocol::{Event, Message, Record};
 
@@ -50,9 +48,8 @@ impl Tracer {
 
     /// Records the receipt of a message. The clocks already include it.
     pub(super) fn record_receive(&self, clocks: &Clocks, from: NodeId, clock: Option<&Stamp>, message: &Message) {
-        if let Message::Registered(registry::Message::Register(message)) = message
-            && let register::Message::Query(Query { name, .. }) | register::Message::Store(Store { name, .. }) = message
-            && self.ring.is_on()
+        if let Message::Registered(message) = message
+            && let Some(name) = message.register().filter(|_| self.ring.is_on())
         {
             self.ring.topics().use_register(name);
         }

@@ -103,7 +103,7 @@ pub(super) fn draw(selection: &Selection<'_>, view: &View, context: &Context<'_>
                 (panels::section(Panel::Links, view, context, None))
                 @if shown.is_none() {
                     section id="acceptors" {
-                        details open[context.pinned.is_some() || !view.is_lab()] {
+                        details class="controls-panel" open[context.pinned.is_some() || !view.is_lab()] {
                             summary { "Other Paxos instances" }
                             (panels::container(Panel::Acceptors, view, context.token))
                         }

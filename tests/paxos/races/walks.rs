@@ -95,8 +95,13 @@ fn the_shell_steps_through_a_race_by_timer_by_enter_or_as_a_quiz() {
         assert!(ran.success().last().unwrap().starts_with("Checked: "), "{}", ran.stdout);
         with_usual_ports(&ran.stdout, p1)
     };
-    let (.., steps) = recorded(Case::BWins);
-    let shown = |output: &str| steps.iter().take_while(|step| output.contains(&step.what)).count();
+    let (trace, ..) = recorded(Case::BWins);
+    let slides = steps::slides::of(&trace, &mut Picture::brief(&trace, usize::MAX, <_>::default()));
+    let steps = Vec::from_iter(slides.into_iter().map(|slide| slide.step));
+    let shown = |output: &str| {
+        let unwrapped = Vec::from_iter(output.split_whitespace()).join(" ");
+        steps.iter().take_while(|step| unwrapped.contains(&step.what)).count()
+    };
 
     let began = Instant::now();
     assert_eq!(shown(&run("--pace 40ms", "")), steps.len());

@@ -34,6 +34,7 @@ const BALLOTS: &[Form] = &[
     ("It received promises from <l>: (a|no) majority.", |e, w| {
         e.promises(&e.ballot).into_keys().eq(nodes(w[0])) && is_majority(e, w[0]) == (w[1] == "a")
     }),
+    ("Lost messages cut it off from <l>.", |e, w| each(w[0], |node| is_cut_off(e, &e.ballot, node))),
     ("It sent no Accept.", |e, _| e.value(&e.ballot).is_none()),
     ("<l> had accepted <v> in <b>.", |e, w| {
         each(w[0], |node| e.promises(&e.ballot).get(&node) == Some(&Some((w[2], w[1]))))
@@ -108,7 +109,7 @@ const RESULTS: &[Form] = &[
         })
     }),
     (
-        "Could <v> have been chosen[?] When <b> started, <l> had accepted nothing. They only had to promise and accept \
+        "Could <v> have been chosen[?] When <b> started, <l> had accepted nothing. They (?:only|would have) had to promise and accept \
          <b> before receiving any other message. A simulation of that order chooses <v>.",
         |e, w| {
             let is_higher = |(at, by, it): (usize, u32, &Event)| {
@@ -120,7 +121,7 @@ const RESULTS: &[Form] = &[
         },
     ),
     (
-        "Could <v> have been chosen[?] <l> had accepted nothing until <n> accepted <b>. <n> only had to start by then, \
+        "Could <v> have been chosen[?] <l> had accepted nothing until <n> accepted <b>. <n> (?:only|would have) had to start by then, \
          with those nodes promising and accepting its ballot before receiving any other message. A simulation of that \
          order chooses <v>.",
         |e, w| {
@@ -128,7 +129,15 @@ const RESULTS: &[Form] = &[
             w[0] == w[5] && branch.is_some_and(|(at, ..)| could_win(e, w[0], node(w[4]), w[1], at))
         },
     ),
+    ("But <n> was cut off from <l>: their messages were lost.", |e, w| {
+        each(w[1], |other| ballots(e).into_iter().any(|it| owner(it) == node(w[0]) && is_cut_off(e, it, other)))
+    }),
 ];
+
+fn is_cut_off(e: &Evidence<'_>, ballot: &str, node: u32) -> bool {
+    let mut lost = e.of(Lose, "Prepare", ballot).chain(e.of(Lose, "Promise", ballot));
+    lost.any(|(_, by, it)| by == node || it.peer == Some(node)) && !e.promises(ballot).contains_key(&node)
+}
 
 const QUESTIONS: &[Form] = &[
     ("In your last run <l> proposed.", |e, w| nodes(w[0]) == ballots(e).into_iter().map(owner).collect()),

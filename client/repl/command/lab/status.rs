@@ -26,7 +26,7 @@ pub(crate) const COMMAND: Definition = Definition {
 The first table shows, for each node: whether it is up, the highest ballot it
 has promised, the value it has accepted and in which ballot, and the value it
 has learned (knows to be chosen). Ballot 3.8000 is round 3 of node 8000. The
-generation counts a lab's restarts.
+generation changes with 'restart --all' or a restore.
 
 Watch for: a node can accept a value without learning that it is chosen, and a
 node that was down shows no learned value until it catches up. A 'closed' node

@@ -103,7 +103,7 @@ fn a_backlog_is_saved_in_bounded_batches() {
         (0..3 * per_batch).for_each(|_| _ = leader.log.append(Command::Service(vec![0; bytes].into())));
         leader.log.flush(&mut out);
         let saved = out.drain().filter_map(|effect| match effect {
-            Effect::Save(crate::Record::Log(crate::log::state::Record::Append { entries, .. })) => Some(entries.len()),
+            Effect::Save(crate::Record::Log(Record::Append { entries, .. })) => Some(entries.len()),
             _ => None,
         });
         assert_eq!(Vec::from_iter(saved), [per_batch]);

@@ -319,7 +319,7 @@ document.addEventListener('submit', async (event) => {
   if (document.activeElement === body) focused.focus({ preventScroll: true });
   if (!isDone) return;
   const isAsSent = inputs.every((input) => input.value === sent.get(input));
-  const details = form.closest('details');
+  const details = form.closest('details:not(.controls-panel)');
   // If the user has continued typing, the focus and the open form stay as they are.
   if (details && isAsSent) {
     const hasFocus = details.contains(document.activeElement) || document.activeElement === body;

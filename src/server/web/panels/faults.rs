@@ -33,7 +33,11 @@ pub(super) fn links_only(view: &View, token: &str) -> Markup {
     let failing = failing(view);
     html! {
         div { @if failing.is_empty() { p class="about" { "All links are healthy." } } @else { (links(&failing)) } }
-        details { summary { "More faults" } (partition_form(view, token)) (link_form(view, token)) }
+        details class="controls-panel" {
+            summary { "More faults" }
+            (partition_form(view, token))
+            (link_form(view, token))
+        }
     }
 }
 
