@@ -5,8 +5,9 @@
 //! ports lie outside the ephemeral range, so no outgoing connection takes one between the check and the start of a
 //! node.
 
-use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream, UdpSocket};
 use std::ops::Range;
+use std::os::fd::OwnedFd;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 use std::{fs, process, thread};
@@ -53,7 +54,10 @@ impl Ports {
         // Take the lease before probing. Probing binds the TCP port, which would briefly take it from another test that
         // holds the lease.
         let leases = (first..first + count).map(lease).collect::<Option<_>>()?;
-        let free = (first..first + count).all(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok());
+        // A child that another thread forks shares the probe until its exec, so closing the probe may not free the port.
+        let release = |probe: TcpListener| TcpStream::from(OwnedFd::from(probe)).shutdown(Shutdown::Both);
+        let free =
+            (first..first + count).all(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map(release).is_ok());
         free.then_some(Self { first, leases })
     }
 
