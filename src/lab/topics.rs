@@ -16,7 +16,7 @@ pub use self::caption::{Caption, Setting};
 pub use self::focus::{focus, focus_on};
 pub use self::recorder::{Change, Recorder, interleave};
 pub use self::replay::{Moment, election_messages, explain, moments, narrate};
-pub use self::state::{Entry, Line, Lock, NodeState, ObjectNames, Post, Progress, Role};
+pub use self::state::{Entry, Line, Lock, NodeState, ObjectNames, Objects, Post, Progress, Role};
 
 /// The name of the file, the register and the lock that the scenarios use.
 pub const NAME: &str = "stage";

@@ -52,11 +52,23 @@ pub struct NodeState {
     pub lock: Option<Lock>,
     /// The names of these three, if they are not the scenarios' [`NAME`].
     pub names: ObjectNames,
-    /// The same with the objects that were last used, unless those are the scenarios' own.
+    /// The objects that were last used, unless those are the scenarios' own.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub last_used: Option<Box<Self>>,
+    pub last_used: Option<Objects>,
     /// In a recorded state: whether the next change is recorded too. Otherwise only the election's part stays valid.
     pub is_watched: bool,
+}
+
+/// A file, a register and a lock, as in [`NodeState`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Objects {
+    names: ObjectNames,
+    file: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    register: Option<(String, String)>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lock: Option<Lock>,
 }
 
 /// The name of the file, register or lock that a topic shows, by the topic's name.
@@ -158,10 +170,12 @@ impl NodeState {
         });
         names.extend(BTreeMap::from_iter(used).into_iter().map(|(topic, name)| (topic.name().into(), name.into())));
         names.retain(|_, name| name != NAME);
-        let state = Self::of(host);
-        let last_used =
-            (!names.is_empty()).then(|| Self { names: names.clone(), ..state.clone() }.with_objects(host).into());
-        Self { last_used, ..state }
+        let last_used = (!names.is_empty()).then(|| {
+            let Self { file, register, lock, names, .. } =
+                Self { names: names.clone(), ..Self::default() }.with_objects(host);
+            Objects { names, file, register, lock }
+        });
+        Self { last_used, ..Self::of(host) }
     }
 
     fn with_objects(mut self, host: &Host) -> Self {
@@ -187,7 +201,8 @@ impl NodeState {
     /// What the page shows outside a scenario.
     #[must_use]
     pub fn into_last_used(mut self) -> Self {
-        self.last_used.take().map(|state| Self { is_watched: self.is_watched, ..*state }).unwrap_or(self)
+        let Some(Objects { names, file, register, lock }) = self.last_used.take() else { return self };
+        Self { file, register, lock, names, ..self }
     }
 
     fn from_log_state(strong: &Replica) -> Self {
