@@ -248,7 +248,7 @@ fn behind_a_load_balancer_only_the_named_node_executes_a_command() {
     let client = connect(all);
     for node in [1, 2, 3, 3, 2, 1] {
         Shell::connect(all)
-            .commands(["board", "board eventual"].map(|board| format!("{board} post {node} on {node}")))
+            .commands(["board", "board eventual"].map(|board| format!("{board} post '{node}' on {node}")))
             .success();
     }
     for command in ["set value 5 on 3", "board eventual post lost on 3", "board post lost on 3"] {

@@ -33,9 +33,10 @@ fn parse_error(line: &str) -> (String, String) {
 /// Checks that each line has this canonical spelling, which parses to the same command.
 fn check(lines: &[(&str, &str)]) {
     for (line, canonical) in lines {
-        let command = parsed(line);
+        // The canonical spelling's quotes remove the ambiguity.
+        let [command, again] = [line, canonical].map(|text| Command { ambiguous_node: None, ..parsed(text) });
         assert_eq!(command.to_string(), *canonical, "{line:?}");
-        assert_eq!(format!("{:?}", parsed(canonical)), format!("{command:?}"), "{line:?}");
+        assert_eq!(format!("{again:?}"), format!("{command:?}"), "{line:?}");
     }
 }
 

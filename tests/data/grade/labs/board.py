@@ -7,7 +7,17 @@ from http.client import HTTPConnection, HTTPException
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qsl
 
-from common import DEFECT, DEFECTS, ME, OTHERS, PEERS, PORT, loses_race, periodically, spawn
+from common import (
+    DEFECT,
+    DEFECTS,
+    ME,
+    OTHERS,
+    PEERS,
+    PORT,
+    loses_race,
+    periodically,
+    spawn,
+)
 
 lock = threading.RLock()
 log, unordered = [], []  # strong: [id, text]; a text of None deletes
