@@ -29,7 +29,7 @@ pub(crate) struct CheckArgs {
 
 /// The result of `synod check`. The discriminant is the exit code; other commands use different codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Outcome {
+enum CheckExit {
     Valid = 0,
     Invalid = 1,
     /// The check was inconclusive or did not run. The printed output distinguishes the two cases.
@@ -52,7 +52,7 @@ pub(crate) fn run(args: &CheckArgs) -> ExitCode {
         }
         Err(error) => {
             _ = writeln!(output::stderr(), "error: not checked: {}: {error}", args.file.display());
-            Outcome::Undecided
+            CheckExit::Undecided
         }
     };
     ExitCode::from(outcome as u8)
@@ -81,7 +81,7 @@ fn read(path: &Path, max_mib: u32) -> Result<History, String> {
 }
 
 /// Formats the counterexamples, then a summary line.
-fn summarize(history: &History, report: &Report, budget: u64) -> (String, Outcome) {
+fn summarize(history: &History, report: &Report, budget: u64) -> (String, CheckExit) {
     let mut text = String::new();
     for witness in report.witnesses() {
         // Writing to a String cannot fail.
@@ -93,14 +93,14 @@ fn summarize(history: &History, report: &Report, budget: u64) -> (String, Outcom
     let invalid = report.witnesses().count();
     let undecided = report.undecided().count();
     let outcome = match (invalid, undecided) {
-        (0, 0) => Outcome::Valid,
-        (0, _) => Outcome::Undecided,
-        _ => Outcome::Invalid,
+        (0, 0) => CheckExit::Valid,
+        (0, _) => CheckExit::Undecided,
+        _ => CheckExit::Invalid,
     };
     _ = match outcome {
-        Outcome::Valid => write!(text, "valid: every object is linearizable"),
-        Outcome::Invalid => write!(text, "invalid: {invalid} of {} objects", report.trials.len()),
-        Outcome::Undecided => write!(text, "undecided: {undecided} of {} objects", report.trials.len()),
+        CheckExit::Valid => write!(text, "valid: every object is linearizable"),
+        CheckExit::Invalid => write!(text, "invalid: {invalid} of {} objects", report.trials.len()),
+        CheckExit::Undecided => write!(text, "undecided: {undecided} of {} objects", report.trials.len()),
     };
     let (count, open, failed) = (history.count(), history.open(), history.failed());
     _ = writeln!(
@@ -183,6 +183,6 @@ mod tests {
         let report = history::check(&history, Options { budget: 100_001, ..Options::default() }).unwrap();
         let witness = report.witnesses().next().unwrap();
         assert_eq!(witness.culprit.answer(), Some(&read_of(99_998, None)));
-        assert_eq!(summarize(&history, &report, 100_001).1, Outcome::Invalid);
+        assert_eq!(summarize(&history, &report, 100_001).1, CheckExit::Invalid);
     }
 }

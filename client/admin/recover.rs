@@ -43,7 +43,7 @@ pub(crate) struct RecoverArgs {
 
 /// The result of `synod recover`. The discriminant is the exit code; other commands use different codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Outcome {
+enum RecoverExit {
     /// Recovery is done or unnecessary.
     Done = 0,
     /// State would be lost, and the user has not confirmed that yet.
@@ -63,7 +63,8 @@ pub(crate) fn run(args: &RecoverArgs) -> ExitCode {
         None if args.yes => recover(args),
         None => dry_run(args),
     };
-    let (text, outcome) = result.unwrap_or_else(|error| (format!("error: not recovered: {error}\n"), Outcome::Refused));
+    let (text, outcome) =
+        result.unwrap_or_else(|error| (format!("error: not recovered: {error}\n"), RecoverExit::Refused));
     match output::write(&text) {
         Ok(()) => ExitCode::from(outcome as u8),
         Err(error) => output::failed(&error, "").into(),
@@ -78,7 +79,7 @@ fn become_owner(dir: &Path) -> Option<io::Error> {
     Some(this_program().map_or_else(|error| error, again))
 }
 
-fn new_cluster(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
+fn new_cluster(args: &RecoverArgs) -> Result<(String, RecoverExit), RecoverError> {
     let (dir, seal) = (args.dir.display(), args.seal.as_deref());
     let describe = |NewCluster { node, holds, losses, revision, .. }: &NewCluster| {
         format!(
@@ -94,7 +95,7 @@ fn new_cluster(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
         let text = describe(&without_logs(|| recover::preview_new_cluster(&args.dir, seal, args.highest))?);
         return Ok((
             format!("{text}Nothing was changed. Stop the other nodes, and on this one only, run: {}\n", command(args)),
-            Outcome::DryRun,
+            RecoverExit::DryRun,
         ));
     }
     let (new, aside) =
@@ -109,10 +110,10 @@ fn new_cluster(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
         new.id,
         aside.display()
     );
-    Ok((text, Outcome::Done))
+    Ok((text, RecoverExit::Done))
 }
 
-fn discard(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
+fn discard(args: &RecoverArgs) -> Result<(String, RecoverExit), RecoverError> {
     let (dir, seal) = (args.dir.display(), args.seal.as_deref());
     if !args.yes {
         let id = without_logs(|| look(&args.dir, seal))?.id;
@@ -121,7 +122,7 @@ fn discard(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
              accounts.\nNothing was changed. To discard its state: {}\n",
             command(args)
         );
-        return Ok((text, Outcome::DryRun));
+        return Ok((text, RecoverExit::DryRun));
     }
     let aside = without_logs(|| recover::discard(&args.dir, seal))?;
     Ok((
@@ -130,7 +131,7 @@ fn discard(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
              the data directory again.\n",
             aside.display()
         ),
-        Outcome::Done,
+        RecoverExit::Done,
     ))
 }
 
@@ -144,13 +145,13 @@ fn new_cluster_hint(args: &RecoverArgs) -> String {
 }
 
 /// The report on a node that needs no recovery.
-fn nothing_lost(args: &RecoverArgs, id: impl fmt::Display) -> (String, Outcome) {
+fn nothing_lost(args: &RecoverArgs, id: impl fmt::Display) -> (String, RecoverExit) {
     let dir = args.dir.display();
-    (format!("{dir}: node {id} has no lost state to give up.\n{}", new_cluster_hint(args)), Outcome::Done)
+    (format!("{dir}: node {id} has no lost state to give up.\n{}", new_cluster_hint(args)), RecoverExit::Done)
 }
 
 /// The dry run: describes what would be lost.
-fn dry_run(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
+fn dry_run(args: &RecoverArgs) -> Result<(String, RecoverExit), RecoverError> {
     let Preview { id, losses } = without_logs(|| look(&args.dir, args.seal.as_deref()))?;
     let dir = args.dir.display();
     if losses.is_empty() {
@@ -165,7 +166,7 @@ fn dry_run(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
         new_cluster_hint(args),
         command(args)
     );
-    Ok((text, Outcome::DryRun))
+    Ok((text, RecoverExit::DryRun))
 }
 
 /// Runs `examine` with logging suppressed. The store's warnings about corrupt or recreated files would mislead, because
@@ -181,7 +182,7 @@ fn without_logs<T>(examine: impl FnOnce() -> T) -> T {
 }
 
 /// Forces the recovery, which abandons the lost state.
-fn recover(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
+fn recover(args: &RecoverArgs) -> Result<(String, RecoverExit), RecoverError> {
     let plan = Plan::of(&args.dir, args.seal.as_deref())?;
     let (dir, id, losses) = (args.dir.display(), plan.id(), list_losses(plan.losses()));
     if losses.is_empty() {
@@ -194,7 +195,7 @@ fn recover(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
          its status.\n{}",
         new_cluster_hint(args)
     );
-    Ok((text, Outcome::Done))
+    Ok((text, RecoverExit::Done))
 }
 
 fn list_losses(losses: &[String]) -> String {

@@ -47,7 +47,7 @@ pub(super) struct Round {
 
 /// The result of all rounds at one round-trip time.
 #[derive(Debug, Default)]
-pub(super) struct Outcome {
+pub(super) struct Measurement {
     pub(super) round_trip_ms: u32,
     pub(super) rounds: Vec<Round>,
     pub(super) acknowledged: u64,
@@ -60,7 +60,7 @@ pub(super) struct Outcome {
     pub(super) states_equal: bool,
 }
 
-impl Outcome {
+impl Measurement {
     const fn has_kept_writes(&self) -> bool {
         self.lost == 0 && self.duplicated == 0 && self.wrong == 0
     }
@@ -79,21 +79,21 @@ pub(super) fn run(args: &FailoverArgs, interrupted: &AtomicBool) -> Result<Statu
     for &round_trip_ms in &args.round_trips {
         report::round_trip(args, round_trip_ms);
         outcomes.push(measure(args, round_trip_ms, interrupted)?);
-        if !outcomes.iter().all(Outcome::is_correct) {
+        if !outcomes.iter().all(Measurement::is_correct) {
             break;
         }
     }
     report::failover(args, &outcomes);
-    Ok(if outcomes.iter().all(Outcome::is_correct) { Status::Done } else { Status::Refused })
+    Ok(if outcomes.iter().all(Measurement::is_correct) { Status::Done } else { Status::Refused })
 }
 
 /// Runs all rounds on a new cluster with this round trip.
-fn measure(args: &FailoverArgs, round_trip_ms: u32, interrupted: &AtomicBool) -> Result<Outcome, Failure> {
+fn measure(args: &FailoverArgs, round_trip_ms: u32, interrupted: &AtomicBool) -> Result<Measurement, Failure> {
     let mut testbed = Testbed::start(&args.own, args.tls, false, Duration::from_millis(round_trip_ms.into()))?;
     testbed.nodes.wait_for_leader(None, None, interrupted)?;
     let mut writers: Vec<Writer> =
         (0..args.clients).map(|client| Writer::new(args, client)).collect::<Result<_, _>>()?;
-    let mut outcome = Outcome { round_trip_ms, ..Outcome::default() };
+    let mut outcome = Measurement { round_trip_ms, ..Measurement::default() };
     for number in 1..=args.rounds {
         (0..testbed.nodes.count()).try_for_each(|node| testbed.delay_links(node))?;
         let round = one_round(args, &mut testbed, &mut writers, interrupted)?;
@@ -219,7 +219,12 @@ fn wait_until_caught_up(nodes: &Nodes, late: usize, interrupted: &AtomicBool) ->
 }
 
 /// Checks that each client's key holds the value of that client's last acknowledged write.
-fn check(nodes: &Nodes, writers: &[Writer], outcome: &mut Outcome, interrupted: &AtomicBool) -> Result<(), Failure> {
+fn check(
+    nodes: &Nodes,
+    writers: &[Writer],
+    outcome: &mut Measurement,
+    interrupted: &AtomicBool,
+) -> Result<(), Failure> {
     (outcome.acknowledged, outcome.errors) = (0, 0);
     (outcome.lost, outcome.duplicated, outcome.wrong) = (0, 0, 0);
     for (at, writer) in writers.iter().enumerate() {

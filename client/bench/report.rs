@@ -7,7 +7,7 @@ use clap::ValueEnum;
 use serde_json::json;
 
 use super::args::{Disruption, FailoverArgs, LoadArgs, Target, Workload};
-use super::failover::{Outcome, Round};
+use super::failover::{Measurement, Round};
 use super::measured::Measurements;
 use super::testbed::Nodes;
 use super::trace::Cost;
@@ -159,9 +159,9 @@ pub(super) fn round(args: &FailoverArgs, number: usize, round: &Round) {
 }
 
 /// Prints the summary of all failovers.
-pub(super) fn failover(args: &FailoverArgs, outcomes: &[Outcome]) {
+pub(super) fn failover(args: &FailoverArgs, outcomes: &[Measurement]) {
     let rounds = || outcomes.iter().flat_map(|outcome| &outcome.rounds);
-    let total = |count: fn(&Outcome) -> u64| outcomes.iter().map(count).sum::<u64>();
+    let total = |count: fn(&Measurement) -> u64| outcomes.iter().map(count).sum::<u64>();
     let acknowledged = total(|outcome| outcome.acknowledged);
     let lost = total(|outcome| outcome.lost);
     let duplicated = total(|outcome| outcome.duplicated);
@@ -169,7 +169,7 @@ pub(super) fn failover(args: &FailoverArgs, outcomes: &[Outcome]) {
     let states_equal = outcomes.iter().all(|outcome| outcome.states_equal);
     if args.json {
         let of = |part: fn(&Round) -> f64| rounds().map(part).collect::<Vec<_>>();
-        let row = |outcome: &Outcome| {
+        let row = |outcome: &Measurement| {
             let Gaps { all, median, worst } = Gaps::of(&outcome.rounds);
             json!({
                 "round_trip_ms": outcome.round_trip_ms,

@@ -1,7 +1,7 @@
 //! `synod reload`, and the socket on which a node receives reload requests. Unlike SIGHUP, this command reports the
 //! result.
 //!
-//! The request is one byte. The response is an [`Outcome`] in JSON.
+//! The request is one byte. The response is the [`FileResults`] in JSON.
 
 use std::io::{Read as _, Write as _};
 use std::os::unix::fs::FileTypeExt;
@@ -20,7 +20,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A success or error message for each file.
-pub(super) type Outcome = Vec<Result<String, String>>;
+pub(super) type FileResults = Vec<Result<String, String>>;
 
 /// The node to reload.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
@@ -38,7 +38,7 @@ pub(crate) fn run(args: &ReloadArgs) -> Status {
             return Status::Unavailable;
         }
     };
-    let exchange = || -> io::Result<Outcome> {
+    let exchange = || -> io::Result<FileResults> {
         stream.set_read_timeout(Some(TIMEOUT))?;
         (&stream).write_all(b"\n")?;
         Ok(serde_json::from_reader(&stream)?)
@@ -80,7 +80,7 @@ impl ReloadSocket {
     }
 
     /// Responds to a waiting request, if there is one.
-    pub(super) fn poll(&self, reload: impl FnOnce() -> Outcome) {
+    pub(super) fn poll(&self, reload: impl FnOnce() -> FileResults) {
         let Ok((mut stream, _)) = self.listener.accept() else { return };
         let respond = || {
             stream.set_nonblocking(false)?;

@@ -12,7 +12,7 @@ use synod::rpc::http::{ServerCertificate, TlsError};
 use synod::server::Node;
 
 use super::args::ServeArgs;
-use super::reload::{Outcome, ReloadSocket};
+use super::reload::{FileResults, ReloadSocket};
 use super::{POLL_INTERVAL, Request, notify};
 use crate::logging;
 use crate::tls::{DAY_SECONDS, expiry};
@@ -135,8 +135,8 @@ fn warn_of_expiry(when: &str, has_expired: bool) {
 }
 
 /// Reloads the credentials and the certificate. If a file is invalid, its old content stays in use.
-fn reload(args: &ServeArgs, node: &Node, tls: Option<&Tls>) -> Outcome {
-    let mut outcome = Outcome::new();
+fn reload(args: &ServeArgs, node: &Node, tls: Option<&Tls>) -> FileResults {
+    let mut outcome = FileResults::new();
     if let Some(file) = &args.credentials {
         outcome.push(match node.access().reload() {
             Ok(callers) => Ok(format!("reloaded {}: {} users", file.display(), callers.unwrap_or_default())),

@@ -52,7 +52,7 @@ const MAX_REQUEST_BYTES: usize = 56 << 10;
 const LINGER: Duration = Duration::from_secs(1);
 
 /// The result of a shared attempt; `None` if it had no effect, and the call must be sent alone.
-pub(crate) type Outcome = Option<Result<Value, CallError>>;
+pub(crate) type SharedResult = Option<Result<Value, CallError>>;
 
 /// The calls that wait to be sent to one node.
 #[derive(Debug, Default)]
@@ -83,7 +83,7 @@ pub(crate) struct Ticket {
 enum Stage {
     Unsent,
     Sent,
-    Done(Outcome),
+    Done(SharedResult),
     Abandoned,
 }
 
@@ -196,7 +196,7 @@ impl Ticket {
     }
 
     /// Waits for the outcome, for as long as [`interrupt`] allows.
-    pub(crate) fn wait(&self) -> Outcome {
+    pub(crate) fn wait(&self) -> SharedResult {
         let cause = loop {
             match interrupt::next_wait() {
                 Ok(wait) if matches!(*self.stage_after(wait), Stage::Done(_)) => break None,
@@ -256,7 +256,7 @@ fn mark_sent(tickets: &[Arc<Ticket>]) -> bool {
 }
 
 /// Stores all outcomes before it wakes a caller, so that a caller with many tickets wakes once.
-fn finish(tickets: &[Arc<Ticket>], mut next_outcome: impl FnMut() -> Outcome) {
+fn finish(tickets: &[Arc<Ticket>], mut next_outcome: impl FnMut() -> SharedResult) {
     tickets.iter().for_each(|ticket| *ticket.stage.lock() = Stage::Done(next_outcome()));
     tickets.iter().for_each(|ticket| _ = ticket.done.notify_one());
 }
@@ -270,7 +270,7 @@ fn result_of(mut element: Value) -> Result<Value, CallError> {
 }
 
 /// What the failure of a whole request means for each of its calls.
-fn outcome_of_each(error: &CallError) -> Outcome {
+fn outcome_of_each(error: &CallError) -> SharedResult {
     Some(Err(match error {
         CallError::Unreachable(Error::Timeout(timeout)) => CallError::Unreachable(Error::Timeout(*timeout)),
         CallError::Fault(fault) if !crate::Error::from_call(error).is_definite() => fault.clone().into(),

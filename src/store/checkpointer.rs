@@ -15,10 +15,10 @@ use rusqlite::config::DbConfig;
 use super::files::open_database;
 
 /// Whether a checkpoint was complete.
-type Outcome = rusqlite::Result<bool>;
+type CheckpointResult = rusqlite::Result<bool>;
 
 /// Runs a checkpoint in this mode. It is incomplete if another connection still reads an older state, or holds a lock.
-pub(super) fn checkpoint(connection: &Connection, mode: &str) -> Outcome {
+pub(super) fn checkpoint(connection: &Connection, mode: &str) -> CheckpointResult {
     connection.query_row(&format!("PRAGMA wal_checkpoint({mode})"), [], |row| {
         let (is_busy, frames, copied): (bool, i64, i64) = row.try_into()?;
         Ok(!is_busy && frames == copied)
@@ -30,11 +30,11 @@ pub(super) fn checkpoint(connection: &Connection, mode: &str) -> Outcome {
 pub(super) struct Checkpointer {
     /// The channel for checkpoint requests. Setting this field to `None` stops the thread.
     requests: Option<SyncSender<()>>,
-    outcomes: Receiver<Outcome>,
+    outcomes: Receiver<CheckpointResult>,
     thread: Option<JoinHandle<()>>,
     /// Whether a checkpoint is running, or the store has not taken its outcome yet.
     is_busy: bool,
-    outcome: Option<Outcome>,
+    outcome: Option<CheckpointResult>,
 }
 
 impl Checkpointer {
@@ -78,7 +78,7 @@ impl Checkpointer {
     }
 
     /// Waits for the running checkpoint, if any, and takes its outcome.
-    pub(super) fn finish(&mut self) -> Outcome {
+    pub(super) fn finish(&mut self) -> CheckpointResult {
         if !std::mem::take(&mut self.is_busy) {
             return Ok(false);
         }

@@ -18,7 +18,7 @@ use crate::port::Port;
 /// How many keys move at a time. Each `flood.set` waits most of a second for its query.
 const PARALLEL_KEYS: usize = 64;
 
-type Outcome = Result<(), Box<dyn Error + Send + Sync>>;
+type HandoverResult = Result<(), Box<dyn Error + Send + Sync>>;
 
 /// A member that is about to be removed.
 pub(super) struct Leaver {
@@ -44,7 +44,7 @@ impl Leaver {
     }
 
     /// Succeeds once the other members have all of this node's data. It may be repeated after a failure.
-    pub(super) fn hand_off(&self) -> Outcome {
+    pub(super) fn hand_off(&self) -> HandoverResult {
         let held = overlay_keys(&self.dir)?;
         self.move_flood_keys(&held.flood)?;
         self.move_index_keys(&held.index)?;
@@ -75,7 +75,7 @@ impl Leaver {
     }
 
     /// Compares the stored versions, because a query misses the holders that have no neighbours yet.
-    fn move_flood_keys(&self, keys: &Items) -> Outcome {
+    fn move_flood_keys(&self, keys: &Items) -> HandoverResult {
         let (heir, members) =
             (&self.heir, self.member_dirs.iter().map(|dir| overlay_keys(dir)).collect::<Result<Vec<_>, _>>()?);
         for_each_key(keys, &|key| {
@@ -88,7 +88,7 @@ impl Leaver {
     }
 
     /// Skips the copies that the index no longer lists.
-    fn move_index_keys(&self, keys: &Items) -> Outcome {
+    fn move_index_keys(&self, keys: &Items) -> HandoverResult {
         let (heir, node) = (&self.heir, self.port.node());
         for_each_key(keys, &|key| {
             let KeyAnswer { value, hops, .. } = heir.call("index.get", &(key.as_str(),))?;
@@ -100,13 +100,13 @@ impl Leaver {
     }
 }
 
-fn for_each_key(items: &Items, run: &(dyn Fn(&Key) -> Outcome + Sync)) -> Outcome {
+fn for_each_key(items: &Items, run: &(dyn Fn(&Key) -> HandoverResult + Sync)) -> HandoverResult {
     let keys: Vec<&Key> = items.iter().map(|(key, _)| key).collect();
     keys.chunks(PARALLEL_KEYS).try_for_each(|keys| {
         thread::scope(|scope| {
             let calls: Vec<_> =
                 keys.iter().map(|key| thread::Builder::new().spawn_scoped(scope, move || run(key))).collect();
-            calls.into_iter().try_for_each(|call| -> Outcome { call?.join().map_err(|_| "a call panicked")? })
+            calls.into_iter().try_for_each(|call| -> HandoverResult { call?.join().map_err(|_| "a call panicked")? })
         })
     })
 }

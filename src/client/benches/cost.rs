@@ -15,10 +15,10 @@ const CALLS: u32 = 1000;
 const WATCHES: usize = 100;
 const IDLE: Duration = Duration::from_secs(20);
 
-type Outcome<T = ()> = Result<T, Box<dyn Error>>;
+type BenchResult<T = ()> = Result<T, Box<dyn Error>>;
 
 /// The CPU time of all threads during `work`, in seconds.
-fn cpu_seconds(work: impl FnOnce() -> Outcome) -> Outcome<f64> {
+fn cpu_seconds(work: impl FnOnce() -> BenchResult) -> BenchResult<f64> {
     let now = || Duration::try_from(clock_gettime(ClockId::ProcessCPUTime));
     let before = now()?;
     work()?;
@@ -26,7 +26,7 @@ fn cpu_seconds(work: impl FnOnce() -> Outcome) -> Outcome<f64> {
 }
 
 /// Prints the medians of alternating rounds. ureq posts a prepared body, and does not decode the response.
-fn compare(url: &str, method: &str, params: &[&str], call: &dyn Fn() -> synod_client::Result<()>) -> Outcome {
+fn compare(url: &str, method: &str, params: &[&str], call: &dyn Fn() -> synod_client::Result<()>) -> BenchResult {
     let (agent, mut body) = (ureq::Agent::config_builder().proxy(None).build().new_agent(), Vec::new());
     synod_xmlrpc::to_call(method, params, &mut body)?;
     let post = || agent.post(url).header("Content-Type", "text/xml").send(&body)?.body_mut().read_to_vec().map(drop);
@@ -43,7 +43,7 @@ fn compare(url: &str, method: &str, params: &[&str], call: &dyn Fn() -> synod_cl
     Ok(())
 }
 
-fn main() -> Outcome {
+fn main() -> BenchResult {
     let Ok(address) = std::env::var("SYNOD_CONNECT") else {
         println!("skipped: set SYNOD_CONNECT to the address of one node");
         return Ok(());

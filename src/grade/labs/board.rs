@@ -20,7 +20,7 @@ use serde::Deserialize;
 use self::form::{Form, Operation, Table};
 use self::page::PageParser;
 use super::calls::{Query, describe};
-use super::script::{Abort, Action, Message, Outcome, Plan, Run, Scripts, case, fits, require};
+use super::script::{Abort, Action, Message, Plan, Run, ScriptResult, Scripts, case, fits, require};
 use crate::defects::Cause;
 use crate::engine::{Case, Driver, RequestId};
 use crate::results::Rule;
@@ -90,7 +90,7 @@ impl Scripts for Board {
         }
     }
 
-    fn handshake(&self, run: &mut Run) -> Outcome {
+    fn handshake(&self, run: &mut Run) -> ScriptResult {
         run.start_all()?;
         let boards = [("strong", &self.strong), ("eventual", &self.eventual)];
         boards.into_iter().filter(|(_, path)| path.is_some()).try_for_each(|(key, path)| {
@@ -101,17 +101,17 @@ impl Scripts for Board {
 }
 
 impl Board {
-    fn replicated(&self, run: &mut Run) -> Outcome<Client> {
+    fn replicated(&self, run: &mut Run) -> ScriptResult<Client> {
         let client = self.client(run, self.strong.as_deref(), "strong")?;
         run.start_up(|run| client.start(run)).map(|()| client)
     }
 
-    fn eventual(&self, run: &mut Run) -> Outcome<Client> {
+    fn eventual(&self, run: &mut Run) -> ScriptResult<Client> {
         let client = self.client(run, self.eventual.as_deref(), "eventual")?;
         client.start(run).map(|()| client)
     }
 
-    fn client(&self, run: &Run, path: Option<&str>, key: &str) -> Outcome<Client> {
+    fn client(&self, run: &Run, path: Option<&str>, key: &str) -> ScriptResult<Client> {
         let path = path.ok_or_else(|| Abort::Skipped(format!("the lab file does not set {key} = \"/PATH\"")))?;
         // Externally started servers still have the posts of earlier cases.
         let nonce = run.submission().why_no_restarts().and_then(|_| getrandom::u32().ok()).unwrap_or(0);
@@ -155,13 +155,13 @@ struct Submitted {
 }
 
 impl Client {
-    fn start(&self, run: &mut Run) -> Outcome {
+    fn start(&self, run: &mut Run) -> ScriptResult {
         run.start_all()?;
         self.await_service(run, &REPLICATED)
     }
 
     /// Checks that a post appears on at least one server.
-    fn handshake(&self, run: &mut Run, key: &'static str) -> Outcome {
+    fn handshake(&self, run: &mut Run, key: &'static str) -> ScriptResult {
         let text = self.probe_text();
         run.eventually(|run| {
             for node in run.running() {
@@ -174,7 +174,7 @@ impl Client {
         })
     }
 
-    fn posts(&self, run: &mut Run) -> Outcome {
+    fn posts(&self, run: &mut Run) -> ScriptResult {
         for (node, name, all) in [(3, 'A', "A"), (2, 'B', "AB"), (1, 'C', "ABC")] {
             self.post(run, node, name)?;
             self.expect(run, &[all], &REPLICATED)?;
@@ -182,7 +182,7 @@ impl Client {
         Ok(())
     }
 
-    fn edits(&self, run: &mut Run) -> Outcome {
+    fn edits(&self, run: &mut Run) -> ScriptResult {
         self.posts(run)?;
         self.edit(run, 1, 'A', None)?;
         self.expect(run, &["BC"], &REPLICATED)?;
@@ -190,7 +190,7 @@ impl Client {
         self.expect(run, &["CD"], &REPLICATED)
     }
 
-    fn same_order(&self, run: &mut Run) -> Outcome {
+    fn same_order(&self, run: &mut Run) -> ScriptResult {
         let (posts, mut allowed) = (self.post_concurrently(run)?, vec![String::new()]);
         self.expect_prefixes(run, posts, &mut allowed)?;
         // At least one of the two receivers is a follower.
@@ -212,11 +212,11 @@ impl Client {
     }
 
     /// Reads all boards while messages are held, and expects the final board to extend each of them.
-    fn expect_prefixes(&self, run: &mut Run, posts: Vec<(RequestId, char)>, allowed: &mut Vec<String>) -> Outcome {
+    fn expect_prefixes(&self, run: &mut Run, posts: Vec<(RequestId, char)>, allowed: &mut Vec<String>) -> ScriptResult {
         let has_older_posts = allowed.iter().all(|names| !names.is_empty());
         run.step("Read all boards.");
         // A linearizable board may block a read until the held messages arrive.
-        let reads = (1..=3).map(|node| run.send(node, get(&self.path))).collect::<Outcome<Vec<_>>>()?;
+        let reads = (1..=3).map(|node| run.send(node, get(&self.path))).collect::<ScriptResult<Vec<_>>>()?;
         run.await_quiet()?;
         run.heal()?;
         self.expect_acknowledged(run, posts, allowed, &ONE_ORDER)?;
@@ -231,7 +231,7 @@ impl Client {
     }
 
     /// The grader does not know which server leads, so each crashes once, in a fresh cluster.
-    fn crashes(&self, run: &mut Run) -> Outcome {
+    fn crashes(&self, run: &mut Run) -> ScriptResult {
         for node in (1..=run.count()).rev() {
             if node < run.count() {
                 run.wipe()?;
@@ -246,14 +246,14 @@ impl Client {
         Ok(())
     }
 
-    fn converges(&self, run: &mut Run) -> Outcome {
+    fn converges(&self, run: &mut Run) -> ScriptResult {
         let posts = self.post_concurrently(run)?;
         self.await_sent(run, &[(1, 'A'), (2, 'B'), (3, 'C')])?;
         run.heal()?;
         self.expect_acknowledged(run, posts, &mut vec![String::new()], &CONVERGES)
     }
 
-    fn partition(&self, run: &mut Run) -> Outcome {
+    fn partition(&self, run: &mut Run) -> ScriptResult {
         run.set_policy("Drop all messages to and from server 1.", |message| {
             if message.from == 1 || message.to == 1 { Action::Drop } else { Action::Deliver }
         })?;
@@ -269,7 +269,7 @@ impl Client {
         self.expect(run, &["AB"], &CONVERGES)
     }
 
-    fn conflict(&self, run: &mut Run) -> Outcome {
+    fn conflict(&self, run: &mut Run) -> ScriptResult {
         self.post(run, 3, 'A')?;
         self.expect(run, &["A"], &REPLICATED)?;
         run.set_policy("Hold all messages.", |_| Action::Hold)?;
@@ -281,7 +281,7 @@ impl Client {
         self.expect(run, &["B", "C", "BC"], &CONVERGES)
     }
 
-    fn late_updates(&self, run: &mut Run) -> Outcome {
+    fn late_updates(&self, run: &mut Run) -> ScriptResult {
         run.require_proxies()?;
         run.messages.clear();
         self.posts(run)?;
@@ -296,7 +296,7 @@ impl Client {
 
     /// Waits until each server has sent its own update, so that all updates are concurrent. A timeout is not a failure,
     /// because an update may not be recognisable in the messages.
-    fn await_sent(&self, run: &mut Run, updates: &[(usize, char)]) -> Outcome {
+    fn await_sent(&self, run: &mut Run, updates: &[(usize, char)]) -> ScriptResult {
         let is_sent = |run: &Run, (node, name): (usize, char)| {
             let text = format!("{}{name}", self.prefix);
             run.messages.iter().any(|message| message.from == node && message.contains(&text))
@@ -308,7 +308,7 @@ impl Client {
     /// Submits posts until every server has had one post replicated to all servers. Retries are needed because a
     /// correct board may refuse or lose posts during an election, and the election may start only after every server
     /// has received a request.
-    fn await_service(&self, run: &mut Run, rule: &'static Rule) -> Outcome {
+    fn await_service(&self, run: &mut Run, rule: &'static Rule) -> ScriptResult {
         run.step("Wait until each server accepts and replicates a post.");
         let running = run.running();
         let mut pending: VecDeque<_> = running.iter().map(|&node| (node, self.probe_text())).collect();
@@ -336,11 +336,11 @@ impl Client {
     }
 
     /// Loads the form and submits a post, as a browser does. It does not wait long for a server without a leader.
-    fn try_post(&self, run: &mut Run, node: usize, text: &str) -> Outcome<Option<Response>> {
+    fn try_post(&self, run: &mut Run, node: usize, text: &str) -> ScriptResult<Option<Response>> {
         let mut request = |request| {
             let id = run.send(node, request)?;
             run.wait(run.patience / 5, |run| run.cluster.is_completed(id))?;
-            Outcome::Ok(run.cluster.take_response(id))
+            ScriptResult::Ok(run.cluster.take_response(id))
         };
         for path in [&self.path, &self.home] {
             let forms = request(get(path))?.map(|page| self.parser.forms(&page.body, None)).unwrap_or_default();
@@ -352,11 +352,11 @@ impl Client {
         request(self.request(&self.new_post(node, text)?))
     }
 
-    fn new_post(&self, node: usize, text: &str) -> Outcome<Form> {
+    fn new_post(&self, node: usize, text: &str) -> ScriptResult<Form> {
         self.fill(self.post_forms.borrow().get(&node).cloned().unwrap_or_default(), Operation::Post, text)
     }
 
-    fn fill(&self, mut forms: Vec<Form>, operation: Operation, text: &str) -> Outcome<Form> {
+    fn fill(&self, mut forms: Vec<Form>, operation: Operation, text: &str) -> ScriptResult<Form> {
         let Board { fields, post, edit, delete, .. } = &self.lab;
         for form in &mut forms {
             // The text belongs in the input that shows the post, or else in one that the lab file does not fill.
@@ -378,7 +378,7 @@ impl Client {
     }
 
     /// Posts A, B and C on three servers while all messages between them are held.
-    fn post_concurrently(&self, run: &mut Run) -> Outcome<Vec<(RequestId, char)>> {
+    fn post_concurrently(&self, run: &mut Run) -> ScriptResult<Vec<(RequestId, char)>> {
         run.set_policy("Hold all messages.", |_| Action::Hold)?;
         let posts = (1..=3).zip('A'..).map(|(node, name)| Ok((self.post(run, node, name)?, name))).collect();
         run.await_quiet()?;
@@ -393,7 +393,7 @@ impl Client {
         posts: Vec<(RequestId, char)>,
         allowed: &mut Vec<String>,
         rule: &'static Rule,
-    ) -> Outcome {
+    ) -> ScriptResult {
         for (request_id, name) in posts {
             let is_acknowledged = run.response(request_id)?.is_some_and(|response| response.status < 400);
             let without = allowed.iter().filter(|_| !is_acknowledged).cloned();
@@ -404,7 +404,7 @@ impl Client {
     }
 
     /// Waits until all servers show the same posts in the same order, and these are one of the `allowed` sets.
-    fn expect(&self, run: &mut Run, allowed: &[&str], rule: &'static Rule) -> Outcome {
+    fn expect(&self, run: &mut Run, allowed: &[&str], rule: &'static Rule) -> ScriptResult {
         run.step("Wait until all boards are identical.");
         let compare = |run: &mut Run| self.compare(run, allowed, rule);
         // Conflicting updates still in flight can make the boards equal briefly.
@@ -417,7 +417,7 @@ impl Client {
     }
 
     /// Replication is not blamed for a request that its server rejected, or may not have understood.
-    fn expect_accepted(&self, run: &mut Run, requests: &[Submitted], rule: &Rule) -> Outcome {
+    fn expect_accepted(&self, run: &mut Run, requests: &[Submitted], rule: &Rule) -> ScriptResult {
         let is_applied = |run: &mut Run, node, request: &Submitted| {
             let board = self.read(run, node, &REPLICATED);
             board.map(|board| board.contains(request.name) != (request.form.operation == Operation::Delete))
@@ -436,7 +436,7 @@ impl Client {
     }
 
     /// Checks that all servers show the same allowed board, and returns it.
-    fn compare(&self, run: &mut Run, allowed: &[&str], rule: &'static Rule) -> Outcome<String> {
+    fn compare(&self, run: &mut Run, allowed: &[&str], rule: &'static Rule) -> ScriptResult<String> {
         let (mut boards, mut seen) = (Vec::new(), Vec::new());
         for node in run.running() {
             let board = self.read(run, node, missing_post_rule(rule))?;
@@ -457,7 +457,7 @@ impl Client {
         require(boards.iter().all(|board| *board == boards[0]), rule, evidence).map(|()| boards.swap_remove(0))
     }
 
-    fn submit(&self, run: &mut Run, node: usize, form: Form, what: &str, name: char) -> Outcome<RequestId> {
+    fn submit(&self, run: &mut Run, node: usize, form: Form, what: &str, name: char) -> ScriptResult<RequestId> {
         run.mark(node, &format!("request: {what}"));
         let request = self.request(&form);
         let description = format!("Server {node} rejected the request to {what} ({} {})", request.path, form.body());
@@ -466,14 +466,14 @@ impl Client {
         Ok(id)
     }
 
-    fn post(&self, run: &mut Run, node: usize, name: char) -> Outcome<RequestId> {
+    fn post(&self, run: &mut Run, node: usize, name: char) -> ScriptResult<RequestId> {
         run.step(&format!("Post {name} on server {node}."));
         let form = self.new_post(node, &format!("{}{name}", self.prefix))?;
         self.submit(run, node, form, &format!("post {name}"), name)
     }
 
     /// Edits a post, or deletes it if `new` is `None`.
-    fn edit(&self, run: &mut Run, node: usize, old: char, new: Option<char>) -> Outcome {
+    fn edit(&self, run: &mut Run, node: usize, old: char, new: Option<char>) -> ScriptResult {
         let page = self.page(run, node, &REPLICATED)?;
         let Some(id) = self.parser.posts(&page).into_iter().find(|post| post.name == old).and_then(|it| it.id) else {
             return Err(Abort::Skipped(format!("server {node} shows neither a form nor an ID for post {old}")));
@@ -488,13 +488,13 @@ impl Client {
         self.submit(run, node, form, &what, name).map(drop)
     }
 
-    fn page(&self, run: &mut Run, node: usize, rule: &'static Rule) -> Outcome<Vec<u8>> {
+    fn page(&self, run: &mut Run, node: usize, rule: &'static Rule) -> ScriptResult<Vec<u8>> {
         let response = run.request(node, get(&self.path))?;
         let evidence = format!("GET {} failed: server {node} {}.", self.path, describe(response.as_ref()));
         response.filter(|page| page.status == 200).map(|page| page.body).ok_or(Abort::Violated(rule, evidence))
     }
 
-    fn read(&self, run: &mut Run, node: usize, rule: &'static Rule) -> Outcome<String> {
+    fn read(&self, run: &mut Run, node: usize, rule: &'static Rule) -> ScriptResult<String> {
         Ok(self.names(&self.page(run, node, rule)?))
     }
 

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 
 use super::calls::{MessageFilter, Query, describe};
-use super::script::{Action, Outcome, Plan, Run, Scripts, case, fits, require};
+use super::script::{Action, Plan, Run, ScriptResult, Scripts, case, fits, require};
 use crate::defects::Cause;
 use crate::engine::{Case, Driver, RequestId};
 use crate::results::Rule;
@@ -43,7 +43,7 @@ impl Scripts for Bully {
         self.leader.iter().try_for_each(|leader| leader.require_value("leader"))
     }
 
-    fn handshake(&self, run: &mut Run) -> Outcome {
+    fn handshake(&self, run: &mut Run) -> ScriptResult {
         if let Some(why) = run.submission().why_no_proxies() {
             fits(self.leader.is_some(), "leader", format!("The grader cannot see the announcements: {why}."))?;
         }
@@ -82,10 +82,10 @@ impl Scripts for Bully {
 
 impl Bully {
     /// Checks that the highest server names its leader as `id` describes.
-    fn probe_ids(&self, run: &mut Run, leader: &Query) -> Outcome {
+    fn probe_ids(&self, run: &mut Run, leader: &Query) -> ScriptResult {
         let count = run.count();
         let reported = leader.probe(run, "leader", count, 0)?;
-        let ids = (1..=count).map(|node| self.id(run, node)).collect::<Outcome<Vec<_>>>()?;
+        let ids = (1..=count).map(|node| self.id(run, node)).collect::<ScriptResult<Vec<_>>>()?;
         // If the servers number themselves from 0, the highest server reports the number that the grader uses for the
         // second highest.
         let is_index =
@@ -94,13 +94,13 @@ impl Bully {
         fits(ids.contains(&reported) && !is_index, "id", problem)
     }
 
-    fn id(&self, run: &Run, node: usize) -> Outcome<String> {
+    fn id(&self, run: &Run, node: usize) -> ScriptResult<String> {
         Ok(run.cluster.servers.expand(node, self.id.as_deref().unwrap_or("{id}"))?)
     }
 
     /// Starts the servers in descending ID order. If all started at once, a late announcement could mislead a correct
     /// server.
-    fn begin(&self, run: &mut Run) -> Outcome {
+    fn begin(&self, run: &mut Run) -> ScriptResult {
         run.start_up(|run| {
             (1..=run.count()).rev().try_for_each(|node| run.start(node))?;
             self.trigger(run, 1)?;
@@ -109,19 +109,19 @@ impl Bully {
         })
     }
 
-    fn leader_down(&self, run: &mut Run) -> Outcome {
+    fn leader_down(&self, run: &mut Run) -> ScriptResult {
         self.begin(run)?;
         run.kill(run.count())?;
         self.elect(run, 1, &REPLACES)
     }
 
-    fn leader_returns(&self, run: &mut Run) -> Outcome {
+    fn leader_returns(&self, run: &mut Run) -> ScriptResult {
         self.leader_down(run)?;
         run.start(run.count())?;
         self.elect(run, run.count(), &RECOVERS)
     }
 
-    fn follower_returns(&self, run: &mut Run) -> Outcome {
+    fn follower_returns(&self, run: &mut Run) -> ScriptResult {
         // With the highest server down, a follower cannot guess the leader.
         self.leader_down(run)?;
         run.kill(1)?;
@@ -129,14 +129,14 @@ impl Bully {
         self.elect(run, 1, &RECOVERS)
     }
 
-    fn sole_survivor(&self, run: &mut Run) -> Outcome {
+    fn sole_survivor(&self, run: &mut Run) -> ScriptResult {
         self.begin(run)?;
         run.observes_lost_calls = self.leader.is_none();
         (2..=run.count()).try_for_each(|node| run.kill(node))?;
         self.elect(run, 1, &REPLACES)
     }
 
-    fn winner_down(&self, run: &mut Run) -> Outcome {
+    fn winner_down(&self, run: &mut Run) -> ScriptResult {
         self.begin(run)?;
         let (winner, coordinator) = (run.count() - 1, self.coordinator.clone());
         run.set_policy(&format!("Drop the announcements from server {winner}."), move |message| {
@@ -155,7 +155,7 @@ impl Bully {
         self.expect_highest(run, if has_responded { &RESTARTS } else { &REPLACES })
     }
 
-    fn messages(&self, run: &mut Run) -> Outcome {
+    fn messages(&self, run: &mut Run) -> ScriptResult {
         run.require_proxies()?;
         self.follower_returns(run)?;
         let Self { election, coordinator, .. } = self;
@@ -171,18 +171,18 @@ impl Bully {
         })
     }
 
-    fn elect(&self, run: &mut Run, node: usize, rule: &'static Rule) -> Outcome {
+    fn elect(&self, run: &mut Run, node: usize, rule: &'static Rule) -> ScriptResult {
         self.trigger(run, node)?;
         self.expect_highest(run, rule)
     }
 
-    fn trigger(&self, run: &mut Run, node: usize) -> Outcome<Option<RequestId>> {
+    fn trigger(&self, run: &mut Run, node: usize) -> ScriptResult<Option<RequestId>> {
         let Some(elect) = &self.elect else { return Ok(None) };
         run.step(&format!("Start an election on server {node}."));
         run.send(node, elect.request(run, node, 0)?).map(Some)
     }
 
-    fn expect_highest(&self, run: &mut Run, rule: &'static Rule) -> Outcome {
+    fn expect_highest(&self, run: &mut Run, rule: &'static Rule) -> ScriptResult {
         let running = run.running();
         let highest = running.last().copied().unwrap_or(1);
         let id = self.id(run, highest)?;
@@ -205,7 +205,7 @@ impl Bully {
     }
 
     /// Infers each server's leader from the messages.
-    fn expect_announced(&self, run: &mut Run, highest: usize, rule: &'static Rule) -> Outcome {
+    fn expect_announced(&self, run: &mut Run, highest: usize, rule: &'static Rule) -> ScriptResult {
         let Self { election, coordinator, .. } = self;
         if highest == 1 {
             // Server 1 has no lower server to notify, so only its election message shows that it leads.

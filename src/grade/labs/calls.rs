@@ -5,7 +5,7 @@ use std::fmt;
 use serde::Deserialize;
 use synod_xmlrpc::Value;
 
-use super::script::{Message, Outcome, Run, fits};
+use super::script::{Message, Run, ScriptResult, fits};
 use crate::servers::{Mismatch, Stop};
 use crate::wire::message::{Endpoint, Request, Response};
 use crate::wire::pattern::{Bindings, MethodPattern, Pattern, Signature};
@@ -48,7 +48,7 @@ impl Query {
     }
 
     /// For a handshake: makes the call, which the lab file defines as `key`, and requires a positive response.
-    pub(super) fn probe(&self, run: &mut Run, key: &'static str, node: usize, value: i64) -> Outcome<String> {
+    pub(super) fn probe(&self, run: &mut Run, key: &'static str, node: usize, value: i64) -> ScriptResult<String> {
         let request = self.request(run, node, value)?;
         let response = run.request(node, request.clone())?;
         _ = Mismatch::check_transport(node, &request, response.as_ref())?;
@@ -70,7 +70,7 @@ impl MessageFilter {
     }
 
     /// For a handshake: requires that a server has sent such a message, if the grader can see that.
-    pub(super) fn probe(&self, run: &Run, key: &'static str) -> Outcome {
+    pub(super) fn probe(&self, run: &Run, key: &'static str) -> ScriptResult {
         let is_seen = !run.cluster.has_proxies() || self.sent(run).next().is_some();
         fits(is_seen, key, format!("No call between the servers matches {self}."))
     }

@@ -55,10 +55,10 @@ pub(super) trait Scripts: DeserializeOwned + 'static {
     fn restrict_to(&mut self, _cases: &[String]) {}
 
     /// Starts the servers, and checks with [`fits`] that the lab file describes them.
-    fn handshake(&self, run: &mut Run) -> Outcome;
+    fn handshake(&self, run: &mut Run) -> ScriptResult;
 }
 
-pub(super) type Script<D> = fn(&D, &mut Run) -> Outcome;
+pub(super) type Script<D> = fn(&D, &mut Run) -> ScriptResult;
 
 pub(super) struct Plan<D> {
     pub(super) script: Script<D>,
@@ -134,7 +134,7 @@ impl<D: Scripts> Lab for Scripted<D> {
     }
 }
 
-pub(super) type Outcome<T = ()> = Result<T, Abort>;
+pub(super) type ScriptResult<T = ()> = Result<T, Abort>;
 
 /// Why a script ends early.
 pub(super) enum Abort {
@@ -150,12 +150,12 @@ impl From<Stop> for Abort {
     }
 }
 
-pub(super) fn require(holds: bool, rule: &'static Rule, evidence: impl Into<String>) -> Outcome {
+pub(super) fn require(holds: bool, rule: &'static Rule, evidence: impl Into<String>) -> ScriptResult {
     if holds { Ok(()) } else { Err(Abort::Violated(rule, evidence.into())) }
 }
 
 /// Like [`require`], but a failure is a mismatch of the lab file's `key`.
-pub(super) fn fits(holds: bool, key: &'static str, problem: impl Into<String>) -> Outcome {
+pub(super) fn fits(holds: bool, key: &'static str, problem: impl Into<String>) -> ScriptResult {
     if holds { Ok(()) } else { Err(Abort::Stopped(Mismatch::new(key, problem).into())) }
 }
 
@@ -284,7 +284,7 @@ impl Run {
         })
     }
 
-    fn into_trial(self, outcome: Outcome) -> Result<Trial, Stop> {
+    fn into_trial(self, outcome: ScriptResult) -> Result<Trial, Stop> {
         Ok(match outcome {
             Ok(()) => Trial::Final(Verdict::Passed(None)),
             Err(Abort::Skipped(why)) => Trial::Final(Verdict::Skipped(why)),
@@ -305,7 +305,7 @@ impl Run {
 
     /// Runs the part of a case that starts the servers and waits until they are ready. If it fails, it is tried again
     /// with new servers, so that a race at start-up does not fail a case about something else.
-    pub(super) fn start_up(&mut self, start: impl Fn(&mut Self) -> Outcome) -> Outcome {
+    pub(super) fn start_up(&mut self, start: impl Fn(&mut Self) -> ScriptResult) -> ScriptResult {
         for attempt in 1.. {
             let (rule, evidence) = match start(self) {
                 Err(Abort::Violated(rule, evidence)) => (rule, evidence),
@@ -329,7 +329,7 @@ impl Run {
     }
 
     /// Stops all servers, deletes their files, and begins a new record.
-    pub(super) fn wipe(&mut self) -> Outcome {
+    pub(super) fn wipe(&mut self) -> ScriptResult {
         self.cluster.servers.wipe()?;
         self.await_quiet()?;
         self.cluster.take_lag();
@@ -344,8 +344,8 @@ impl Run {
     pub(super) fn control(
         &mut self,
         is_alike: impl Fn(&Rule) -> bool,
-        script: impl FnOnce(&mut Self) -> Outcome,
-    ) -> Outcome {
+        script: impl FnOnce(&mut Self) -> ScriptResult,
+    ) -> ScriptResult {
         let record = (self.steps.clone(), self.recorder.clone());
         self.has_lagged_before_control |= self.cluster.take_lag();
         match self.wipe().and_then(|()| script(self)) {
@@ -383,12 +383,12 @@ impl Run {
         }
     }
 
-    pub(super) fn start_all(&mut self) -> Outcome {
+    pub(super) fn start_all(&mut self) -> ScriptResult {
         self.step("Start all servers.");
         self.launch(&self.cluster.servers.nodes())
     }
 
-    pub(super) fn start(&mut self, node: usize) -> Outcome {
+    pub(super) fn start(&mut self, node: usize) -> ScriptResult {
         self.step(&format!("Start server {node}."));
         self.launch(&[node])
     }
@@ -397,7 +397,7 @@ impl Run {
     ///
     /// A server that starts alone refuses connections until it listens or calls a peer. Servers that start together can
     /// connect at once, so that the order in which they come up does not matter.
-    fn launch(&mut self, nodes: &[usize]) -> Outcome {
+    fn launch(&mut self, nodes: &[usize]) -> ScriptResult {
         for node in 1..=self.count() {
             self.cluster.set_refusing(node, nodes.len() == 1 && !self.cluster.servers.is_running(node));
         }
@@ -413,7 +413,7 @@ impl Run {
     }
 
     /// Kills a server; its held messages are lost.
-    pub(super) fn kill(&mut self, node: usize) -> Outcome {
+    pub(super) fn kill(&mut self, node: usize) -> ScriptResult {
         self.require_restarts()?;
         self.step(&format!("Kill server {node}."));
         self.cluster.set_refusing(node, !self.observes_lost_calls);
@@ -427,17 +427,21 @@ impl Run {
     }
 
     /// Skips the case if the grader has not started the servers.
-    pub(super) fn require_restarts(&self) -> Outcome {
+    pub(super) fn require_restarts(&self) -> ScriptResult {
         self.submission().why_no_restarts().map_or(Ok(()), |why| Err(Abort::Skipped(why)))
     }
 
     /// Skips the case if the grader does not see the messages.
-    pub(super) fn require_proxies(&self) -> Outcome {
+    pub(super) fn require_proxies(&self) -> ScriptResult {
         self.submission().why_no_proxies().map_or(Ok(()), |why| Err(Abort::Skipped(why)))
     }
 
     /// From now on, `policy` chooses the action for each message.
-    pub(super) fn set_policy(&mut self, sentence: &str, policy: impl FnMut(&Message) -> Action + 'static) -> Outcome {
+    pub(super) fn set_policy(
+        &mut self,
+        sentence: &str,
+        policy: impl FnMut(&Message) -> Action + 'static,
+    ) -> ScriptResult {
         self.require_proxies()?;
         self.step(sentence);
         self.policy = Box::new(policy);
@@ -445,7 +449,7 @@ impl Run {
     }
 
     /// Delivers the held messages, the newest first, and all that follow.
-    pub(super) fn heal(&mut self) -> Outcome {
+    pub(super) fn heal(&mut self) -> ScriptResult {
         self.set_policy("Resume delivering all messages.", |_| Action::Deliver)?;
         for transit in mem::take(&mut self.held).into_iter().rev() {
             if let Some(request_id) = self.apply(InFlight { action: Action::Deliver, ..transit })? {
@@ -456,38 +460,38 @@ impl Run {
     }
 
     /// Delivers a copy of an earlier message.
-    pub(super) fn redeliver(&mut self, message: &Message) -> Outcome {
+    pub(super) fn redeliver(&mut self, message: &Message) -> ScriptResult {
         self.draw(message, Action::Deliver).into_iter().for_each(|sent| self.recorder.receive(sent));
         self.request(message.to, Request { may_be_one_way: true, ..message.request.clone() }).map(drop)
     }
 
     /// Sends a request to a server, and does not wait.
-    pub(super) fn send(&mut self, node: usize, request: Request) -> Outcome<RequestId> {
+    pub(super) fn send(&mut self, node: usize, request: Request) -> ScriptResult<RequestId> {
         Ok(self.cluster.send(node, request)?)
     }
 
     /// Waits for the response to a request; `None` if none comes in time.
-    pub(super) fn response(&mut self, request_id: RequestId) -> Outcome<Option<Response>> {
+    pub(super) fn response(&mut self, request_id: RequestId) -> ScriptResult<Option<Response>> {
         self.wait(self.patience, |run| run.cluster.is_completed(request_id))?;
         Ok(self.cluster.take_response(request_id))
     }
 
-    pub(super) fn request(&mut self, node: usize, request: Request) -> Outcome<Option<Response>> {
+    pub(super) fn request(&mut self, node: usize, request: Request) -> ScriptResult<Option<Response>> {
         let request_id = self.send(node, request)?;
         self.response(request_id)
     }
 
     /// Waits for quiescence, but not for long: servers with fast heartbeats never reach it.
-    pub(super) fn await_quiet(&mut self) -> Outcome {
+    pub(super) fn await_quiet(&mut self) -> ScriptResult {
         self.await_silence(PAUSE, self.patience / 10)
     }
 
     /// Like [`Self::await_quiet`], but also leaves time for short timers.
-    pub(super) fn settle(&mut self) -> Outcome {
+    pub(super) fn settle(&mut self) -> ScriptResult {
         self.await_silence(QUIET, MAX_QUIET_WAIT)
     }
 
-    fn await_silence(&mut self, silence: Duration, limit: Duration) -> Outcome {
+    fn await_silence(&mut self, silence: Duration, limit: Duration) -> ScriptResult {
         self.last_event = self.cluster.now();
         let is_quiescent = |this: &Self| {
             this.delivering.is_empty()
@@ -502,8 +506,8 @@ impl Run {
     pub(super) fn stably<T: PartialEq>(
         &mut self,
         rule: &'static Rule,
-        mut attempt: impl FnMut(&mut Self) -> Outcome<T>,
-    ) -> Outcome {
+        mut attempt: impl FnMut(&mut Self) -> ScriptResult<T>,
+    ) -> ScriptResult {
         self.eventually(|run| {
             let first = attempt(run)?;
             run.settle()?;
@@ -512,15 +516,15 @@ impl Run {
     }
 
     /// Repeats `attempt` while it reports a violation or a mismatch, until the timeout (`patience`) expires.
-    pub(super) fn eventually<T>(&mut self, attempt: impl FnMut(&mut Self) -> Outcome<T>) -> Outcome<T> {
+    pub(super) fn eventually<T>(&mut self, attempt: impl FnMut(&mut Self) -> ScriptResult<T>) -> ScriptResult<T> {
         self.retry_for(self.patience, attempt)
     }
 
     pub(super) fn retry_for<T>(
         &mut self,
         limit: Duration,
-        mut attempt: impl FnMut(&mut Self) -> Outcome<T>,
-    ) -> Outcome<T> {
+        mut attempt: impl FnMut(&mut Self) -> ScriptResult<T>,
+    ) -> ScriptResult<T> {
         let began = self.cluster.now();
         loop {
             match attempt(self) {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde::Deserialize;
 
 use super::calls::{MessageFilter, Query, describe};
-use super::script::{Abort, Action, Outcome, Plan, Run, Scripts, case, fits, require};
+use super::script::{Abort, Action, Plan, Run, ScriptResult, Scripts, case, fits, require};
 use crate::defects::Cause;
 use crate::engine::{Case, Driver, RequestId};
 use crate::results::Rule;
@@ -74,14 +74,14 @@ impl Scripts for TwoPhaseCommit {
         }
     }
 
-    fn handshake(&self, run: &mut Run) -> Outcome {
+    fn handshake(&self, run: &mut Run) -> ScriptResult {
         run.start_all()?;
         let balances = |run: &mut Run| {
             let mut balance = |node| {
                 let text = self.balance.probe(run, "balance", node, 0)?;
                 let number = text.parse::<f64>();
                 fits(number.is_ok(), "balance", format!("The balance of server {node} is not a number: {text}."))?;
-                Outcome::Ok(number.unwrap_or_default())
+                ScriptResult::Ok(number.unwrap_or_default())
             };
             Ok([balance(PAYER)?, balance(PAYEE)?])
         };
@@ -119,7 +119,7 @@ type Balances = [f64; 2];
 impl TwoPhaseCommit {
     /// Whether a reply looks like a failure, or equals the reply to a transfer that must abort. If so, no `yes` pattern
     /// in the lab file could tell a commit from an abort.
-    fn reports_abort(&self, run: &mut Run, reply: Option<Reply>) -> Outcome<bool> {
+    fn reports_abort(&self, run: &mut Run, reply: Option<Reply>) -> ScriptResult<bool> {
         let Some(reply) = reply else { return Ok(false) };
         if looks_like_failure(&reply) || run.require_restarts().is_err() {
             return Ok(looks_like_failure(&reply));
@@ -129,14 +129,14 @@ impl TwoPhaseCommit {
         Ok(run.response(request_id)?.and_then(|response| response.reply()) == Some(reply))
     }
 
-    fn commits(&self, run: &mut Run) -> Outcome {
+    fn commits(&self, run: &mut Run) -> ScriptResult {
         let before = self.begin(run)?;
         let response = self.transfer_one(run, &COMMITS)?;
         self.expect(run, before, 1, &ATOMIC)?;
         require(self.transfer.read(response.as_ref()).is_some(), &REPORTS, misreport(response.as_ref()))
     }
 
-    fn aborts(&self, run: &mut Run) -> Outcome {
+    fn aborts(&self, run: &mut Run) -> ScriptResult {
         let before = self.begin_with_funds_for(run, 0)?;
         self.expect_abort(run, (before[0] as i64).saturating_add(1), "server 2 has insufficient funds")?;
         run.await_quiet()?;
@@ -147,7 +147,7 @@ impl TwoPhaseCommit {
         }
     }
 
-    fn participant_down(&self, run: &mut Run) -> Outcome {
+    fn participant_down(&self, run: &mut Run) -> ScriptResult {
         let before = self.begin(run)?;
         run.kill(PAYEE)?;
         self.expect_abort(run, 2, "server 3 is down")?;
@@ -155,7 +155,7 @@ impl TwoPhaseCommit {
         self.expect_clean_abort(run, before)
     }
 
-    fn vote_lost(&self, run: &mut Run) -> Outcome {
+    fn vote_lost(&self, run: &mut Run) -> ScriptResult {
         let before = self.begin(run)?;
         let prepare = self.prepare.clone();
         run.set_policy("Drop the votes from server 3.", move |message| match (message.from, message.to) {
@@ -168,7 +168,7 @@ impl TwoPhaseCommit {
         self.expect_clean_abort(run, before)
     }
 
-    fn decision_lost(&self, run: &mut Run) -> Outcome {
+    fn decision_lost(&self, run: &mut Run) -> ScriptResult {
         let (before, request_id) = self.leave_payee_in_doubt(run)?;
         let resolution = self.resolve_doubt(run, before, 1, &BLOCKS);
         // A fault or a neutral response leaves the outcome unknown, which is accurate from the client's view.
@@ -180,7 +180,7 @@ impl TwoPhaseCommit {
         resolution?
     }
 
-    fn decision_duplicated(&self, run: &mut Run) -> Outcome {
+    fn decision_duplicated(&self, run: &mut Run) -> ScriptResult {
         run.require_proxies()?;
         let before = self.begin(run)?;
         self.transfer_until(run, &self.commit, 1)?;
@@ -193,14 +193,14 @@ impl TwoPhaseCommit {
         self.expect(run, before, 1, &ONCE)
     }
 
-    fn in_doubt(&self, run: &mut Run, duration: Duration) -> Outcome {
+    fn in_doubt(&self, run: &mut Run, duration: Duration) -> ScriptResult {
         let (before, _) = self.leave_payee_in_doubt(run)?;
         run.step(&format!("Wait for {duration:?}."));
         run.wait(duration, |_| false)?;
         self.resolve_doubt(run, before, 1, &BLOCKS)?
     }
 
-    fn participant_restart(&self, run: &mut Run) -> Outcome {
+    fn participant_restart(&self, run: &mut Run) -> ScriptResult {
         run.require_restarts()?;
         run.require_proxies()?;
         // The grader repeats the `setup` call after a restart, and its purpose may be to set the balance.
@@ -215,7 +215,7 @@ impl TwoPhaseCommit {
     }
 
     /// Needs no control run: the balances are right immediately before the restart.
-    fn restart_after_commit(&self, run: &mut Run) -> Outcome {
+    fn restart_after_commit(&self, run: &mut Run) -> ScriptResult {
         let before = self.begin(run)?;
         self.transfer_until(run, &self.commit, 1)?;
         self.expect(run, before, 1, &ATOMIC)?;
@@ -227,17 +227,17 @@ impl TwoPhaseCommit {
         self.expect(run, before, 1, &DURABLE)
     }
 
-    fn coordinator_early(&self, run: &mut Run) -> Outcome {
+    fn coordinator_early(&self, run: &mut Run) -> ScriptResult {
         let before = self.restart_coordinator_after(run, &self.prepare)?;
         self.expect_clean_abort(run, before)
     }
 
-    fn coordinator_late(&self, run: &mut Run) -> Outcome {
+    fn coordinator_late(&self, run: &mut Run) -> ScriptResult {
         let before = self.restart_coordinator_after(run, &self.commit)?;
         self.resolve_doubt(run, before, 2, &DURABLE).and_then(|it| it).or_else(|abort| self.blame_restart(run, abort))
     }
 
-    fn overdraft(&self, run: &mut Run) -> Outcome {
+    fn overdraft(&self, run: &mut Run) -> ScriptResult {
         run.require_proxies()?;
         let before = self.begin_with_funds_for(run, 1)?;
         let (amount, commit) = (self.amount(before[0] as i64 / 2 + 1), self.commit.clone());
@@ -255,7 +255,7 @@ impl TwoPhaseCommit {
     }
 
     /// Commits a transfer, and withholds the decision from the payee. Returns the earlier balances and the request.
-    fn leave_payee_in_doubt(&self, run: &mut Run) -> Outcome<(Balances, RequestId)> {
+    fn leave_payee_in_doubt(&self, run: &mut Run) -> ScriptResult<(Balances, RequestId)> {
         let before = self.begin(run)?;
         let (commit, mut is_decided) = (self.commit.clone(), false);
         run.set_policy("From the first commit on, drop all messages to and from server 3.", move |message| {
@@ -269,7 +269,13 @@ impl TwoPhaseCommit {
 
     /// Ends all faults, and expects one transfer to finish. A participant that can no longer commit violates `rule`. If
     /// it merely never learns the decision, the inner outcome fails.
-    fn resolve_doubt(&self, run: &mut Run, before: Balances, wanted: i64, rule: &'static Rule) -> Outcome<Outcome> {
+    fn resolve_doubt(
+        &self,
+        run: &mut Run,
+        before: Balances,
+        wanted: i64,
+        rule: &'static Rule,
+    ) -> ScriptResult<ScriptResult> {
         run.heal()?;
         let termination = match self.expect(run, before, wanted, &TERMINATES) {
             Err(Abort::Violated(violated, evidence)) if *violated == TERMINATES => require(false, violated, evidence),
@@ -288,7 +294,7 @@ impl TwoPhaseCommit {
 
     /// Reports a transfer that a restart left incomplete as lost state, unless a partition that lasts a little longer
     /// than the restart has the same effect.
-    fn blame_restart(&self, run: &mut Run, abort: Abort) -> Outcome {
+    fn blame_restart(&self, run: &mut Run, abort: Abort) -> ScriptResult {
         let (has_stalled, evidence) = match abort {
             Abort::Violated(rule, evidence) if *rule == DURABLE || *rule == TERMINATES => {
                 (*rule == TERMINATES, evidence)
@@ -303,7 +309,7 @@ impl TwoPhaseCommit {
     }
 
     /// Begins a transfer of 2, and restarts the coordinator when exactly one participant has received `method`.
-    fn restart_coordinator_after(&self, run: &mut Run, method: &MessageFilter) -> Outcome<Balances> {
+    fn restart_coordinator_after(&self, run: &mut Run, method: &MessageFilter) -> ScriptResult<Balances> {
         run.require_restarts()?;
         let before = self.begin(run)?;
         let (last, mut is_over) = (method.clone(), false);
@@ -321,7 +327,7 @@ impl TwoPhaseCommit {
         Ok(before)
     }
 
-    fn begin(&self, run: &mut Run) -> Outcome<Balances> {
+    fn begin(&self, run: &mut Run) -> ScriptResult<Balances> {
         run.start_all()?;
         let before = run.eventually(|run| self.balances(run, &COMMITS))?;
         // Externally started servers keep their balances from case to case.
@@ -332,7 +338,7 @@ impl TwoPhaseCommit {
     }
 
     /// If the amount is fixed, spends the payer's balance until it covers only this many transfers.
-    fn begin_with_funds_for(&self, run: &mut Run, transfers: i64) -> Outcome<Balances> {
+    fn begin_with_funds_for(&self, run: &mut Run, transfers: i64) -> ScriptResult<Balances> {
         let balances = self.begin(run)?;
         let Some(amount) = self.amount else { return Ok(balances) };
         run.require_restarts()?;
@@ -352,7 +358,7 @@ impl TwoPhaseCommit {
         self.amount.unwrap_or(wanted)
     }
 
-    fn balances(&self, run: &mut Run, rule: &'static Rule) -> Outcome<Balances> {
+    fn balances(&self, run: &mut Run, rule: &'static Rule) -> ScriptResult<Balances> {
         let mut balance = |node| {
             let answer = run.request(node, self.balance.request(run, node, 0)?)?;
             let number = self.balance.read(answer.as_ref()).and_then(|text| text.parse().ok());
@@ -362,7 +368,7 @@ impl TwoPhaseCommit {
         Ok([balance(PAYER)?, balance(PAYEE)?])
     }
 
-    fn transfer(&self, run: &mut Run, amount: i64) -> Outcome<RequestId> {
+    fn transfer(&self, run: &mut Run, amount: i64) -> ScriptResult<RequestId> {
         let amount = self.amount(amount);
         run.step(&format!("Request a transfer of {amount} from the coordinator, server 1."));
         run.mark(COORDINATOR, &format!("request: transfer {amount}"));
@@ -370,7 +376,7 @@ impl TwoPhaseCommit {
     }
 
     /// Repeats a transfer until it commits, and returns the response.
-    fn transfer_one(&self, run: &mut Run, rule: &'static Rule) -> Outcome<Option<Response>> {
+    fn transfer_one(&self, run: &mut Run, rule: &'static Rule) -> ScriptResult<Option<Response>> {
         let before = self.misreports.get().then(|| self.balances(run, rule)).transpose()?;
         run.eventually(|run| {
             let request_id = self.transfer(run, 1)?;
@@ -385,7 +391,7 @@ impl TwoPhaseCommit {
     }
 
     /// Begins a transfer, and returns as soon as a server sends `method`.
-    fn transfer_until(&self, run: &mut Run, method: &MessageFilter, amount: i64) -> Outcome<RequestId> {
+    fn transfer_until(&self, run: &mut Run, method: &MessageFilter, amount: i64) -> ScriptResult<RequestId> {
         let is_sent = |run: &Run| method.sent(run).next().is_some();
         run.eventually(|run| {
             let request_id = self.transfer(run, amount)?;
@@ -401,7 +407,7 @@ impl TwoPhaseCommit {
         })
     }
 
-    fn expect_abort(&self, run: &mut Run, amount: i64, reason: &str) -> Outcome {
+    fn expect_abort(&self, run: &mut Run, amount: i64, reason: &str) -> ScriptResult {
         let request_id = self.transfer(run, amount)?;
         let answer = run.response(request_id)?;
         let is_committed = self.transfer.read(answer.as_ref()).is_some() || self.commit.sent(run).next().is_some();
@@ -412,18 +418,18 @@ impl TwoPhaseCommit {
 
     /// Checks that an aborted transfer moved no money and holds no lock: the next transfer must commit, and the
     /// balances must reflect only that transfer.
-    fn expect_clean_abort(&self, run: &mut Run, before: Balances) -> Outcome {
+    fn expect_clean_abort(&self, run: &mut Run, before: Balances) -> ScriptResult {
         run.settle()?;
         self.transfer_one(run, &TERMINATES)?;
         self.expect(run, before, 1, &ATOMIC)
     }
 
     /// Expects the balances after one transfer.
-    fn expect(&self, run: &mut Run, before: Balances, wanted: i64, rule: &'static Rule) -> Outcome {
+    fn expect(&self, run: &mut Run, before: Balances, wanted: i64, rule: &'static Rule) -> ScriptResult {
         self.expect_moved(run, before, self.amount(wanted), rule)
     }
 
-    fn expect_moved(&self, run: &mut Run, before: Balances, moved: i64, rule: &'static Rule) -> Outcome {
+    fn expect_moved(&self, run: &mut Run, before: Balances, moved: i64, rule: &'static Rule) -> ScriptResult {
         let [payer, payee] = [before[0] - moved as f64, before[1] + moved as f64];
         run.step("Read the balances.");
         run.eventually(|run| {

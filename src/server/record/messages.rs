@@ -8,7 +8,7 @@ use synod_protocol::paxos::Message as Paxos;
 use synod_testkit::golden;
 
 use super::samples;
-use crate::rpc::exchange::{self, Outcome, name};
+use crate::rpc::exchange::{self, Handling, name};
 
 fn calls() -> Vec<Message> {
     [samples::paxos(), samples::others()].concat()
@@ -52,15 +52,15 @@ fn peer_responses_match_golden_file() {
     let mut text = String::new();
     for (request, response) in responses() {
         let what = format!("{} to {}", name(&response), name(&request));
-        writeln!(text, "== {what}\n{}", exchange::encode_response(vec![(request, Outcome::Responds(response))]))
+        writeln!(text, "== {what}\n{}", exchange::encode_response(vec![(request, Handling::Responds(response))]))
             .unwrap();
     }
     let prepare = samples::paxos().swap_remove(0);
     let others = [
-        ("nothing to say", Outcome::Silent),
-        ("ignored, in a later generation", Outcome::Ignores),
-        ("late", Outcome::Late),
-        ("lost", Outcome::Lost),
+        ("nothing to say", Handling::Silent),
+        ("ignored, in a later generation", Handling::Ignores),
+        ("late", Handling::Late),
+        ("lost", Handling::Lost),
     ];
     for (what, outcome) in others {
         writeln!(text, "== {what}\n{}", exchange::encode_response(vec![(prepare.clone(), outcome)])).unwrap();
@@ -69,14 +69,14 @@ fn peer_responses_match_golden_file() {
     golden("answers.xml", &text);
 }
 
-fn batch_of_three() -> Vec<(Message, Outcome)> {
-    responses().into_iter().take(3).map(|(request, response)| (request, Outcome::Responds(response))).collect()
+fn batch_of_three() -> Vec<(Message, Handling)> {
+    responses().into_iter().take(3).map(|(request, response)| (request, Handling::Responds(response))).collect()
 }
 
 #[test]
 fn peer_responses_round_trip() {
     for (request, response) in responses() {
-        let body = exchange::encode_response(vec![(request.clone(), Outcome::Responds(response.clone()))]);
+        let body = exchange::encode_response(vec![(request.clone(), Handling::Responds(response.clone()))]);
         // The response to a Commit changes nothing, so the protocol does not receive it.
         let is_delivered = !matches!(request, Message::Paxos(Paxos::Commit { .. }));
         let expected: Vec<Message> = is_delivered.then_some(response).into_iter().collect();
@@ -85,6 +85,6 @@ fn peer_responses_round_trip() {
     let (request, expected): (Vec<Message>, Vec<Message>) = responses().into_iter().take(3).unzip();
     assert_eq!(exchange::decode_response(&request, &exchange::encode_response(batch_of_three())), expected);
     // A node in a later generation ignores the request, and responds only with its generation.
-    let body = exchange::encode_response(vec![(request[0].clone(), Outcome::Ignores)]);
+    let body = exchange::encode_response(vec![(request[0].clone(), Handling::Ignores)]);
     assert_eq!(exchange::decode_response(&request[..1], &body), [Message::Elsewhere]);
 }

@@ -11,7 +11,7 @@ use synod_protocol::mutant;
 use synod_xmlrpc::Fault;
 
 use super::multicall::result_omitted;
-use super::run::Outcome;
+use super::run::MethodResult;
 
 /// The size of the budget, as a multiple of the response size limit. The budget exceeds that limit, so that small
 /// results are still produced after a few large ones that did not fit into the response.
@@ -52,7 +52,7 @@ pub(super) fn not_started() -> Fault {
 
 impl Budget {
     /// Charges a result to the budget, or replaces it with a fault if it does not fit.
-    pub(super) fn charge(&self, outcome: Outcome) -> Outcome {
+    pub(super) fn charge(&self, outcome: MethodResult) -> MethodResult {
         mutant!(MulticallUnbounded => return outcome);
         let result = outcome?;
         let size = result.size_within(self.left.load(Ordering::Relaxed).max(SMALL_BYTES));

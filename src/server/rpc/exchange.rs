@@ -26,7 +26,7 @@ use super::{multicall, system};
 use crate::node::input::PeerResponse;
 
 /// How the receiver handles a message.
-pub(crate) enum Outcome {
+pub(crate) enum Handling {
     /// It responds with this message.
     Responds(Message),
     /// It sends an empty response.
@@ -112,7 +112,7 @@ fn describe_sender(envelope: Option<Envelope>) -> String {
 }
 
 /// The body of the response to these messages, given the outcome of each.
-pub(crate) fn encode_response(requests: Vec<(Message, Outcome)>) -> String {
+pub(crate) fn encode_response(requests: Vec<(Message, Handling)>) -> String {
     let is_one = requests.len() == 1;
     let mut results = requests
         .into_iter()
@@ -128,13 +128,13 @@ pub(crate) fn encode_response(requests: Vec<(Message, Outcome)>) -> String {
     string(body)
 }
 
-fn response(outcome: Outcome) -> PeerResponse {
+fn response(outcome: Handling) -> PeerResponse {
     let (message, ignored, link_fault) = match outcome {
-        Outcome::Responds(message) => (Some(message), None, FaultAction::Passes),
-        Outcome::Silent => (None, None, FaultAction::Passes),
-        Outcome::Ignores => (None, Some("why"), FaultAction::Passes),
-        Outcome::Late => (None, None, FaultAction::Late(Duration::from_millis(250))),
-        Outcome::Lost => (None, None, FaultAction::Lost),
+        Handling::Responds(message) => (Some(message), None, FaultAction::Passes),
+        Handling::Silent => (None, None, FaultAction::Passes),
+        Handling::Ignores => (None, Some("why"), FaultAction::Passes),
+        Handling::Late => (None, None, FaultAction::Late(Duration::from_millis(250))),
+        Handling::Lost => (None, None, FaultAction::Lost),
     };
     let generation = if ignored.is_some() { 4 } else { 3 };
     let identity = Arc::new("0.1.4712.90".parse().unwrap());

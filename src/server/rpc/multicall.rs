@@ -16,7 +16,7 @@ use synod_protocol::service::txn::methods::TxnMethods;
 use synod_xmlrpc::{self as xmlrpc, ArrayResponse, Call, Fault, I8, Value};
 
 use super::methods::{self, InOnePass, Method, Request};
-use super::run::{Outcome, cannot_encode};
+use super::run::{MethodResult, cannot_encode};
 
 /// The limits of one `system.multicall`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,7 +67,7 @@ fn check_call_count<T>(max_calls: usize, calls: Vec<T>) -> Result<Vec<T>, Fault>
 /// Writes the results in order. Each is fetched lazily and dropped once written, so the size of the response is
 /// bounded.
 pub(super) fn write(
-    results: impl Iterator<Item = (I8, Outcome)>,
+    results: impl Iterator<Item = (I8, MethodResult)>,
     output_bytes: usize,
     out: &mut Vec<u8>,
 ) -> Result<(), Fault> {

@@ -65,7 +65,7 @@ impl<A: Serialize + Send> Answer for A {
 }
 
 /// The result of any method.
-pub(super) type Outcome = Result<Box<dyn Answer>, Fault>;
+pub(super) type MethodResult = Result<Box<dyn Answer>, Fault>;
 
 /// A call that was started.
 pub(super) enum Started {
@@ -85,9 +85,9 @@ pub(super) struct Waiter {
 
 /// A message to a [`Waiter`].
 enum Wakeup {
-    Answer(Outcome),
+    Answer(MethodResult),
     /// The waiting thread must compute the result itself with this blocking function.
-    Run(Box<dyn FnOnce() -> Outcome + Send>),
+    Run(Box<dyn FnOnce() -> MethodResult + Send>),
 }
 
 /// Cancels a call whose client has disconnected.
@@ -200,7 +200,7 @@ impl Recipient {
     }
 
     /// Delivers a result, without waiting for the client.
-    pub(super) fn answer(mut self, handle: &Handle, answer: Outcome) {
+    pub(super) fn answer(mut self, handle: &Handle, answer: MethodResult) {
         let answer = answer.map_err(|fault| with_recovery_advice(handle, with_link_advice(handle, fault)));
         if let Some(audit) = self.audit.take() {
             audit.end(&answer);
@@ -253,7 +253,7 @@ fn log_panic(send: impl FnOnce()) {
     }
 }
 
-fn encode(i8: I8, answer: Outcome) -> Reply {
+fn encode(i8: I8, answer: MethodResult) -> Reply {
     // This capacity fits most responses, and is small enough for the allocator's thread cache.
     let mut out = Vec::with_capacity(1000);
     let encoded = answer.and_then(|answer| answer.respond(i8, &mut out).map_err(cannot_encode));
@@ -360,7 +360,7 @@ impl<A: Answer + 'static> Watcher<Box<dyn Answer>> for BoxedWatcher<A> {
     }
 }
 
-pub(super) fn outcome(answer: Result<impl Answer + 'static, Fault>) -> Outcome {
+pub(super) fn outcome(answer: Result<impl Answer + 'static, Fault>) -> MethodResult {
     Ok(Box::new(answer?))
 }
 
@@ -494,7 +494,7 @@ impl Waiter {
     }
 
     /// Waits for the result. The driver completes every call by its deadline, or drops the sender when it stops.
-    pub(super) fn wait(self, handle: &Arc<Handle>) -> Outcome {
+    pub(super) fn wait(self, handle: &Arc<Handle>) -> MethodResult {
         let sent = match self.answer.try_recv() {
             Ok(sent) => sent,
             Err(_) => match &self.on_disconnect {

@@ -29,7 +29,7 @@ use super::methods::{Method, Request};
 use super::multicall;
 use super::problem::problem;
 use super::run::{
-    Defer, Outcome, Planned, Recipient, Share, Start, Started, Waiter, cannot_encode, outcome, panic_message,
+    Defer, MethodResult, Planned, Recipient, Share, Start, Started, Waiter, cannot_encode, outcome, panic_message,
 };
 use super::traced_call::TracedCall;
 use super::wire;
@@ -70,7 +70,7 @@ enum Prepared<'a> {
 /// A call of a multicall.
 enum Progress {
     Running(I8, Waiter),
-    Done(I8, Outcome),
+    Done(I8, MethodResult),
 }
 
 /// A request whose calls have started.
@@ -237,7 +237,7 @@ impl Service {
         Ok(None)
     }
 
-    fn wait(&self, call: Progress) -> (I8, Outcome) {
+    fn wait(&self, call: Progress) -> (I8, MethodResult) {
         match call {
             Progress::Running(i8, waiter) => (i8, catch_panic(&self.panics, || waiter.wait(&self.handle))),
             Progress::Done(i8, outcome) => (i8, outcome),

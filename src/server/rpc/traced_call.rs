@@ -21,7 +21,7 @@ use synod_protocol::types::NodeId;
 use synod_xmlrpc::I8;
 
 use super::handle::Handle;
-use super::run::Outcome;
+use super::run::MethodResult;
 
 static NEXT_ID: AtomicU64 = AtomicU64::new(1);
 
@@ -83,7 +83,7 @@ impl TracedCall {
     }
 
     /// Records the response, before the client can receive it.
-    pub(super) fn end(&mut self, outcome: &Outcome) {
+    pub(super) fn end(&mut self, outcome: &MethodResult) {
         match outcome {
             Err(fault) => {
                 self.response.fault = Some(fault.code);

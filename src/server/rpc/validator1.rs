@@ -23,9 +23,9 @@ methods! {
 type Members = BTreeMap<String, Value>;
 
 /// The result of a test, in the types that its caller used.
-type Answer = Result<Plan<types::Value>, Fault>;
+type TestResult = Result<Plan<types::Value>, Fault>;
 
-fn answer(value: impl Into<Value>) -> Answer {
+fn answer(value: impl Into<Value>) -> TestResult {
     let value = value.into();
     if holds_nil(&value) {
         let string = "the value contains nil, which standard clients cannot read".to_owned();
@@ -40,7 +40,7 @@ macro_rules! tests {
         impl Method for $Test {
             type Node = Arc<Handle>;
 
-            fn start(self, _: &Arc<Handle>, _: &Caller<'_>) -> Answer {
+            fn start(self, _: &Arc<Handle>, _: &Caller<'_>) -> TestResult {
                 let Self { $($field),+ } = self;
                 answer($run)
             }

@@ -16,7 +16,7 @@ use crate::tls::expiry;
 use crate::value::typed;
 
 /// A node's response to `status`.
-type Answer = (Port, Result<NodeStatus, CallError>);
+type StatusResponse = (Port, Result<NodeStatus, CallError>);
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "status",
@@ -110,7 +110,7 @@ fn status(lab: &mut Lab, with_log: &bool) -> Ended {
 
 /// Returns a warning if nodes have learned different values. A node that has missed a restart or reset may still show
 /// the former value, so nodes are compared only if they have seen the same restarts and resets.
-fn disagreement(statuses: &[Answer]) -> Option<String> {
+fn disagreement(statuses: &[StatusResponse]) -> Option<String> {
     let learned = statuses.iter().filter_map(|(port, status)| {
         let status = status.as_ref().ok()?;
         let row = status.instances.iter().find(|row| row.instance == Instance::default())?;
@@ -128,7 +128,7 @@ fn disagreement(statuses: &[Answer]) -> Option<String> {
 }
 
 /// Warns of nodes that are not accessible, and of certificates that expire soon.
-fn warn_about_nodes(lab: &mut Lab, statuses: &[Answer]) {
+fn warn_about_nodes(lab: &mut Lab, statuses: &[StatusResponse]) {
     for (port, status) in statuses {
         let text = match status {
             Ok(status) => status
@@ -148,7 +148,7 @@ fn warn_about_nodes(lab: &mut Lab, statuses: &[Answer]) {
 }
 
 /// Which members can make progress, according to their statuses and a lab's link faults.
-pub(crate) fn progress(lab: &Lab, statuses: &[Answer]) -> Progress {
+pub(crate) fn progress(lab: &Lab, statuses: &[StatusResponse]) -> Progress {
     let up = || statuses.iter().filter_map(|(port, status)| Some((*port, status.as_ref().ok()?)));
     let in_lab = Vec::from_iter(up().filter(|(_, status)| status.mode == "lab").map(|(port, _)| port));
     let links = lab.ask_each(&in_lab, |member| member.quick.call::<_, Vec<LinkRow>>("lab.link.list", &()).ok());
@@ -215,7 +215,7 @@ fn log_as_json(log: &StrongStatus) -> Json {
 }
 
 /// Prints the replicated log's table, and warnings about limits and non-voting nodes.
-fn show_logs(console: &mut Console, statuses: &[Answer], is_requested: bool) {
+fn show_logs(console: &mut Console, statuses: &[StatusResponse], is_requested: bool) {
     let logs: Vec<(Port, Option<&StrongStatus>)> = statuses
         .iter()
         .map(|(port, status)| (*port, status.as_ref().ok().and_then(|status| status.log.as_ref())))

@@ -22,7 +22,7 @@ const TIMESTAMP_GAP: u64 = 1 << 24;
 const HISTORY_BYTES: usize = 8 << 20;
 
 /// How a call ends in the history.
-enum Outcome {
+enum CallEnd {
     Returned(Answer, Option<u64>),
     NoEffect,
     Unknown,
@@ -76,14 +76,14 @@ impl World {
                 let (committed, refused) =
                     (self.oracle.final_position().counter, pending.request.id.filter(|_| !pending.is_in_doubt));
                 refused.map_or(Ok(()), |id| self.oracle.calls.refuse(id, committed))?;
-                if pending.is_in_doubt { Outcome::Unknown } else { Outcome::NoEffect }
+                if pending.is_in_doubt { CallEnd::Unknown } else { CallEnd::NoEffect }
             }
         };
         let (process, time_ns, reason) = (client as u64, self.now * 1000, String::new());
         self.clients.history.extend(pending.request.op.as_ref().map(|_| match outcome {
-            Outcome::Returned(answer, revision) => Event::Return { process, time_ns, answer, revision },
-            Outcome::NoEffect => Event::Fail { process, time_ns, reason },
-            Outcome::Unknown => Event::Unknown { process, time_ns, reason },
+            CallEnd::Returned(answer, revision) => Event::Return { process, time_ns, answer, revision },
+            CallEnd::NoEffect => Event::Fail { process, time_ns, reason },
+            CallEnd::Unknown => Event::Unknown { process, time_ns, reason },
         }));
         let has_succeeded = matches!(response, Some(Ok(_)));
         self.end_call(client, has_succeeded);
@@ -93,7 +93,7 @@ impl World {
         }
     }
 
-    fn on_result(&mut self, client: usize, pending: &Pending, result: &Json) -> Result<Outcome, BrokenInvariant> {
+    fn on_result(&mut self, client: usize, pending: &Pending, result: &Json) -> Result<CallEnd, BrokenInvariant> {
         let (Request { method, params, op, id, .. }, mut session) = (&pending.request, pending.request.session);
         self.reach_if(pending.is_in_doubt, Sometimes::Retried);
         self.reach_if(
@@ -149,7 +149,7 @@ impl World {
         // ended before the response.
         let may_be_granted = pending.request.wait_ms > 0 || pending.sent + number(&params[2]) * MS <= self.now;
         Ok(match op {
-            _ if result["granted"] == false && may_be_granted => Outcome::Unknown,
+            _ if result["granted"] == false && may_be_granted => CallEnd::Unknown,
             Some(op) if result["more"] != true => {
                 let revision = match op {
                     Op::ListKeys { at, .. } => at.or_else(|| result.get("revision").map(number)),
@@ -158,9 +158,9 @@ impl World {
                     }
                     _ => None,
                 };
-                Outcome::Returned(answer(op, result), revision)
+                CallEnd::Returned(answer(op, result), revision)
             }
-            _ => Outcome::NoEffect,
+            _ => CallEnd::NoEffect,
         })
     }
 
@@ -206,7 +206,7 @@ impl World {
         pending: &Pending,
         fault: &Fault,
         turns: u32,
-    ) -> Result<Outcome, BrokenInvariant> {
+    ) -> Result<CallEnd, BrokenInvariant> {
         let code = fault.code;
         self.reach_if(code == FENCED.code, Sometimes::Fenced);
         if let Some((id, _)) = self.clients.all[client].state.session.take_if(|_| code == NO_SESSION.code) {
@@ -241,9 +241,9 @@ impl World {
         let answers =
             [(COMPARE, conflict), (NOT_FOUND, Answer::Absent), (EXISTS, Answer::Exists), (NOT_HOLDER, Answer::NotHeld)];
         Ok(match answers.into_iter().find(|(kind, _)| kind.code == code) {
-            Some((_, answer)) => Outcome::Returned(answer, None),
-            None if pending.is_in_doubt => Outcome::Unknown,
-            None => Outcome::NoEffect,
+            Some((_, answer)) => CallEnd::Returned(answer, None),
+            None if pending.is_in_doubt => CallEnd::Unknown,
+            None => CallEnd::NoEffect,
         })
     }
 }
