@@ -11,5 +11,4 @@ pub(crate) mod import;
 pub(crate) mod manual;
 pub(crate) mod recover;
 pub(crate) mod report;
-pub(crate) mod status;
 pub(crate) mod verify;

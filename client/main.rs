@@ -1,4 +1,4 @@
-//! `synod`: the shell, the nodes and their tools.
+//! The whole program `synod`: `client/` holds the nodes' entry points and all tools, as well as the shell.
 //!
 //! | Module | Purpose |
 //! |---|---|
@@ -83,7 +83,7 @@ fn run(args: &Args) -> ExitCode {
         None => repl::run(&args.shell),
         Some(Action::Serve(args)) => serve::serve(args),
         Some(Action::Reload(args)) => serve::reload::run(args),
-        Some(Action::Status(args)) => admin::status::run(args),
+        Some(Action::Status(args)) => repl::status::run(args),
         Some(Action::Config(args)) => admin::config::run(args),
         Some(Action::Up(args)) => serve::up(args),
         Some(Action::Sim(args)) => simulate::run(args),

@@ -11,6 +11,7 @@ mod render;
 pub(crate) mod runner;
 pub(crate) mod shell;
 mod signals;
+pub(crate) mod status;
 mod trace_cache;
 mod watches;
 

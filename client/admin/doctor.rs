@@ -8,8 +8,6 @@ pub(crate) mod rules;
 mod tests;
 
 use std::process::ExitCode;
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
 use probe::Observation;
 use repair::{RankedNode, Repair, Step};
@@ -21,7 +19,6 @@ use crate::cluster::{Cluster, ClusterError};
 use crate::connection::{ConnectArgs, Connection};
 use crate::console::{Console, one_line};
 use crate::output::{Output, quoted};
-use crate::repl::lab::Lab;
 use crate::status::Status;
 
 /// Which cluster to look at.
@@ -49,28 +46,28 @@ pub(crate) fn run(args: &DoctorArgs) -> ExitCode {
         let now = given.iter().map(|address| Step::service("start", None, address)).collect();
         print_repair(&mut console, &Repair { now, ..Repair::default() });
     }
-    let mut lab = match Lab::open(cluster, console, Arc::new(AtomicBool::new(false)), false) {
-        Ok(lab) => lab,
-        Err(status) => return status.into(),
+    let cluster = match cluster {
+        Ok(cluster) => cluster,
+        Err(error) => return error.report(&mut console).into(),
     };
-    let mut observation = probe::probe(&lab);
+    let mut observation = probe::probe(&cluster);
     let repair = connected.map_or_else(Repair::default, |(calling, options)| {
         // An address that only routes to a node, such as a tunnel, does not mean that the node has moved.
-        given.retain(|address| !lab.cluster.is_route(address));
+        given.retain(|address| !cluster.is_route(address));
         probe::add_other_processes(&mut observation, &given, &calling);
         repair::plan(&observation, &options)
     });
     let findings = rules::findings(&observation);
-    print_findings(&mut lab.console, &observation, &findings, &repair);
+    print_findings(&mut console, &observation, &findings, &repair);
     let (word, code) = match findings.first().map(|finding| finding.severity) {
         None => ("healthy", 0),
         Some(Severity::Warning) => ("warnings", 1),
         Some(Severity::Error) => ("errors", 2),
     };
     // The doctor's result overrides the status fields that every shell command writes to its JSON output.
-    lab.console.put("status", json!(word));
-    lab.console.put("exit_code", json!(code));
-    match lab.console.end("doctor", Status::Done) {
+    console.put("status", json!(word));
+    console.put("exit_code", json!(code));
+    match console.end("doctor", Status::Done) {
         Status::Done => ExitCode::from(code),
         unwritten => unwritten.into(),
     }

@@ -7,8 +7,6 @@ mod redact;
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use flate2::Compression;
@@ -23,7 +21,6 @@ use crate::admin::doctor::rules::{Finding, findings};
 use crate::connection::{ConnectArgs, Connection};
 use crate::console::Console;
 use crate::output::{self, Output};
-use crate::repl::lab::Lab;
 use crate::status::Status;
 
 /// What to pack.
@@ -61,12 +58,10 @@ pub(crate) fn run(args: &ReportArgs) -> Status {
             return Status::Usage;
         }
     };
-    let cluster = Connection::open(&args.connection);
-    let lab = match Lab::open(cluster, Console::new(Output::Text), Arc::new(AtomicBool::new(false)), false) {
-        Ok(lab) => lab,
-        Err(status) => return status,
+    let observation = match Connection::open(&args.connection) {
+        Ok(cluster) => probe(&cluster),
+        Err(error) => return error.report(&mut Console::new(Output::Text)),
     };
-    let observation = probe(&lab);
     let parts = [cluster_parts(&observation, &findings(&observation)), given].concat();
     if let Err(error) = write(&args.file, &parts) {
         error!("{}: {error}; no support bundle was written", args.file.display());

@@ -2,7 +2,9 @@
 
 use std::io;
 
+use crate::console::Console;
 use crate::port::Port;
+use crate::status::Status;
 
 /// An error in starting or reaching a cluster.
 #[derive(Debug, thiserror::Error)]
@@ -29,5 +31,13 @@ fn describe_failures(reasons: &[String]) -> String {
     match reasons {
         [why] => why.clone(),
         reasons => format!("cannot reach a cluster at any of these addresses:\n  {}", reasons.join("\n  ")),
+    }
+}
+
+impl ClusterError {
+    /// Prints the error as the result of the command, and returns the exit status.
+    pub(crate) fn report(&self, console: &mut Console) -> Status {
+        console.error(&self.to_string());
+        console.end("", if matches!(self, Self::Settings(_)) { Status::Usage } else { Status::Unavailable })
     }
 }

@@ -92,11 +92,7 @@ impl Lab {
                 tokens: BTreeMap::new(),
                 ballots: Ballots::default(),
             }),
-            Err(error) => {
-                console.error(&error.to_string());
-                let is_usage = matches!(error, ClusterError::Settings(_));
-                Err(console.end("", if is_usage { Status::Usage } else { Status::Unavailable }))
-            }
+            Err(error) => Err(error.report(&mut console)),
         }
     }
 

@@ -113,6 +113,15 @@ fn the_servers_modules_form_no_cycle() {
     assert!(looked_at > 50, "only {looked_at} files were looked at");
 }
 
+#[test]
+fn the_operators_subcommands_do_not_import_the_shell() {
+    let files = rust_files(&Path::new(env!("CARGO_MANIFEST_DIR")).join("client/admin"));
+    assert!(files.len() > 10, "{files:?}");
+    for file in files {
+        assert!(!without_tests(&fs::read_to_string(&file).unwrap()).contains("repl::"), "{}", file.display());
+    }
+}
+
 /// Only the decoders may read the name and the note of a trace event.
 #[test]
 fn narrators_use_typed_events() {

@@ -7,14 +7,14 @@ use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use log::debug;
+use rayon::prelude::*;
 use synod::api::{Problem, Status as NodeStatus, Version};
 use synod::protocol::types::Instance;
 use synod::rpc::client::{CallError, Calling, Client};
 
 use crate::cluster::diagnosis::is_closed;
-use crate::cluster::{Member, QUICK_TIMEOUT};
+use crate::cluster::{Cluster, Member, QUICK_TIMEOUT};
 use crate::port::Port;
-use crate::repl::lab::Lab;
 
 /// The interval between the two samples.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -99,13 +99,15 @@ pub(crate) fn query_all(addresses: &[String], calling: &Calling) -> Vec<Process>
         let status = Client::calling(address, &calling).call("status", &(Instance::default(),)).ok()?;
         Some(Process { address: address.clone(), status })
     };
-    thread::scope(|scope| {
-        let calls: Vec<_> = addresses
-            .iter()
-            .filter_map(|address| thread::Builder::new().spawn_scoped(scope, || query(address)).ok())
-            .collect();
-        calls.into_iter().filter_map(|call| call.join().ok()?).collect()
-    })
+    in_parallel(addresses, query).into_iter().flatten().collect()
+}
+
+/// Makes blocking calls with a thread each, or in turn if no threads can be started.
+fn in_parallel<T: Sync, R: Send>(items: &[T], call: impl Fn(&T) -> R + Sync) -> Vec<R> {
+    match rayon::ThreadPoolBuilder::new().num_threads(items.len()).build() {
+        Ok(pool) => pool.install(|| items.par_iter().map(&call).collect()),
+        Err(_) => items.iter().map(call).collect(),
+    }
 }
 
 /// Selects the node whose cluster is examined. It prefers a node with data and a cluster ID, then one of a multi-node
@@ -189,16 +191,17 @@ impl Metrics {
 }
 
 /// Samples all members twice.
-pub(crate) fn probe(lab: &Lab) -> Observation {
-    let before = lab.ask_all(metrics);
+pub(crate) fn probe(cluster: &Cluster) -> Observation {
+    let members = Vec::from_iter(cluster.ports().into_iter().filter_map(|id| Some((id, cluster.member(id)?))));
+    let before = in_parallel(&members, |&(id, member)| (id, metrics(member)));
     thread::sleep(PAUSE);
-    let now = lab.ask_all(query);
-    let node = |((id, before), (_, report)): ((Port, Metrics), (Port, Result<NodeReport, CallError>))| {
-        let member = lab.cluster.member(id)?;
+    let now = in_parallel(&members, |(_, member)| query(member));
+    let node = |((id, before), report): ((Port, Metrics), Result<NodeReport, CallError>)| {
+        let member = cluster.member(id)?;
         // Keep only the cause; the doctor adds its own advice.
         let is_closed = report.as_ref().is_err_and(is_closed);
         let is_foreign = report.as_ref().is_err_and(CallError::is_other_cluster);
-        let why = |error| lab.cluster.why(member, &error).split(": ").next().unwrap_or_default().to_owned();
+        let why = |error| cluster.why(member, &error).split(": ").next().unwrap_or_default().to_owned();
         let report = report.map(|report| NodeReport { before, ..report }).map_err(why);
         let report = report.and_then(|report| match report.status.node {
             node if Port::new(node.number()) == Some(id) => Ok(report),
