@@ -862,10 +862,15 @@ impl Bully {
             None => self.concede(from, rank, number, out),
         };
         out.send(from, Message::Answer(Answer { number, ok, coordinator }));
-        let stands = matches!(self.phase, Phase::Looking { .. }) || (forced && self.own_epoch().is_none());
-        if outranked && stands && !self.is_candidate() && coordinator.is_none() && settled.is_none() {
+        let takes_over = outranked && coordinator.is_none() && settled.is_none();
+        if takes_over && self.is_free_to_stand(forced) {
             self.start_election(forced, Cause::Challenged(from), out);
         }
+    }
+
+    /// A follower joins only a forced election. A coordinator or a candidate joins none.
+    fn is_free_to_stand(&self, forced: bool) -> bool {
+        matches!(self.phase, Phase::Looking { .. }) || (forced && self.own_epoch().is_none() && !self.is_candidate())
     }
 
     fn is_candidate(&self) -> bool {

@@ -298,7 +298,7 @@ impl Driver {
         })
     }
 
-    fn run_batch(&mut self, mut batch: VecDeque<Input>, stopping: bool) -> Result<(), StoreError> {
+    fn run_batch(&mut self, batch: VecDeque<Input>, stopping: bool) -> Result<(), StoreError> {
         if !batch.is_empty() {
             self.idle_ticks = 0;
         }
@@ -310,6 +310,30 @@ impl Driver {
         }
         self.advance(slept);
         self.backlog.begin_turn(has_unserved_reads);
+        let ticks = slept + self.step_inputs_and_timers(batch);
+        let has_ticked = ticks > 0;
+        self.publish_cluster_id();
+        self.store.check_reads()?;
+        self.perform(has_ticked || stopping)?;
+        if has_ticked && slept == 0 && self.has_just_lost_database() {
+            self.enter_database_missing();
+        }
+        if self.disk_space == DiskSpace::Missing {
+            self.watches.poll(&mut self.host, self.now_ticks, has_ticked);
+            return Ok(());
+        }
+        self.maintain_storage(has_ticked)?;
+        self.count_leader_change();
+        self.warn_if_nearly_full();
+        self.watches.poll(&mut self.host, self.now_ticks, has_ticked);
+        if before / LOST_STATE_REFRESH_TICKS != self.now_ticks / LOST_STATE_REFRESH_TICKS {
+            *self.batch_queues.lost_state.lock() = RecoveryStatus::of(&self.host).describe_lost_state(&self.host);
+        }
+        if has_ticked { self.run_periodic_work(ticks) } else { Ok(()) }
+    }
+
+    /// Steps the protocols with the inputs, and then with the ticks that are due. Returns the number of those.
+    fn step_inputs_and_timers(&mut self, mut batch: VecDeque<Input>) -> u32 {
         self.admit(&mut batch);
         let due = self.ticks_due();
         self.batch_queues.take(self.queues_to_drain(due > 0), &mut batch);
@@ -319,40 +343,29 @@ impl Driver {
         self.advance(due);
         self.backlog.expire(self.now_ticks, &mut self.actions);
         self.flush();
-        let due = slept + due;
-        self.publish_cluster_id();
-        self.store.check_reads()?;
-        self.perform(due > 0 || stopping)?;
-        if due > 0 && slept == 0 && self.has_just_lost_database() {
-            self.enter_database_missing();
-        }
-        if self.disk_space == DiskSpace::Missing {
-            self.watches.poll(&mut self.host, self.now_ticks, due > 0);
-            return Ok(());
-        }
-        if due > 0 {
+        due
+    }
+
+    fn maintain_storage(&mut self, has_ticked: bool) -> Result<(), StoreError> {
+        if has_ticked {
             self.store.tick(self.host.has_fast_votes())?;
         }
         self.check_disk_space()?;
-        if let Some(due) = self.host.strong_mut().and_then(Replica::take_due) {
-            self.snapshot_writer.write(due, self.store.state_writer());
+        if let Some(snapshot) = self.host.strong_mut().and_then(Replica::take_due) {
+            self.snapshot_writer.write(snapshot, self.store.state_writer());
         }
-        self.count_leader_change();
-        self.warn_if_nearly_full();
-        self.watches.poll(&mut self.host, self.now_ticks, due > 0);
-        if before / LOST_STATE_REFRESH_TICKS != self.now_ticks / LOST_STATE_REFRESH_TICKS {
-            *self.batch_queues.lost_state.lock() = RecoveryStatus::of(&self.host).describe_lost_state(&self.host);
-        }
-        if due > 0 {
-            self.reports.observe(&self.host);
-            self.publish_problems(self.host.problems());
-            self.commit_stall.observe(&self.host, due);
-            self.peers.release_due();
-            self.idle_ticks = self.idle_ticks.saturating_add(due);
-            if self.idle_ticks >= IDLE_TICKS {
-                self.idle_ticks = 0;
-                self.store.idle()?;
-            }
+        Ok(())
+    }
+
+    fn run_periodic_work(&mut self, ticks: u32) -> Result<(), StoreError> {
+        self.reports.observe(&self.host);
+        self.publish_problems(self.host.problems());
+        self.commit_stall.observe(&self.host, ticks);
+        self.peers.release_due();
+        self.idle_ticks = self.idle_ticks.saturating_add(ticks);
+        if self.idle_ticks >= IDLE_TICKS {
+            self.idle_ticks = 0;
+            self.store.idle()?;
         }
         Ok(())
     }
