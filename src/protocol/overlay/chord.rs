@@ -475,7 +475,9 @@ impl Chord {
             Phase::Leaving { waiting, .. } => return waiting.push(request),
             Phase::Joining { .. } | Phase::Joined => {}
         }
-        if self.known_nodes().is_empty() && self.items.live() > 0 {
+        // A joining node's tables are still empty, but it reaches the ring through its contacts.
+        let expects_ring = matches!(self.phase, Phase::Joining { .. }) && !self.contacts.is_empty();
+        if !expects_ring && self.known_nodes().is_empty() && self.items.live() > 0 {
             let why = "it is the only node in its ring, so no other node can take over its keys";
             return done(request, Err(Failure::Refused(why)), out);
         }

@@ -324,6 +324,18 @@ fn leave_fails_a_pending_join() {
 }
 
 #[test]
+fn a_node_with_keys_can_leave_before_it_has_found_the_ring() {
+    let mut net = cluster(3, 1);
+    await_stable_ring(&mut net);
+    set(&mut net, 1, "a", "1").unwrap();
+    net.crash(id(3));
+    net.start(id(3));
+    assert!(net.node(id(3)).unwrap().points().iter().all(|point| point.node == id(3)));
+    assert_eq!(leave(&mut net, 3).unwrap().copies, 1);
+    assert_eq!(get(&mut net, 1, "a").unwrap(), "1");
+}
+
+#[test]
 fn last_node_with_keys_cannot_leave() {
     let mut net = cluster(1, 1);
     await_stable_ring(&mut net);
