@@ -8,7 +8,7 @@ use std::thread;
 
 use tempfile::TempDir;
 
-use crate::support::nodes::{Nodes, is_listening};
+use crate::support::nodes::{Nodes, is_listening, wait_until_settled};
 use crate::support::ports::Ports;
 use crate::support::process::{Process, Ran};
 use crate::support::shell::{Sandbox, Shell};
@@ -224,7 +224,7 @@ fn a_cluster_file_supplies_the_member_addresses() {
         command.arg("--data").arg(dir.path().join(port.to_string())).stdin(Stdio::piped()).spawn().map(Process).unwrap()
     };
     let nodes: Vec<Process> = ports.all().into_iter().map(start).collect();
-    wait_for("the nodes to listen", || ports.all().into_iter().all(is_listening));
+    wait_until_settled(&ports.all());
     let ran = Shell::connect(ports.at(1)).commands([format!("set value 5 on {}", ports.at(2)), "status".to_owned()]);
     assert!(ran.success().contains(&"3 of 3 nodes are up; 1 more may fail."), "{}", ran.stdout);
     drop(nodes);
