@@ -58,15 +58,20 @@ fn a_requested_election_has_few_steps_and_states_the_shells_rule() {
     let nodes = Nodes::lab(5);
     let ports = nodes.ports.all();
     let shell = |line: String| Shell::bare().with(["--connect", &address_of(ports[0])]).commands([line]).stdout;
-    shell(format!("leader {}", ports[3]));
-    assert_eq!(post(ports[0], "/lab", "do=elect", &[]).status, 200);
-    let run = until("the election", || {
-        Some(get(ports[0], "/run?show=bully", &[]).body).filter(|run| run.contains("reports an existing leader"))
-    });
+    let elect = |leader: usize, candidate: usize, text: &str| {
+        shell(format!("leader {}", ports[leader]));
+        assert_eq!(post(ports[candidate], "/lab", "do=elect", &[]).status, 200);
+        until(text, || Some(get(ports[candidate], "/run?show=bully", &[]).body).filter(|run| run.contains(text)))
+    };
+    let run = elect(4, 3, "reports an existing leader");
     let rule = Regex::new("A leader stays[^.]*").unwrap();
     let texts = [run, get(ports[0], "/panel/stage-bully", &[]).body, unwrapped(&shell("elect default".into()))];
     let rules = texts.each_ref().map(|text| rule.find(text).expect(text).as_str());
     assert!(rules[0].contains("unless a requested election") && rules == [rules[0]; 3], "{rules:?}");
+
+    // This leader may be replaced before it answers, and then no step states the rule.
+    let run = elect(3, 0, &format!("{} announces a candidacy", ports[0]));
+    assert_eq!(run.matches("leader stays").count(), run.matches(rules[0]).count(), "{run}");
 
     let diagram = output("put k 1; leader @4; elect @0; diagram");
     assert!((1..=2).contains(&diagram.matches("Candidacy").count()), "{diagram}");
