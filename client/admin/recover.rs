@@ -8,7 +8,7 @@ use std::process::{Command, ExitCode};
 use std::{env, fmt, fs, io};
 
 use log::LevelFilter;
-use synod::protocol::recovery::Survivor;
+use synod::protocol::host::Survivor;
 use synod::store::recover::{self, NewCluster, Plan, Preview, RecoverError, look};
 
 use super::backup::revision_notice;

@@ -1,8 +1,8 @@
 //! The strong board, which is in the replicated log, and the eventual board, which each node serves alone.
 
-use synod_protocol::eventual::methods::{self as eventual, EntryRow, ListOptions};
-use synod_protocol::service::board::methods::{self as strong, BoardRow, PostRow};
-use synod_protocol::service::calls::ReadOptions;
+use synod_api::board::{self as strong, BoardRow, PostRow};
+use synod_api::calls::ReadOptions;
+use synod_api::eventual::{self, EntryRow, ListOptions};
 
 use crate::failover::Effect;
 use crate::{Client, Result, Watch};

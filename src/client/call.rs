@@ -5,8 +5,11 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use synod_protocol::method::{Entry, Methods, Role};
-use synod_protocol::{paxos, registry, service, strong};
+use synod_api::method::{Entry, Methods, Role};
+use synod_api::{
+    board, cluster, elections, endpoints, eventual, files, history, kv, locks, outcome, overlay, paxos, queues,
+    register, sessions, tpc, txn,
+};
 use synod_xmlrpc::{Shape, Value, to_exact_value, to_value};
 
 use crate::client::{Caller, millis};
@@ -62,20 +65,23 @@ impl Client {
 #[inline] // Only programs that use it compile the definitions.
 fn definition(method: &str) -> Option<&'static Entry> {
     let lists = [
-        paxos::methods::DecisionMethods::all,
-        registry::methods::ProtocolMethods::all,
-        service::board::methods::BoardMethods::all,
-        service::elections::ElectionMethods::all,
-        service::endpoints::EndpointMethods::all,
-        service::files::methods::FileMethods::all,
-        service::kv::history::methods::HistoryMethods::all,
-        service::kv::methods::KvMethods::all,
-        service::locks::methods::LockMethods::all,
-        service::outcome::CallMethods::all,
-        service::queues::methods::QueueMethods::all,
-        service::sessions::methods::SessionMethods::all,
-        service::txn::methods::TxnMethods::all,
-        strong::methods::ClusterMethods::all,
+        board::BoardMethods::all,
+        cluster::ClusterMethods::all,
+        elections::ElectionMethods::all,
+        endpoints::EndpointMethods::all,
+        eventual::EventualMethods::all,
+        files::FileMethods::all,
+        history::HistoryMethods::all,
+        kv::KvMethods::all,
+        locks::LockMethods::all,
+        outcome::CallMethods::all,
+        overlay::OverlayMethods::all,
+        paxos::DecisionMethods::all,
+        queues::QueueMethods::all,
+        register::RegisterMethods::all,
+        sessions::SessionMethods::all,
+        tpc::TpcMethods::all,
+        txn::TxnMethods::all,
     ];
     lists.into_iter().flat_map(|all| all()).find(|entry| entry.name == method)
 }

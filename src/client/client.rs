@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use synod_protocol::method::Definition;
-use synod_protocol::service::calls::{ReadOptions, WriteOptions};
-use synod_protocol::strong::methods::Member;
-use synod_protocol::types::NodeId;
+use synod_api::calls::{ReadOptions, WriteOptions};
+use synod_api::cluster::Member;
+use synod_api::method::Definition;
+use synod_api::types::NodeId;
 
 use crate::environment::Fence;
 use crate::failover::{ATTEMPT, Effect, Endpoint, Failover, KeepWaiting, Response};

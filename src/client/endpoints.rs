@@ -11,9 +11,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use synod_protocol::service::calls::ReadOptions;
-use synod_protocol::strong::methods::{Member, MembersAnswer};
-use synod_protocol::types::NodeId;
+use synod_api::calls::ReadOptions;
+use synod_api::cluster::{Member, MembersAnswer};
+use synod_api::types::NodeId;
 
 use crate::failover::Effect;
 use crate::monitored::Monitored;

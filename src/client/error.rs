@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use synod_protocol::faults::{
+use synod_api::faults::{
     BAD_OPTION, COMPARE, DISK_FULL, EXISTS, FENCED, FORBIDDEN, FORGOTTEN, FULL, FaultKind, NO_SESSION, NOT_FOUND,
     NOT_HOLDER, OTHER_CLUSTER, OTHER_HISTORY, RETIRED, TOO_LARGE, UNAVAILABLE,
 };
@@ -175,8 +175,8 @@ impl std::error::Error for Error {}
 
 #[cfg(test)]
 mod tests {
-    use synod_protocol::faults::{FAULTS, UNKNOWN};
-    use synod_protocol::types::NodeId;
+    use synod_api::faults::{FAULTS, UNKNOWN};
+    use synod_api::types::NodeId;
 
     use super::*;
 

@@ -12,14 +12,14 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
-use synod_base::debug;
-use synod_protocol::faults::{
+use synod_api::calls::{ReadOptions, WriteOptions};
+use synod_api::cluster::Member;
+use synod_api::faults::{
     BAD_OPTION, COMPARE, EXISTS, FENCED, FULL, FaultKind, NO_MEMBER, NOT_FOUND, NOT_HOLDER, OTHER_CLUSTER, PREEMPTED,
     RESTARTED, RESULT_EVICTED, REUSED, STOPPED, TOO_LARGE, UNAVAILABLE, UNKNOWN,
 };
-use synod_protocol::service::calls::{ReadOptions, WriteOptions};
-use synod_protocol::strong::methods::Member;
-use synod_protocol::types::NodeId;
+use synod_api::types::NodeId;
+use synod_base::debug;
 use synod_xmlrpc::{EncodeError, Limits, to_call};
 use ureq::{Error, Timeout};
 

@@ -1,6 +1,6 @@
 //! Replicated text files.
 
-use synod_protocol::service::files::methods::{Append, Create, Delete, FileRow, List, Read};
+use synod_api::files::{Append, Create, Delete, FileRow, List, Read};
 
 use crate::{Client, Result};
 

@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use synod_protocol::service::calls::{ReadOptions, WriteOptions};
-use synod_protocol::service::kv::history::methods::{KeyOptions, Revision};
-use synod_protocol::service::kv::methods::{self, Cas, Delete, DeletePrefix, EventRow, Get, Incr, KeyRow, List, Put};
-use synod_protocol::service::reply::Wrote;
+use synod_api::calls::{ReadOptions, WriteOptions, Wrote};
+use synod_api::history::{KeyOptions, Revision};
+use synod_api::kv::{self, Cas, Delete, DeletePrefix, EventRow, Get, Incr, KeyRow, List, Put};
 
 use crate::client::millis;
 use crate::failover::Effect;
@@ -170,7 +169,7 @@ impl Client {
     pub fn watch<T: DeserializeOwned + Send + 'static>(&self, prefix: &str, revision: u64) -> Watch<KeyEvent<T>> {
         let prefix = prefix.to_owned();
         Watch::new(self, revision, move |caller, position, wait| {
-            let watched = caller.poll::<methods::Watch, _>(wait, |wait_ms| (&prefix, position, wait_ms))?;
+            let watched = caller.poll::<kv::Watch, _>(wait, |wait_ms| (&prefix, position, wait_ms))?;
             let event = |EventRow { key, value, counter, .. }| {
                 Ok(KeyEvent { value: value.map(|value| decode(&key, &value)).transpose()?, key, revision: counter })
             };

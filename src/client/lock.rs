@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use synod_protocol::service::locks::methods::{Acquire, LockAnswer, Release, Renew};
+use synod_api::locks::{Acquire, LockAnswer, Release, Renew};
 
 use crate::client::{Caller, millis};
 use crate::environment::Fence;

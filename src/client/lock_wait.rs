@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use synod_protocol::service::locks::methods::LockAnswer;
+use synod_api::locks::LockAnswer;
 
 use crate::failover::{ATTEMPT, DEADLINE};
 use crate::lease::{self, Lease, SHORTEST_ATTEMPT};

@@ -10,8 +10,8 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 use serde::Serialize;
-use synod_protocol::method::Definition;
-use synod_protocol::types::Value;
+use synod_api::method::Definition;
+use synod_api::types::Value;
 
 use crate::client::Caller;
 use crate::failover::{Effect, PAUSE, Submitted};

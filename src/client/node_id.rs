@@ -7,7 +7,7 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use synod_protocol::types::NodeId;
+use synod_api::types::NodeId;
 use ureq::http::Response;
 use ureq::{Body, Error};
 

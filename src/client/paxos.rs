@@ -2,8 +2,8 @@
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use synod_protocol::paxos::methods::{AskDecided, DecidedOptions, Propose, ProposeOptions, Proposed, Whose};
-use synod_protocol::service::calls::Consistency;
+use synod_api::calls::Consistency;
+use synod_api::paxos::{AskDecided, DecidedOptions, Propose, ProposeOptions, Proposed, Whose};
 
 use crate::failover::Effect;
 use crate::many::Item;

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use serde::Serialize;
-use synod_protocol::method::Definition;
-use synod_protocol::service::calls::WriteOptions;
-use synod_protocol::service::sessions::methods::{Close, Open, Renew, RenewOptions, Renewed};
+use synod_api::calls::WriteOptions;
+use synod_api::method::Definition;
+use synod_api::sessions::{Close, Open, Renew, RenewOptions, Renewed};
 
 use crate::client::millis;
 use crate::failover::{ATTEMPT, Effect};

@@ -2,8 +2,8 @@
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use synod_protocol::service::txn::methods::{CompareRow, OperationRow, Transact};
-use synod_protocol::types::Value;
+use synod_api::txn::{CompareRow, OperationRow, Transact};
+use synod_api::types::Value;
 
 use crate::value::{decode, encode};
 use crate::{Client, Result};

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use synod_protocol::types::Value;
+use synod_api::types::Value;
 pub use synod_xmlrpc::Bytes;
 use synod_xmlrpc::{EncodeError, from_fragment, to_exact_value, to_fragment};
 

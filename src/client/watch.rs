@@ -5,7 +5,7 @@ use std::fmt;
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
-use synod_protocol::method::Definition;
+use synod_api::method::Definition;
 
 use crate::client::{Caller, millis};
 use crate::failover::Effect;

@@ -7,25 +7,21 @@ use std::sync::Arc;
 use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde::ser::{SerializeStruct as _, Serializer};
 use serde::{Deserialize, Serialize};
-use synod_xmlrpc::{self as xmlrpc, from_fragment};
+use synod_xmlrpc::{self as xmlrpc};
 
 use super::clock::Stamp;
 use super::cluster::Cluster;
 use super::paxos::{Batch, learner};
 use super::recovery::Identity;
 use super::types::{Ballot, Instance, NodeId, Value};
-use super::values::MAX_VALUE_BYTES;
+use super::values;
 use super::{Members, Message};
 
 /// Checks the values that the receiver of a message stores or forwards without parsing them: they must be valid and
 /// within the size limit.
 pub(crate) fn has_valid_values(message: &Message) -> bool {
     let Message::Registered(message) = message else { return true };
-    message.values().into_iter().all(is_valid_value)
-}
-
-pub(crate) fn is_valid_value(value: &Value) -> bool {
-    value.as_str().len() <= MAX_VALUE_BYTES && from_fragment(value.as_str()).is_ok()
+    message.values().into_iter().all(values::is_valid)
 }
 
 /// Builds the message of the RPC method `method` from its fields, which were already decoded as an untyped XML-RPC

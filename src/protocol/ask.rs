@@ -106,7 +106,8 @@ impl ClientResult {
     }
 
     /// The result of a [`ClientRequest::Propose`]. Any other variant cannot occur, and is treated as an unknown outcome.
-    pub(crate) fn chosen(self) -> Outcome {
+    #[doc(hidden)]
+    pub fn chosen(self) -> Outcome {
         if let Self::Chosen(outcome) = self { outcome } else { Outcome::Restarted }
     }
 

@@ -238,6 +238,8 @@ impl FromStr for Stamp {
     }
 }
 
+synod_api::types::encoding::as_text!(VectorClock, Stamp);
+
 /// A node's two clocks.
 #[derive(Debug, Clone)]
 pub struct Clocks {

@@ -165,6 +165,8 @@ impl FromStr for Cluster {
     }
 }
 
+synod_api::types::encoding::as_text!(Cluster);
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -110,6 +110,7 @@ pub(crate) mod in_overlay_chord {
 }
 
 pub(crate) mod in_recovery {
+    pub use crate::host::Survivor;
     #[doc(hidden)]
     pub use crate::recovery::Disposition as Hearing;
 

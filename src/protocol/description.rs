@@ -5,9 +5,9 @@ use std::borrow::Cow;
 use std::fmt::Write as _;
 
 use serde::{Deserialize, Serialize};
+use synod_api::eventual::Stamp;
 use synod_xmlrpc::any_u64;
 
-use super::eventual::state::Stamp;
 use super::types::{Ballot, Instance, Value};
 use super::values;
 

@@ -92,7 +92,6 @@
 mod anti_entropy;
 pub mod board;
 pub mod message;
-pub mod methods;
 mod recovery;
 mod refusal;
 pub mod state;
@@ -110,6 +109,7 @@ use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 pub use refusal::Refusal;
 use state::{DurableState, Operation, Stamp};
+pub use synod_api::eventual as methods;
 
 use super::Out;
 use super::clock::VectorClock;

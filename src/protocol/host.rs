@@ -65,6 +65,7 @@ mod problems;
 mod readmission;
 mod restarts;
 mod state;
+mod survivor;
 
 use std::sync::Arc;
 
@@ -75,6 +76,7 @@ pub use self::problems::Problem;
 #[doc(hidden)]
 pub use self::restarts::{Era, Extent};
 use self::state::State;
+pub use self::survivor::Survivor;
 use super::ask::{ClientRequest, ClientResult, Run};
 use super::durable::{Durable, InstanceState};
 use super::log::{Log, members::Membership};
@@ -465,7 +467,8 @@ impl Host {
     }
 
     /// Whether this node is an acceptor, or may soon become one. If so, a client's call should wait instead of failing.
-    pub(crate) fn may_decide(&self) -> bool {
+    #[doc(hidden)]
+    pub fn may_decide(&self) -> bool {
         let is_designated = |strong: &Replica| strong.is_member() && strong.acceptors_track_members();
         self.decides()
             || self.strong.as_ref().is_some_and(|strong| self.state() != State::Voting || is_designated(strong))

@@ -26,12 +26,13 @@
 //! [`eventual`] is the eventual board, [`register`] the quorum register and [`tpc`] two-phase commit; [`overlay`] has
 //! three ways to look up a key. [`durable`] is a node's persistent state, rebuilt from its records, and [`recovery`]
 //! detects and repairs state loss. [`cluster`] is the cluster's identity, and [`clock`] has the logical clocks.
-//! [`method`] defines RPC methods, whose XML-RPC parameters and results are also in this crate.
+//!
+//! [`types`], [`faults`], [`acl`] and the modules named `methods` are re-exported from `synod-api`. The server implements
+//! the RPC methods; no protocol knows them.
 
 #[macro_use]
 pub mod mutants;
 
-pub mod acl;
 #[doc(hidden)]
 pub mod answer;
 pub mod ask;
@@ -44,7 +45,6 @@ pub mod delivery;
 pub mod description;
 pub mod durable;
 pub mod eventual;
-pub mod faults;
 pub mod host;
 #[doc(hidden)]
 pub mod leaderless;
@@ -63,13 +63,8 @@ pub mod strong;
 #[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]
 pub mod testing;
-pub mod text;
 pub mod tpc;
 mod trace;
-#[doc(hidden)]
-pub mod type_encoding;
-pub mod types;
-pub mod values;
 pub(crate) mod wire;
 
 use std::collections::BTreeMap;
@@ -78,6 +73,7 @@ use std::sync::Arc;
 use ask::ClientResult;
 use serde::de::Deserializer;
 use serde::ser::{Error as _, Serialize, Serializer};
+pub use synod_api::{acl, faults, text, types, values};
 use synod_base::debug;
 use types::{Ballot, Instance, NodeId, RequestId, Value};
 

@@ -491,7 +491,8 @@ impl Log {
 
     // The effective membership, and the peer set that follows from it.
 
-    pub(crate) fn membership_at(&self, slot: u64) -> &Membership {
+    #[doc(hidden)]
+    pub fn membership_at(&self, slot: u64) -> &Membership {
         self.durable.members_at(slot).map_or(&self.initial_members, |members| &**members)
     }
 

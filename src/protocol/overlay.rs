@@ -31,7 +31,6 @@ pub(crate) mod counter;
 pub mod flood;
 pub mod index;
 pub mod items;
-pub mod methods;
 #[doc(hidden)]
 pub mod net;
 mod pace;
@@ -56,6 +55,7 @@ use serde::de::{Deserializer, Error as _};
 use serde::ser::Serializer;
 use serde::{Deserialize, Serialize};
 pub use state::DurableState;
+pub use synod_api::overlay as methods;
 
 use super::Out;
 use super::description::Description;
@@ -84,7 +84,7 @@ enum Bounded {
 
 impl Key {
     /// The longest key, in bytes.
-    pub const MAX_BYTES: usize = 512;
+    pub const MAX_BYTES: usize = synod_api::method::limits::OVERLAY_KEY_BYTES;
 
     /// The key; `None` if the text is too long.
     #[must_use]
@@ -206,7 +206,7 @@ impl Item {
     }
 
     pub(crate) fn is_valid(&self) -> bool {
-        self.version.value.iter().all(crate::answer::is_valid_value)
+        self.version.value.iter().all(crate::values::is_valid)
     }
 }
 

@@ -71,7 +71,6 @@ mod clients;
 mod extensions;
 pub mod learner;
 pub(super) mod message;
-pub mod methods;
 mod options;
 pub(super) mod proposal;
 mod proposer;
@@ -90,6 +89,7 @@ pub use options::Options;
 pub use proposal::{Outcome, Proposal};
 use proposer::Proposer;
 use rand_pcg::Pcg64Mcg;
+pub use synod_api::paxos as methods;
 
 use super::Out;
 use super::durable::{Durable, InstanceState};

@@ -125,6 +125,14 @@ impl Tally {
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
+/// The number of other members that must respond to a node that has lost its state. With N members and majorities of
+/// size m it is N − m + 1, so that the responders intersect every majority.
+#[must_use]
+pub fn needed(members: &Members) -> usize {
+    mutant!(AsksOneTooFew => return members.blocking() - 1);
+    members.blocking()
+}
+
 impl Tally {
     /// Counts a response. A node counts only once.
     pub fn add(&mut self, from: NodeId) {

@@ -91,7 +91,6 @@ pub mod forced;
 mod identity;
 pub mod message;
 pub mod state;
-mod survivor;
 mod trace;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -103,13 +102,13 @@ use message::{Inquiry, InquiryResponse, Page};
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 use state::{BootId, DurableState, Part, PeerState, Record};
-pub use survivor::Survivor;
 use synod_base::{error, info, warn};
 
 use super::cluster::Stored;
 use super::log::members::Membership;
 use super::paxos::learner;
 use super::quorum::Members;
+pub use super::quorum::needed;
 use super::types::NodeId;
 use super::{Out, Record as AnyRecord};
 pub use crate::compat::in_recovery::*;
@@ -359,7 +358,8 @@ impl Recovery {
     }
 
     /// Whether a peer's last message came from a release before 0.3.0.
-    pub(crate) fn is_of_earlier_release(&self, peer: NodeId) -> bool {
+    #[doc(hidden)]
+    pub fn is_of_earlier_release(&self, peer: NodeId) -> bool {
         self.carries_progress.get(&peer) == Some(&false)
     }
 
@@ -853,14 +853,6 @@ impl Recovery {
 fn is_stale(boot_id: BootId, newest: BootId, progress: u64) -> bool {
     mutant!(EarlierLifeHeard => return false);
     !is_newer(boot_id, newest, progress)
-}
-
-/// The number of other members that must respond. With N members and majorities of size m it is N − m + 1, so that the
-/// responders intersect every majority.
-#[must_use]
-pub fn needed(members: &Members) -> usize {
-    mutant!(AsksOneTooFew => return members.blocking() - 1);
-    members.blocking()
 }
 
 #[cfg(test)]

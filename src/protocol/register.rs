@@ -62,7 +62,6 @@
 
 mod call;
 mod message;
-pub mod methods;
 pub mod state;
 pub(crate) mod trace;
 
@@ -77,6 +76,7 @@ use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 pub use state::Timestamp;
 use state::{DurableState, Record, Timestamped};
+pub use synod_api::register as methods;
 
 use super::Out;
 use super::description::Description;
@@ -89,7 +89,7 @@ use super::types::{NodeId, RequestId, Value};
 pub use crate::compat::in_register::*;
 
 /// The longest name of a register, in bytes.
-pub const MAX_NAME_BYTES: usize = 512;
+pub const MAX_NAME_BYTES: usize = synod_api::method::limits::REGISTER_NAME_BYTES;
 /// The longest value, in bytes.
 pub const MAX_VALUE_BYTES: usize = 1 << 20;
 /// The maximum by which a received timestamp's `counter` may exceed the stored one.

@@ -6,8 +6,6 @@
 //! directory and add a line at the end of this file.
 
 mod contract;
-#[doc(hidden)]
-pub mod methods;
 pub mod state;
 
 use std::collections::BTreeSet;
@@ -379,7 +377,6 @@ macro_rules! with_protocols {
         }
     };
 }
-use with_protocols;
 
 pub use crate::compat::in_registry::*;
 

@@ -53,13 +53,9 @@
 
 pub mod acceptors;
 pub mod board;
-pub mod calls;
 pub mod chunks;
 pub mod command;
-pub(crate) mod cursor;
 pub mod dedup;
-pub mod elections;
-pub mod endpoints;
 pub mod files;
 mod instances;
 pub mod journal;
@@ -68,11 +64,11 @@ pub mod learners;
 pub(crate) mod legacy;
 pub mod limits;
 pub mod locks;
-pub mod outcome;
 mod position;
 pub mod queues;
 pub mod reply;
-mod request;
+#[doc(hidden)]
+pub mod request;
 mod restore;
 #[doc(hidden)]
 pub mod sample;
@@ -104,6 +100,7 @@ use queues::Item;
 use reply::{Notice, Outcome, Position, Refusal, Reply};
 use serde::{Deserialize, Serialize};
 use sessions::{Session, SessionInfo, Sessions};
+pub use synod_api::{calls, elections, endpoints, outcome};
 
 pub use crate::compat::in_service::*;
 
@@ -410,7 +407,8 @@ impl Services {
     }
 
     /// The limit on Paxos instances: the one that was set, or the default.
-    pub(crate) fn instance_limit_or_default(&self) -> u64 {
+    #[doc(hidden)]
+    pub fn instance_limit_or_default(&self) -> u64 {
         self.instance_limit().unwrap_or(crate::paxos::limit::DEFAULT_INSTANCES as u64)
     }
 
@@ -523,7 +521,8 @@ impl Services {
     }
 
     /// The open sessions.
-    pub(crate) fn sessions(&self) -> &Sessions {
+    #[doc(hidden)]
+    pub fn sessions(&self) -> &Sessions {
         &self.state.ext.sessions
     }
 
@@ -559,23 +558,33 @@ impl Services {
     }
 
     /// The oldest grant of a lock, without the queue. Unlike [`Services::lock`], it copies no other grants.
-    fn lock_holder(&self, name: &str) -> Option<LockInfo> {
+    #[doc(hidden)]
+    pub fn lock_holder(&self, name: &str) -> Option<LockInfo> {
         self.state.locks.oldest(&Arc::from(name))
     }
 
     /// The owner of the grant with this token, if it holds this lock.
-    fn lock_owner(&self, name: &str, token: u64) -> Option<&str> {
+    #[doc(hidden)]
+    pub fn lock_owner(&self, name: &str, token: u64) -> Option<&str> {
         self.state.locks.owner(&Arc::from(name), token)
     }
 
     /// The lock that a token holds.
-    fn lock_of_token(&self, token: u64) -> Option<&Arc<str>> {
+    #[doc(hidden)]
+    pub fn lock_of_token(&self, token: u64) -> Option<&Arc<str>> {
         self.state.locks.lock_of_token(token)
     }
 
     /// The number of grants that an owner has of a lock.
-    fn lock_grants_of(&self, name: &str, owner: &str) -> usize {
+    #[doc(hidden)]
+    pub fn lock_grants_of(&self, name: &str, owner: &str) -> usize {
         self.state.locks.grants_of(&Arc::from(name), owner)
+    }
+
+    /// The owners in the shortest wait cycle through `owner`, which waits for this lock.
+    #[doc(hidden)]
+    pub fn lock_deadlock(&self, name: &str, owner: &str, rules: &crate::acl::Rules) -> Option<Vec<String>> {
+        locks::deadlock(&self.state.locks, name, owner, rules)
     }
 
     /// The queue item leased with this token, and its ID.
@@ -616,7 +625,8 @@ impl Services {
     }
 
     /// Whether a command with this request ID would be deduplicated instead of applied.
-    pub(super) fn is_retry(&self, request: &RequestKey<'_>) -> bool {
+    #[doc(hidden)]
+    pub fn is_retry(&self, request: &RequestKey<'_>) -> bool {
         !matches!(self.outcome(request), Outcome::NotApplied { .. } | Outcome::Untracked)
     }
 

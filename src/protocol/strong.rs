@@ -37,7 +37,6 @@ pub(crate) mod forwarded;
 pub(crate) mod leadership_transfer;
 mod membership;
 pub(super) mod message;
-pub mod methods;
 pub mod snapshots;
 pub(crate) mod staleness;
 pub mod status;
@@ -60,6 +59,7 @@ use rand_pcg::Pcg64Mcg;
 pub use snapshots::Snapshots;
 use snapshots::{Compaction, Due};
 use staleness::Staleness;
+pub use synod_api::cluster as methods;
 use synod_base::{debug, error};
 use versions::Versions;
 
@@ -294,6 +294,19 @@ impl Replica {
     /// The lab's `elect`: starts an election on this node, even if a coordinator is alive.
     pub fn elect(&mut self, out: &mut Out) {
         self.force_election(bully::Cause::Requested, out);
+    }
+
+    /// For the lab: for `hold_ms`, election timeouts wait for [`Self::fire_election_timeout`], and this node detects
+    /// only the failures of `suspects`.
+    #[doc(hidden)]
+    pub fn hold_election_timeouts(&mut self, hold_ms: u32, suspects: Vec<NodeId>) {
+        self.bully.hold_timeouts(u64::from(hold_ms) / TICK_MS, suspects);
+    }
+
+    #[doc(hidden)]
+    pub fn fire_election_timeout(&mut self, out: &mut Out) {
+        self.bully.fire_timeout(out);
+        self.settle(out);
     }
 
     pub(crate) fn force_election(&mut self, cause: bully::Cause, out: &mut Out) {
@@ -690,7 +703,8 @@ impl Replica {
     }
 
     /// The backup chunk at the cursor `from`; without a cursor, the first chunk of the current state.
-    fn chunk(&mut self, from: Option<&[u8]>) -> Option<backup::BackupChunk> {
+    #[doc(hidden)]
+    pub fn chunk(&mut self, from: Option<&[u8]>) -> Option<backup::BackupChunk> {
         self.backup.chunk(from, &self.services, self.now_ticks)
     }
 
@@ -722,7 +736,8 @@ impl Replica {
 
     /// Whether `node` is the current leader. `false` if this node has promised a later epoch, because a new leader is
     /// then about to be announced.
-    fn is_led_by(&self, node: NodeId) -> bool {
+    #[doc(hidden)]
+    pub fn is_led_by(&self, node: NodeId) -> bool {
         self.leader().is_some_and(|(leader, epoch)| leader == node && Some(epoch) >= self.log.durable().promised)
     }
 
@@ -786,7 +801,8 @@ impl Replica {
 
     /// The log time now: exact on the leader, a lower bound elsewhere.
     #[must_use]
-    pub(crate) fn shown_time_ms(&self) -> u64 {
+    #[doc(hidden)]
+    pub fn shown_time_ms(&self) -> u64 {
         self.clock.time_ms(&self.log, &self.services)
     }
 
@@ -888,7 +904,8 @@ impl Replica {
     /// A watch has checked all changes up to the slot `seen`. Returns the slot to which it may advance, because the
     /// changes in between did not affect it. Returns `seen` if a snapshot was installed since, because the changes in a
     /// snapshot are not reported.
-    pub(crate) fn unchanged_through(&self, seen: u64) -> u64 {
+    #[doc(hidden)]
+    pub fn unchanged_through(&self, seen: u64) -> u64 {
         mutant!(QuietWatchFallsBehind => return seen);
         if seen >= self.reported.snapshot { seen.max(self.reported.quiet) } else { seen }
     }

@@ -70,7 +70,6 @@
 pub mod invariants;
 mod loss;
 mod message;
-pub mod methods;
 pub mod state;
 pub(crate) mod trace;
 
@@ -81,8 +80,9 @@ use loss::Lost;
 pub use message::{Message, Reason, Refusal, TransactionId};
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
-use serde::{Deserialize, Serialize};
 use state::{DurableState, Record};
+pub use synod_api::tpc as methods;
+pub use synod_api::tpc::{Done, Outcome, Pending};
 use trace::format_changes;
 
 use super::Out;
@@ -116,15 +116,6 @@ const CORRUPT: &str = "this node's account records are corrupt";
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Ask(pub BTreeMap<NodeId, BTreeMap<Arc<str>, i64>>);
 
-/// The result of a committed transaction.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Done {
-    /// The transaction's ID.
-    pub id: TransactionId,
-    /// The participants that did not acknowledge the commit in time; it is resent until they do.
-    pub silent: Vec<NodeId>,
-}
-
 /// Why a transaction is not reported as committed. All variants but the last are definite: no money was moved.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, thiserror::Error)]
 #[allow(missing_docs, reason = "the error messages document them")]
@@ -140,30 +131,6 @@ pub enum Failure {
     NoRoom,
     #[error("outcome unknown: the coordinator was restarted; check the balances")]
     Unknown,
-}
-
-/// A transaction's outcome, as far as a node knows it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Outcome {
-    /// The transaction is permanently committed.
-    Committed,
-    /// The transaction moved nothing, and never will.
-    Aborted,
-    /// The transaction is undecided, or this node does not know the decision yet.
-    Undecided,
-    /// This node has no record of the transaction. Its coordinator, if that is another node, may have one.
-    Unknown,
-}
-
-/// A blocked transaction, and the node that it waits for.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "described with `tpc.status`")]
-pub struct Pending {
-    pub id: TransactionId,
-    pub waits_for: NodeId,
-    pub ms: u64,
-    pub why: String,
 }
 
 /// Coordinator: a transaction in its voting phase. This state is volatile, so a crash aborts the transaction.
@@ -609,7 +576,7 @@ impl Protocol for Tpc {
             members: members.clone(),
             initial_members: founders.clone(),
             is_corrupt,
-            lost: Lost::from_rows(&rows),
+            lost: loss::lost_in(&rows),
             started_empty: rows.is_empty() && recovery.forgotten.len() == Part::ALL.len(),
             deferred: BTreeMap::new(),
             outcome_lost: BTreeSet::new(),

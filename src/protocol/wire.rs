@@ -15,52 +15,6 @@ use serde::de::{
 use serde::ser::{self, Impossible, SerializeStruct, SerializeStructVariant, Serializer};
 use serde::{Deserialize, Serialize, forward_to_deserialize_any};
 
-/// Implements serde's traits for types that are one string on the wire: `7.8000`, `8000:12,8001:4`.
-macro_rules! as_text {
-    ($($type:ty),*) => {$(
-        impl serde::Serialize for $type {
-            fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-                serializer.collect_str(self)
-            }
-        }
-
-        impl<'de> serde::Deserialize<'de> for $type {
-            fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                <String as serde::Deserialize>::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
-            }
-        }
-    )*};
-}
-pub(crate) use as_text;
-
-/// Implements the string form `3.8000` for a pair of a positive sequence number and its node: on the wire, in the
-/// database and for display. `$should` describes the format in errors.
-macro_rules! as_numbered {
-    ($Type:ident { $number:ident, $node:ident }, $should:literal) => {
-        impl std::fmt::Display for $Type {
-            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                write!(f, "{}.{}", self.$number, self.$node)
-            }
-        }
-
-        impl std::str::FromStr for $Type {
-            type Err = $crate::types::Malformed;
-
-            fn from_str(text: &str) -> Result<Self, Self::Err> {
-                let parse = || {
-                    let (number, node) = text.split_once('.')?;
-                    let $number = $crate::types::digits(number).filter(|&number| number > 0)?;
-                    Some(Self { $number, $node: node.parse().ok()? })
-                };
-                parse().ok_or_else(|| Self::Err::new(text, $should))
-            }
-        }
-
-        $crate::wire::as_text!($Type);
-    };
-}
-pub(crate) use as_numbered;
-
 /// The methods of a protocol's messages.
 pub(super) fn names<M: DeserializeOwned>() -> &'static [&'static str] {
     match M::deserialize(Names) {

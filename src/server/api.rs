@@ -1,34 +1,31 @@
 //! Parameter and result types of the RPC methods, for Rust programs that call a node. Each type is defined next to its
 //! method, which documents its members.
 
-pub use synod_protocol::eventual::methods::{BoardStatus, ChangeRow, Changes, EntryRow, ListOptions};
-pub use synod_protocol::host::Problem;
-pub use synod_protocol::method::AnswerOptions;
-pub use synod_protocol::overlay::methods::{FingerRow, KeyAnswer, OverlayOptions, OwnRow, PointRow, RingAnswer};
-pub use synod_protocol::paxos::limit::{ByteUsage, InstanceUsage};
-pub use synod_protocol::paxos::methods::{
-    Decided, DecidedOptions, DecisionOptions, DecisionRow, ListedDecisions, ProposeOptions, Proposed, Whose,
-};
-pub use synod_protocol::register::methods::{Quorum, ReadAnswer, RegisterOptions, Written};
-pub use synod_protocol::service::board::methods::{BoardRow, BoardWatched, PostRow};
-pub use synod_protocol::service::calls::{AnyWrote, Consistency, Freshness, ReadOptions, WriteOptions};
-pub use synod_protocol::service::elections::LeaderAnswer;
-pub use synod_protocol::service::endpoints::{EndpointRow, ListedEndpoints};
-pub use synod_protocol::service::files::methods::{FileAnswer, FileRow, History};
-pub use synod_protocol::service::kv::history::methods::{HistoryRow, KeyHistory, KeyOptions, Revision};
-pub use synod_protocol::service::kv::limits::{KvLimits, KvLimitsChange, KvUsage, KvUsed};
-pub use synod_protocol::service::kv::methods::{
+pub use synod_api::board::{BoardRow, BoardWatched, PostRow};
+pub use synod_api::calls::{AnyWrote, Consistency, Freshness, ReadOptions, WriteOptions, Wrote};
+pub use synod_api::cluster::{AddOptions, BackupChunk, ChangeOptions, Member, MembersAnswer, StrongStatus};
+pub use synod_api::elections::LeaderAnswer;
+pub use synod_api::endpoints::{EndpointRow, ListedEndpoints};
+pub use synod_api::eventual::{BoardStatus, ChangeRow, Changes, EntryRow, ListOptions};
+pub use synod_api::files::{FileAnswer, FileRow, History};
+pub use synod_api::history::{HistoryRow, KeyHistory, KeyOptions, Revision};
+pub use synod_api::kv::{
     EventRow, Got, KeyRow, LimitsAnswer, LimitsChange, Listed, PreviousRow, WatchOptions, Watched,
 };
-pub use synod_protocol::service::locks::methods::{LockAnswer, LockOptions, LockRow};
-pub use synod_protocol::service::outcome::OutcomeAnswer;
-pub use synod_protocol::service::queues::methods::{ItemRow, ListedItems, ListedQueues, QueueRow};
-pub use synod_protocol::service::reply::Wrote;
-pub use synod_protocol::service::sessions::methods::{ListedSessions, Renewed, RenewedAll, SessionRow};
-pub use synod_protocol::service::txn::methods::{CompareRow, OperationRow, TxnAnswer, TxnResult};
-pub use synod_protocol::strong::backup::BackupChunk;
-pub use synod_protocol::strong::methods::{AddOptions, ChangeOptions, Member, MembersAnswer};
-pub use synod_protocol::strong::status::StrongStatus;
+pub use synod_api::locks::{LockAnswer, LockOptions, LockRow};
+pub use synod_api::method::AnswerOptions;
+pub use synod_api::outcome::OutcomeAnswer;
+pub use synod_api::overlay::{FingerRow, KeyAnswer, OverlayOptions, OwnRow, PointRow, RingAnswer};
+pub use synod_api::paxos::{
+    Decided, DecidedOptions, DecisionOptions, DecisionRow, ListedDecisions, ProposeOptions, Proposed, Whose,
+};
+pub use synod_api::queues::{ItemRow, ListedItems, ListedQueues, QueueRow};
+pub use synod_api::register::{Quorum, ReadAnswer, RegisterOptions, Written};
+pub use synod_api::sessions::{ListedSessions, Renewed, RenewedAll, SessionRow};
+pub use synod_api::txn::{CompareRow, OperationRow, TxnAnswer, TxnResult};
+pub use synod_protocol::host::Problem;
+pub use synod_protocol::paxos::limit::{ByteUsage, InstanceUsage};
+pub use synod_protocol::service::kv::limits::{KvLimits, KvLimitsChange, KvUsage, KvUsed};
 
 pub use crate::compat::in_api::*;
 pub use crate::rpc::backup::LeaderlessChunk;

@@ -7,6 +7,8 @@ mod compat;
 pub mod control;
 pub mod formats;
 pub mod guide;
+#[doc(hidden)]
+pub mod methods;
 pub mod node;
 #[cfg(test)]
 mod record;

@@ -70,9 +70,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use synod_api::method::Role;
 use synod_client::node_id;
 use synod_protocol::faults::FORBIDDEN;
-use synod_protocol::method::Role;
 use synod_protocol::text::{escape_controls, shell_word};
 use synod_protocol::types::Instance;
 use tiny_http::Method;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Sources of I/O and nondeterminism, which no code under `src/protocol` may use.
+/// Sources of I/O and nondeterminism, which no protocol and no method of one may use.
 const IMPURE: [&str; 13] = [
     "std::net",
     "std::thread",
@@ -25,7 +25,7 @@ const IMPURE: [&str; 13] = [
 fn protocols_use_no_io_clock_or_nondeterminism() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let mut looked_at = 0;
-    for folder in ["protocol"] {
+    for folder in ["api", "protocol", "server/methods"] {
         // The mutant switches are thread-local, and not part of any protocol.
         let mutants = root.join(folder).join("mutants");
         for file in
@@ -69,14 +69,15 @@ fn mutants_occur_only_in_named_rules() {
 }
 
 /// The modules of the server's crate, each with those that it may import. A module is listed before those it imports.
-const MODULES: [(&str, &[&str]); 8] = [
-    ("startup", &["web", "rpc", "node"]),
+const MODULES: [(&str, &[&str]); 9] = [
+    ("startup", &["web", "rpc", "node", "methods"]),
     ("web", &["control", "rpc", "api", "guide", "node"]),
     ("control", &["api", "rpc"]),
     ("api", &["rpc"]),
-    ("rpc", &["formats", "node"]),
+    ("rpc", &["formats", "node", "methods"]),
     ("formats", &[]),
-    ("node", &[]),
+    ("node", &["methods"]),
+    ("methods", &[]),
     ("guide", &[]),
 ];
 
@@ -111,6 +112,57 @@ fn the_servers_modules_form_no_cycle() {
         }
     }
     assert!(looked_at > 50, "only {looked_at} files were looked at");
+}
+
+/// The modules of the protocols' crate. Each may import only those before it, and [`SHARED`].
+const LAYERS: &str = "config method wire clock quorum description restart_count cluster paxos service log bully \
+                      eventual register overlay tpc registry strong recovery durable answer ask host delivery \
+                      leaderless trace mutants compat";
+/// Closed types with a part for each protocol, as `Message` and `Record` are, and the re-exports of old paths.
+const SHARED: [&str; 9] = [
+    "answer",
+    "ask",
+    "durable",
+    "log::members",
+    "recovery::message",
+    "recovery::state",
+    "registry",
+    "mutants",
+    "compat",
+];
+
+#[test]
+fn the_protocols_modules_are_layered() {
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/protocol");
+    let layer = |path: &str| LAYERS.split(' ').position(|name| path.split([':', '/', '.']).next() == Some(name));
+    let mut imports = 0;
+    for file in rust_files(&source) {
+        let relative = file.strip_prefix(&source).unwrap().to_str().unwrap();
+        if ["lib.rs", "testing.rs"].contains(&relative) {
+            continue;
+        }
+        let own = layer(relative).unwrap_or_else(|| panic!("{relative} has no layer"));
+        let root = "super::".repeat(relative.split('/').count());
+        let import = regex::Regex::new(&format!(r"[^:\w](?:crate::|{root})(\w+(?:::\w+)?|\{{.*\}})")).unwrap();
+        let text = fs::read_to_string(&file).unwrap();
+        for line in without_tests(&text).lines().filter(|line| !line.trim_start().starts_with("//")) {
+            for path in
+                import.captures_iter(line).flat_map(|found| found.extract::<1>().1[0].split(['{', ' ', ',', '}']))
+            {
+                imports += usize::from(layer(path).is_some());
+                let is_allowed = layer(path) <= Some(own) || SHARED.iter().any(|shared| path.starts_with(shared));
+                assert!(is_allowed, "{relative} imports {path}, which is above it");
+            }
+        }
+    }
+    assert!(imports > 200, "only {imports} imports were found");
+}
+
+#[test]
+fn the_client_compiles_no_protocol() {
+    let manifest = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("src/client/Cargo.toml")).unwrap();
+    let crates = Vec::from_iter(manifest.lines().filter_map(|line| line.strip_prefix("synod-")?.split('.').next()));
+    assert_eq!(crates, ["api", "base", "xmlrpc", "testkit"]);
 }
 
 #[test]

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 use synod::api::{Problem, Status};
-use synod::protocol::recovery::{Survivor, state::Part};
+use synod::protocol::host::Survivor;
+use synod::protocol::recovery::state::Part;
 use synod::protocol::text::shell_word;
 
 use super::healing::Healing;

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use synod::protocol::service::command::{Action, Command, Lease};
 use synod::protocol::service::limits::Limits as ServiceLimits;
 use synod::protocol::service::reply::Refusal;
-use synod::protocol::type_encoding::holds_nil;
 use synod::protocol::types;
 use synod::protocol::values::check_size;
+use synod::protocol::values::holds_nil;
 use synod::xmlrpc::{Limits, Value, from_fragment, from_json, to_fragment, to_json};
 
 /// The kinds of lines: the member that names the kind, the content members of which one is required, and a description.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+pub use synod_api::cluster::MessageCounts;
 
 use crate::types::{Ballot, NodeId};
 use crate::wire::alone;
@@ -165,16 +166,4 @@ pub enum TextbookKind {
     Ok,
     Won,
     Alive,
-}
-
-/// The messages that a node has sent in a textbook election, including those to unreachable nodes.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct MessageCounts {
-    /// *Election* messages, to higher IDs.
-    pub election: u64,
-    /// *Ok* responses.
-    pub ok: u64,
-    /// *I won* messages, to lower IDs.
-    pub won: u64,
 }

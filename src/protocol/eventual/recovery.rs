@@ -177,10 +177,10 @@ impl Eventual {
     fn has_enough_boards(&self) -> bool {
         let Recovery { sources, new_to, .. } = &self.recovery;
         let is_source = |peer: &NodeId| sources.get(peer) == Some(&true);
-        mutant!(NewcomerIsSource if sources.len() >= crate::recovery::needed(&self.members) => return true);
+        mutant!(NewcomerIsSource if sources.len() >= crate::quorum::needed(&self.members) => return true);
         let peers = || self.members.others(self.id);
         let count = peers().filter(|peer| sources.contains_key(peer) || new_to.contains(peer)).count();
-        peers().any(|peer| is_source(&peer)) && count >= crate::recovery::needed(&self.members)
+        peers().any(|peer| is_source(&peer)) && count >= crate::quorum::needed(&self.members)
             || !sources.is_empty() && peers().all(|peer| sources.contains_key(&peer))
     }
 

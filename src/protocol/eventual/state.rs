@@ -5,25 +5,12 @@ use std::fmt;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+pub use synod_api::eventual::Stamp;
 
 use crate::clock::VectorClock;
 use crate::description::Description;
 use crate::recovery::state::Part;
 use crate::registry::state::{Field, Persistent, Table, Writer};
-use crate::types::NodeId;
-use crate::wire::as_numbered;
-
-/// Identifies an operation; a post's stamp also identifies its entry. Formatted as `7.8000`. Stamps are ordered by
-/// clock and then by server, so no two operations have the same one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Stamp {
-    /// The operation's logical clock: one above the highest clock that the issuing node had seen.
-    pub clock: u64,
-    /// The node that accepted the operation from a client.
-    pub server: NodeId,
-}
-
-as_numbered!(Stamp { clock, server }, "an entry ID: expected clock.server, such as 7.8000");
 
 /// A client's operation on an entry. A modification contains the whole new text, so it does not depend on earlier
 /// operations.

@@ -54,3 +54,5 @@ impl FromStr for Identity {
         Ok(Self { life, incarnations, restarts, ..Self::default() })
     }
 }
+
+synod_api::types::encoding::as_text!(Identity);

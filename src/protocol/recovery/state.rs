@@ -213,6 +213,8 @@ impl FromStr for Part {
     }
 }
 
+synod_api::types::encoding::as_text!(BootId, Part);
+
 /// A record that was found corrupt.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Corruption {

@@ -4,23 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+pub use synod_api::register::Timestamp;
 
 use crate::description::Description;
 use crate::recovery::state::Part;
 use crate::registry::state::{Field, Persistent, Table, Writer};
-use crate::types::{NodeId, Value};
-use crate::wire::as_numbered;
-
-/// Orders the values of a register: by `counter`, then by writer. Formatted as `3.8000`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Timestamp {
-    /// The sequence number: one above the highest that the writer's query found.
-    pub counter: u64,
-    /// The node that coordinated the write.
-    pub node: NodeId,
-}
-
-as_numbered!(Timestamp { counter, node }, "a timestamp: expected counter.node, such as 3.8000");
+use crate::types::Value;
 
 /// A value with its timestamp.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]

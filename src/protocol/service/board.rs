@@ -6,6 +6,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+pub use synod_api::board as methods;
 use xxhash_rust::xxh64::Xxh64;
 
 use super::journal::{self, Journal};
@@ -14,7 +15,6 @@ use super::limits::{Limits, check_limit};
 use super::reply::{Notice, Position, Refusal, Reply, Resource};
 use super::table::{Rows, Table};
 
-pub mod methods;
 #[cfg(test)]
 mod tests;
 

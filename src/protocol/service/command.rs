@@ -28,7 +28,6 @@ use super::limits::Limits;
 use super::locks::Share;
 use super::reply::{Refusal, Resource};
 pub use super::request::RequestKey;
-use crate::paxos;
 use crate::types::NodeId;
 use crate::values::MAX_VALUE_BYTES;
 
@@ -416,7 +415,7 @@ pub enum Action<'a> {
         /// The new limits of the key history, if they change.
         history: Option<HistoryChange>,
     },
-    /// Retires Paxos instances: see [`paxos::retirement`].
+    /// Retires Paxos instances: see [`crate::paxos::retirement`].
     Retire {
         /// The prefix of the names of the instances to retire.
         prefix: &'a str,
@@ -626,7 +625,8 @@ impl<'a> Action<'a> {
         Parts { name, owner: None, text, fence }
     }
 
-    pub(super) fn check(&self, limits: &Limits) -> Result<(), Refusal> {
+    #[doc(hidden)]
+    pub fn check(&self, limits: &Limits) -> Result<(), Refusal> {
         let Parts { name, owner, text, .. } = self.parts();
         name.map_or(Ok(()), |(what, name)| limits.name(what, name))?;
         owner.map_or(Ok(()), |owner| limits.name(Resource::Owner, owner))?;
@@ -653,13 +653,13 @@ impl<'a> Action<'a> {
             Self::KvLimit { change } => change.check(),
             Self::KvHistory { limits, history } => limits.check().and_then(|()| history.check()),
             Self::InstanceByteLimit { bytes, instances, limits, history } => {
-                paxos::limit::check_bytes(bytes)?;
-                instances.map_or(Ok(()), paxos::limit::check)?;
+                super::instances::check_byte_limit(bytes)?;
+                instances.map_or(Ok(()), super::instances::check_count_limit)?;
                 limits.check()?;
                 history.map_or(Ok(()), |history| history.check())
             }
             Self::InstanceLimit { instances, limits, history } => {
-                paxos::limit::check(instances)?;
+                super::instances::check_count_limit(instances)?;
                 limits.check()?;
                 history.map_or(Ok(()), |history| history.check())
             }

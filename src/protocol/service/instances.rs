@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh64::Xxh64;
 
-use super::reply::{Position, Refusal, Reply};
+use super::reply::{Position, Refusal, Reply, Resource};
+use crate::paxos::limit::{MAX_BYTES, MAX_INSTANCES};
 use crate::paxos::retirement::{MAX_PREFIXES, Prefixes};
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -30,6 +31,21 @@ impl InstancePolicy {
             hash.update(&[0]);
         }
     }
+}
+
+/// Checks that a new limit is within its range.
+pub(super) fn check_count_limit(wanted: u64) -> Result<(), Refusal> {
+    if (1..=MAX_INSTANCES).contains(&wanted) {
+        return Ok(());
+    }
+    Err(Refusal::BadLimit { what: Resource::Instances, wanted, most: MAX_INSTANCES })
+}
+
+pub(super) fn check_byte_limit(wanted: u64) -> Result<(), Refusal> {
+    if (1..=MAX_BYTES).contains(&wanted) {
+        return Ok(());
+    }
+    Err(Refusal::BadLimit { what: Resource::InstanceBytes, wanted, most: MAX_BYTES })
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+pub use synod_api::kv as methods;
 use synod_xmlrpc::{self as xmlrpc, from_fragment};
 use xxhash_rust::xxh64::Xxh64;
 
@@ -28,7 +29,6 @@ mod entries;
 pub mod expiry;
 pub mod history;
 pub mod limits;
-pub mod methods;
 #[doc(hidden)]
 pub mod query;
 #[cfg(test)]
@@ -359,7 +359,8 @@ impl Kv {
 }
 
 /// Takes as many rows as one response may contain, and at least one.
-pub(crate) fn page<T>(rows: impl Iterator<Item = T>, bytes_of: impl Fn(&T) -> usize, limit: usize) -> Page<T> {
+#[doc(hidden)]
+pub fn page<T>(rows: impl Iterator<Item = T>, bytes_of: impl Fn(&T) -> usize, limit: usize) -> Page<T> {
     let mut entries = Vec::new();
     let mut bytes = 0;
     for row in rows {

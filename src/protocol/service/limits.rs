@@ -1,5 +1,7 @@
 //! Limits on the size of the replicated state.
 
+use synod_api::method::limits::{KEY_BYTES, NAME_BYTES, TEXT_BYTES};
+
 use super::reply::{Refusal, Resource};
 use crate::values::MAX_VALUE_BYTES;
 
@@ -49,9 +51,9 @@ pub struct Limits {
 impl Default for Limits {
     fn default() -> Self {
         Self {
-            name_bytes: 255,
-            key_bytes: 1024,
-            text_bytes: 64 << 10,
+            name_bytes: NAME_BYTES,
+            key_bytes: KEY_BYTES,
+            text_bytes: TEXT_BYTES,
             posts: 100_000,
             board_bytes: 32 << 20,
             files: 10_000,
@@ -97,7 +99,8 @@ impl Limits {
     }
 
     /// Checks the time to live of a grant or a session, or the time to wait for one.
-    pub(super) fn lock_time(&self, what: Resource, ms: u64, least: u64) -> Result<(), Refusal> {
+    #[doc(hidden)]
+    pub fn lock_time(&self, what: Resource, ms: u64, least: u64) -> Result<(), Refusal> {
         if ms < least || ms > self.lock_ms {
             return Err(Refusal::BadTime { what, ms, least, most: self.lock_ms });
         }

@@ -37,6 +37,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+pub use synod_api::locks as methods;
 use xxhash_rust::xxh64::Xxh64;
 
 use self::index::Index;
@@ -49,12 +50,11 @@ use super::table::{Rows, Table};
 
 mod deadlock;
 mod index;
-pub mod methods;
 mod terms;
 #[cfg(test)]
 pub(crate) mod tests;
-pub(super) mod waiting;
 
+pub(super) use deadlock::deadlock;
 pub use terms::Share;
 pub(super) use terms::{Span, Terms};
 

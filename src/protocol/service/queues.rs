@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
+pub use synod_api::queues as methods;
 use xxhash_rust::xxh64::Xxh64;
 
 use super::limits::{Limits, check_limit};
@@ -21,7 +22,6 @@ use super::reply::{Position, Refusal, Resource};
 use super::table::{Rows, Table};
 use crate::types::Value;
 
-pub mod methods;
 #[cfg(test)]
 mod tests;
 

@@ -3,15 +3,14 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use synod_xmlrpc::{Fault, any_u64};
+pub use synod_api::calls::Wrote;
 
 use super::files::FileEvent;
 use super::kv::KvEntry;
 pub use crate::compat::in_service_reply::*;
-use crate::types::Value;
-use crate::values::integer;
 
 mod refusal;
+mod results;
 
 pub use refusal::{Refusal, Resource};
 
@@ -115,33 +114,6 @@ pub enum Reply {
         /// The number of keys.
         count: u64,
     },
-}
-
-/// The result of a write. Members that do not apply are absent.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-#[allow(missing_docs, reason = "the members are the interface's, and described with the methods")]
-pub struct Wrote {
-    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "any_u64")]
-    pub id: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "any_u64")]
-    pub version: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub value: Option<Value>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub released: Option<bool>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub deleted: Option<u64>,
-    #[serde(deserialize_with = "any_u64")]
-    pub epoch: u64,
-    #[serde(deserialize_with = "any_u64")]
-    pub counter: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub message: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub knows: Option<bool>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub warning: Option<String>,
 }
 
 /// An owner's status regarding a lock.
@@ -248,30 +220,6 @@ impl Reply {
     pub fn position(&self) -> Option<Position> {
         let wrote = self.clone().wrote().ok().filter(|wrote| wrote.counter > 0)?;
         Some(Position { epoch: wrote.epoch, counter: wrote.counter })
-    }
-
-    /// Converts the reply to a write's result for the client.
-    pub(crate) fn wrote(self) -> Result<Wrote, Fault> {
-        let wrote = |at: Position| Wrote { epoch: at.epoch, counter: at.counter, ..Wrote::default() };
-        Ok(match self {
-            Self::Put { at, version } => Wrote { version: Some(version), ..wrote(at) },
-            Self::Counted { at, version, value } => {
-                Wrote { version: Some(version), value: Some(integer(value)), ..wrote(at) }
-            }
-            Self::Deleted { at, version } => Wrote { version, ..wrote(at) },
-            Self::DeletedPrefix { at, count } => Wrote { deleted: Some(count), ..wrote(at) },
-            Self::Board { at, id } => Wrote { id: Some(id), ..wrote(at) },
-            Self::Opened { at } => Wrote { id: Some(at.counter), ..wrote(at) },
-            Self::File { at, change } => Wrote { message: Some(change.to_string()), ..wrote(at) },
-            Self::Members { at }
-            | Self::MemberUnaware { at }
-            | Self::Lock { at, .. }
-            | Self::Limited { at }
-            | Self::Txn { at, .. } => wrote(at),
-            Self::Released { at } => Wrote { released: Some(true), ..wrote(at) },
-            Self::Ticked | Self::Got { .. } => Wrote::default(),
-            Self::Refused(refusal) => return Err(refusal.fault()),
-        })
     }
 
     /// The size of the reply in the cache.

@@ -1,5 +1,5 @@
 //! Request IDs, which ensure that a retried call is applied exactly once. Clients choose them; for a call that waits
-//! without one, the node generates one (`method::slots`).
+//! without one, the node generates one (the server's `methods::slots`).
 //!
 //! Two clients with different credentials may choose the same name. So the replicated state scopes an authenticated
 //! client's IDs by its user name: no client can get another's result, and no write is mistaken for a retry of another
@@ -32,7 +32,7 @@ pub struct RequestKey<'a> {
 }
 
 /// Scopes a request ID by the caller's user name.
-pub(super) fn caller_key(caller: Option<&str>, request: &str) -> String {
+pub fn caller_key(caller: Option<&str>, request: &str) -> String {
     caller.map_or_else(|| request.to_owned(), |caller| format!("{caller}{USER_SEPARATOR}{request}"))
 }
 
@@ -42,7 +42,7 @@ pub(super) fn unscoped(client: &str) -> Option<&str> {
 }
 
 /// Parses `client/sequence`.
-pub(super) fn request_key(text: &str) -> Result<RequestKey<'_>, Fault> {
+pub fn request_key(text: &str) -> Result<RequestKey<'_>, Fault> {
     text.rsplit_once('/')
         .filter(|(client, _)| !client.is_empty() && !client.ends_with(USER_SEPARATOR))
         .and_then(|(client, sequence)| Some(RequestKey { client, sequence: sequence.parse().ok()? }))

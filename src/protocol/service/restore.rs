@@ -75,7 +75,8 @@ impl Services {
     }
 
     /// If a restore has skipped this revision, the first revision after the gap.
-    pub(crate) fn revision_after_gap(&self, counter: u64) -> Option<u64> {
+    #[doc(hidden)]
+    pub fn revision_after_gap(&self, counter: u64) -> Option<u64> {
         self.state.kv.gaps.iter().find(|gap| gap.after < counter && counter < gap.before).map(|gap| gap.before)
     }
 }

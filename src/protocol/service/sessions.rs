@@ -16,6 +16,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+pub use synod_api::sessions as methods;
 use xxhash_rust::xxh64::Xxh64;
 
 use super::command::{Lease, SessionKey};
@@ -25,7 +26,6 @@ use super::locks::{Now, Span};
 use super::reply::{Position, Refusal, Reply, Resource};
 use super::table::{Rows, Table};
 
-pub mod methods;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -77,9 +77,16 @@ pub struct SessionInfo {
     pub locks: u64,
 }
 
+impl From<SessionInfo> for methods::SessionRow {
+    fn from(SessionInfo { id, session, keys, locks }: SessionInfo) -> Self {
+        Self { id, name: session.name.map(|name| name.to_string()), ttl_ms: session.ttl_ms, keys, locks }
+    }
+}
+
 /// All open sessions.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Sessions {
+#[doc(hidden)]
+pub struct Sessions {
     open: Table<u64, Session>,
     /// Tracks the idle sessions. A snapshot encodes this after the state of earlier command versions.
     #[serde(skip)]
@@ -116,7 +123,8 @@ impl Sessions {
     }
 
     /// The session, if it is open and belongs to the caller.
-    pub(crate) fn of(&self, key: &SessionKey<'_>) -> Result<&Session, Refusal> {
+    #[doc(hidden)]
+    pub fn of(&self, key: &SessionKey<'_>) -> Result<&Session, Refusal> {
         let session = self.open.get(&key.id).filter(|session| session.caller.as_deref() == key.caller);
         session.ok_or(Refusal::NoSession { id: key.id })
     }
@@ -172,7 +180,8 @@ impl Sessions {
     }
 
     /// A session's TTL; 0 if it is not open.
-    pub(super) fn ttl_ms(&self, id: u64) -> u64 {
+    #[doc(hidden)]
+    pub fn ttl_ms(&self, id: u64) -> u64 {
         self.open.get(&id).map_or(0, |session| session.ttl_ms)
     }
 

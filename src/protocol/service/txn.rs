@@ -15,6 +15,7 @@
 
 use postcard::ser_flavors::Size;
 use serde::{Deserialize, Serialize};
+pub use synod_api::txn as methods;
 
 use super::chunks::encode;
 use super::command::{Action, Command, Fence, SessionKey, V8};
@@ -23,12 +24,11 @@ use super::locks::EndedWait;
 use super::reply::{Notice, Refusal, Reply, Resource};
 use super::{Board, Files, Kv, Services};
 
-pub mod methods;
 #[cfg(test)]
 pub(crate) mod tests;
 
 /// The maximum number of comparisons, and of operations in each branch.
-pub const MOST: usize = 128;
+pub const MOST: usize = synod_api::method::limits::TXN_ELEMENTS;
 
 /// The maximum size of an encoded transaction: one value of the maximum size, and names.
 pub const MOST_BYTES: usize = super::command::MAX_TXN_BYTES;
@@ -122,7 +122,8 @@ impl<'a> Txn<'a> {
     }
 
     /// The sessions that the writes name.
-    fn sessions(&self) -> impl Iterator<Item = SessionKey<'a>> {
+    #[doc(hidden)]
+    pub fn sessions(&self) -> impl Iterator<Item = SessionKey<'a>> {
         self.writes().filter_map(Action::session)
     }
 
@@ -136,7 +137,8 @@ impl<'a> Txn<'a> {
 
     /// Runs the checks that need no state. `whole` is the action that carries this transaction. [`Command::check`]
     /// checks only the size of the encoded transaction, so that no node has to decode it twice.
-    fn check(&self, whole: &Action<'_>, limits: &Limits) -> Result<(), Refusal> {
+    #[doc(hidden)]
+    pub fn check(&self, whole: &Action<'_>, limits: &Limits) -> Result<(), Refusal> {
         let Self { compare, then, otherwise } = self;
         let longest = compare.len().max(then.len()).max(otherwise.len());
         if longest > MOST {

@@ -7,8 +7,8 @@
 //! A *stale* backup is for a cluster that commits nothing any more. It reads the state at the end of one node's log. It
 //! keeps no copy, so a node that can change nothing still serves it, and it fails if that log changes.
 
-use serde::{Deserialize, Serialize};
-use synod_xmlrpc::{Bytes, any_u64};
+pub use synod_api::cluster::BackupChunk;
+use synod_xmlrpc::Bytes;
 
 use super::Replica;
 pub use crate::compat::in_strong_backup::*;
@@ -38,20 +38,6 @@ struct BackupState {
     state: Services,
     begun_ticks: u64,
     request_ticks: u64,
-}
-
-/// The result of `cluster.backup`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "the members are the interface's, and described with the method")]
-pub struct BackupChunk {
-    #[serde(deserialize_with = "any_u64")]
-    pub epoch: u64,
-    #[serde(deserialize_with = "any_u64")]
-    pub counter: u64,
-    pub generation: u64,
-    pub rows: Bytes,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub next: Option<Bytes>,
 }
 
 impl BackupSource {

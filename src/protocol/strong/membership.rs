@@ -204,7 +204,8 @@ impl Replica {
     }
 
     /// Why the applied state rules a change out, if it does.
-    pub(super) fn committed_refusal(&self, change: &Change) -> Option<ChangeRefusal> {
+    #[doc(hidden)]
+    pub fn committed_refusal(&self, change: &Change) -> Option<ChangeRefusal> {
         let (members, learners) = (self.log.membership_at(self.applied), self.services.learners());
         match (change, members.after(change).err()) {
             (Change::Learn { node, address }, refusal) => learners.check(*node, address).err().or(refusal),
@@ -398,7 +399,8 @@ impl Replica {
 
 impl Replica {
     /// Whether the acceptor set tracks the membership, which requires that all members support the handoff.
-    pub(crate) fn acceptors_track_members(&self) -> bool {
+    #[doc(hidden)]
+    pub fn acceptors_track_members(&self) -> bool {
         mutant!(AcceptorsStay => return false);
         (self.master.knows_initial || self.services.acceptors().number() > 0) && self.versions().all_support(V7)
     }

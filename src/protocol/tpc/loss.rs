@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
+pub(super) use synod_api::tpc::Lost;
 use synod_base::warn;
 
 use super::state::{DurableState, MAX_ENDED};
@@ -17,26 +17,21 @@ use crate::types::NodeId;
 /// The size of each incarnation's range of transaction numbers.
 const IDS_PER_INCARNATION: u64 = 1 << 40;
 
-/// The result of `tpc.lost`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct Lost {
-    /// Whether the node is known to have lost its state, and with it every account that it held then.
-    pub state_lost: bool,
-    /// The last known balance of each lost account whose row was still on disk. An account is removed from this map
-    /// when it is opened again.
-    pub accounts: BTreeMap<Arc<str>, i64>,
-}
-
-impl Lost {
-    pub(super) fn from_rows(rows: &Rows) -> Self {
-        let accounts =
-            rows.iter().filter_map(|(key, text)| Some((key.strip_prefix("lost/")?.into(), text.parse().ok()?)));
-        Self { state_lost: rows.contains_key("lost"), accounts: accounts.collect() }
-    }
+/// The losses that these rows record.
+pub(super) fn lost_in(rows: &Rows) -> Lost {
+    let accounts = rows.iter().filter_map(|(key, text)| Some((key.strip_prefix("lost/")?.into(), text.parse().ok()?)));
+    let mut lost = Lost::default();
+    (lost.state_lost, lost.accounts) = (rows.contains_key("lost"), accounts.collect());
+    lost
 }
 
 impl Tpc {
+    /// The accounts that this node has lost.
+    #[doc(hidden)]
+    pub const fn lost(&self) -> &Lost {
+        &self.lost
+    }
+
     /// When a forced recovery replaces the incarnation `old` with `new`, returns the record that keeps intact accounts
     /// open. Returns `None` if there are no rows, or if the rows were already stale.
     pub(crate) fn carry_over(rows: &Rows, old: u64, new: u64) -> Option<crate::Record> {
@@ -121,7 +116,8 @@ impl Tpc {
     }
 
     /// Applies or discards an orphan's changes on an operator's request, without recording an outcome.
-    pub(super) fn resolve(&mut self, id: TransactionId, commits: bool, out: &mut Out) -> Result<(), &'static str> {
+    #[doc(hidden)]
+    pub fn resolve(&mut self, id: TransactionId, commits: bool, out: &mut Out) -> Result<(), &'static str> {
         if !self.is_orphaned(id) {
             return Err("its coordinator is a member and may still know the outcome; start or remove the coordinator");
         }

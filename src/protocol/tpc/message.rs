@@ -4,20 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-
-use crate::types::NodeId;
-use crate::wire::as_numbered;
-
-/// A transaction's permanent ID: its coordinator and that node's sequence number. Formatted as `3.8000`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct TransactionId {
-    /// The node that the client called.
-    pub coordinator: NodeId,
-    /// The sequence number, from 1; the coordinator never reuses it.
-    pub counter: u64,
-}
-
-as_numbered!(TransactionId { counter, coordinator }, "a transaction ID: expected counter.node, such as 3.8000");
+pub use synod_api::tpc::TransactionId;
 
 /// The messages of two-phase commit; the table in [`super`] lists who sends each, and when. `changes` has the
 /// participant's balance changes by account; debits are negative. A vote without a refusal means yes.

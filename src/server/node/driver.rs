@@ -49,7 +49,6 @@ use synod_protocol::description::Description;
 use synod_protocol::host::{Extent, Host, Problem, Sender};
 use synod_protocol::log::Log;
 use synod_protocol::log::state::{Record as LogRecord, Snapshot};
-use synod_protocol::method::Topic;
 use synod_protocol::paxos::{Outcome, Proposal};
 use synod_protocol::recovery::Identity;
 use synod_protocol::recovery::state::Record as RecoveryRecord;
@@ -72,9 +71,10 @@ use super::status::{self, Counters, InstanceStatus, RecoveryStatus, STATUS_BYTES
 use super::tracer::{Tracer, concerns_leader};
 use super::watches::Watches;
 use super::{NodeError, Transport};
+use crate::methods::Topic;
 
 /// The length of a tick.
-pub const TICK: Duration = Duration::from_millis(10);
+pub const TICK: Duration = synod_protocol::method::TICK;
 /// After a stall, the driver catches up on at most this many ticks and skips the rest. Skipping ticks is safe, because
 /// it only makes timeouts longer.
 const MAX_LATE_TICKS: u32 = 5;
@@ -952,7 +952,7 @@ impl Driver {
     }
 
     fn log_status(&self, strong: &Replica) -> StrongStatus {
-        let mut status = StrongStatus::of(strong);
+        let mut status = strong.status();
         if self.disk_space == DiskSpace::Missing {
             // The stopped protocols still hold the result of their last election.
             (status.leader, status.epoch, status.eligible) = (None, None, false);

@@ -8,7 +8,6 @@ use synod_protocol::ask::{ClientRequest, ClientResult, Run};
 use synod_protocol::clock::Stamp;
 use synod_protocol::delivery::{Arrival, Outgoing};
 use synod_protocol::host::{Era, Extent, Host, Sender};
-use synod_protocol::method::Topic;
 use synod_protocol::recovery::Identity;
 use synod_protocol::strong::snapshots::Due;
 use synod_protocol::types::{Instance, NodeId};
@@ -16,6 +15,7 @@ use synod_protocol::{Message, Out, Record};
 
 use super::decided_files::Task;
 use super::status::Snapshot;
+use crate::methods::Topic;
 
 /// Passes a response to the waiting thread or connection. It must not block.
 pub(crate) type Responder<T> = Box<dyn FnOnce(T) + Send>;

@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 use synod_protocol::clock::Stamp;
 use synod_protocol::cluster::Cluster;
 use synod_protocol::durable::InstanceState;
-use synod_protocol::host::{Host, Problem};
+use synod_protocol::host::{Host, Problem, Survivor};
 use synod_protocol::log::Log;
+use synod_protocol::recovery::MissingResponses;
 use synod_protocol::recovery::state::{Corruption, Part};
-use synod_protocol::recovery::{MissingResponses, Survivor};
 use synod_protocol::strong::Replica;
 pub use synod_protocol::strong::status::StrongStatus; // public for compatibility: see `compat`
 use synod_protocol::types::{Ballot, Instance, NodeId};

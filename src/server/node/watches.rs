@@ -10,11 +10,11 @@ use std::{mem, ptr};
 
 use synod_base::clock;
 use synod_protocol::host::Host;
-use synod_protocol::method::Topic;
 use synod_protocol::service::reply::Notice;
 use synod_protocol::strong::Replica;
 
 use super::input::Watch;
+use crate::methods::Topic;
 
 /// A waiting call is rechecked at this interval even if no change was reported, because installing a snapshot changes
 /// the state without reporting a change.

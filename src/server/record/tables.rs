@@ -1,12 +1,11 @@
 //! Generates the tables of the README and the manual from the library's definitions.
 
+use synod_api::method::limits::{LIMITS, Limit, Unit};
+use synod_api::method::{MAX_DEADLINE, Role};
 use synod_protocol::faults::FAULTS;
 use synod_protocol::log::members::{MAX_ADDRESS, MAX_MEMBERS};
-use synod_protocol::method::limits::{LIMITS, Limit, Unit};
-use synod_protocol::method::{MAX_DEADLINE, Role};
 use synod_protocol::overlay::{self, items};
 use synod_protocol::paxos::wire::CALLS;
-use synod_protocol::service::calls::MAX_ENTRY_BYTES;
 use synod_protocol::service::kv::history::HistoryLimits;
 use synod_protocol::service::kv::limits::KvLimits;
 use synod_protocol::service::limits::Limits;
@@ -17,6 +16,7 @@ use synod_testkit::golden_tables;
 use synod_xmlrpc as xmlrpc;
 
 use crate::guide::{self, Chapter};
+use crate::methods::writes::MAX_ENTRY_BYTES;
 use crate::node::status::STATUS_BYTES;
 use crate::rpc::methods::{METHODS, Method};
 
@@ -25,9 +25,9 @@ fn doc_tables_match_the_definitions() {
     golden_tables("src/", |path, wanted| match path {
         "src/server/guide.rs" => chapters(),
         "src/server/rpc/methods.rs" => methods(wanted == "lab"),
-        "src/protocol/faults.rs" => faults(),
+        "src/api/faults.rs" => faults(),
         "src/protocol/service/limits.rs" => limits(),
-        "src/protocol/method/limits.rs" => parameter_limits(),
+        "src/api/method/limits.rs" => parameter_limits(),
         _ => panic!("there are no definitions for a table in {path}"),
     });
 }

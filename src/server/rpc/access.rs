@@ -50,10 +50,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use parking_lot::RwLock;
 use subtle::ConstantTimeEq;
+pub use synod_api::method::Role; // public for compatibility: see `compat`
 pub use synod_client::node::basic;
 use synod_protocol::acl::Rules;
-use synod_protocol::method::Caller;
-pub use synod_protocol::method::Role;
 use xxhash_rust::xxh64::xxh64;
 
 pub use self::files::{AccessError, add, allow, list, make_cluster_secret, remove};
@@ -62,7 +61,8 @@ pub use self::hashing::Counts;
 use self::hashing::Hashing;
 pub(super) use self::permit::Permit;
 use super::http::while_blocked;
-pub use crate::compat::in_rpc_access::*; // public for compatibility: see `compat`
+pub use crate::compat::in_rpc_access::*;
+use crate::methods::Caller;
 
 /// The name under which nodes call each other.
 pub const NODE_NAME: &str = "synod-node";

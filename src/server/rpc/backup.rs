@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use synod_api::method::{Definition as _, method, methods};
 use synod_protocol::faults::{BAD_OPTION, NOT_FOUND, NOT_NOW, START_NODES, UNAVAILABLE};
 use synod_protocol::host::Host;
 use synod_protocol::leaderless::{Name, Page, Supplement};
-use synod_protocol::method::{Caller, Definition as _, Method, Plan, method, methods};
 use synod_protocol::quorum::Tally;
 use synod_protocol::strong::backup::{BackupChunk, stale_chunk};
 use synod_protocol::types::NodeId;
@@ -20,6 +20,7 @@ use synod_xmlrpc::{Bytes, Fault};
 use super::client::{CallError, Client, PEER_TIMEOUT};
 use super::handle::Handle;
 use super::run::stopped;
+use crate::methods::{Caller, Method, Plan};
 
 /// How long to wait for the remaining nodes once a majority has responded. The wait is worthwhile because a slow node
 /// may hold the only copy of its newest posts on the eventual board.
@@ -28,7 +29,7 @@ const NO_METHOD: i32 = -32601;
 
 methods! {
     /// The methods that back up the state outside the log, and the log without a majority.
-    BackupMethods for Arc<Handle>: Collect, ReadLocal, ReadStale
+    BackupMethods: Collect, ReadLocal, ReadStale
 }
 
 /// The result of `cluster.backup_leaderless`.

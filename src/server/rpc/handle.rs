@@ -12,8 +12,6 @@ use synod_protocol::Out;
 use synod_protocol::ask::{ClientRequest, Run};
 use synod_protocol::delivery::Arrival;
 use synod_protocol::host::{Era, Extent, Host, Problem};
-use synod_protocol::method::slots::Slots;
-use synod_protocol::method::{NodeInfo, Topic};
 use synod_protocol::types::Instance;
 
 use super::access::Access;
@@ -21,6 +19,8 @@ use super::audit::Refusals;
 use super::http::ServerCertificate;
 use super::in_flight::InFlight;
 use super::peers::Peers;
+use crate::methods::slots::Slots;
+use crate::methods::{NodeInfo, Topic};
 use crate::node::batch_queue::BatchQueues;
 use crate::node::combining_queue::CombiningQueue;
 use crate::node::input::{Completion, Input, PeerResponse, ReadFn, Responder, Watch};

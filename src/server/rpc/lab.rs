@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use serde::de::{Deserializer, Error as _};
 use serde::{Deserialize, Serialize};
+use synod_api::method::{MAX_DEADLINE, method, methods, typed};
 use synod_base::clock;
 use synod_lab::explain::list;
 use synod_lab::gates;
@@ -17,7 +18,6 @@ use synod_protocol::clock::Stamp;
 use synod_protocol::delivery::{Kind, Outgoing};
 use synod_protocol::description::Description;
 use synod_protocol::faults::{BAD_OPTION, NO_LINK, NO_MEMBER};
-use synod_protocol::method::{Caller, MAX_DEADLINE, Method, Plan, method, methods, typed};
 use synod_protocol::paxos::Proposal;
 use synod_protocol::types::{Instance, NodeId, Value};
 use synod_protocol::values::check_size;
@@ -25,6 +25,7 @@ use synod_xmlrpc::Fault;
 
 use super::handle::Handle;
 use super::run::stopped;
+use crate::methods::{Caller, Method, Plan};
 
 const MAX_GATE_TTL: Duration = Duration::from_secs(600);
 const DEFAULT_GATE_TTL_MS: u32 = 30_000;
@@ -36,7 +37,7 @@ pub const MAX_EVENTS: u32 = 1000;
 
 methods! {
     /// The lab's methods.
-    LabMethods for Arc<Handle>:
+    LabMethods:
         GateHold, GateRelease, GateWait, GateList, GateClear, GateNext, LinkCut, LinkDelay, LinkDrop, LinkHeal, LinkList,
         StartProposal, Trace, TraceMark, TraceClear, TraceSwitch
 }

@@ -5,28 +5,29 @@ use std::sync::{Arc, LazyLock};
 
 use serde::Deserialize;
 use serde::de::{DeserializeSeed, Deserializer, Error as _, SeqAccess, Visitor};
+use synod_api::board::BoardMethods;
+use synod_api::cluster::ClusterMethods;
+use synod_api::elections::ElectionMethods;
+use synod_api::endpoints::EndpointMethods;
+use synod_api::eventual::EventualMethods;
+use synod_api::files::FileMethods;
+use synod_api::history::HistoryMethods;
+use synod_api::kv::KvMethods;
+use synod_api::locks::LockMethods;
+use synod_api::method::{ANY, BALLOT, Dispatch as _, Entry, Methods, Parameter, Role, Shapes, method, methods};
+use synod_api::outcome::CallMethods;
+use synod_api::overlay::OverlayMethods;
+use synod_api::paxos::DecisionMethods;
+use synod_api::queues::QueueMethods;
+use synod_api::register::RegisterMethods;
+use synod_api::sessions::SessionMethods;
+use synod_api::tpc::TpcMethods;
+use synod_api::txn::TxnMethods;
 use synod_protocol::Message;
 use synod_protocol::acl::Object;
 use synod_protocol::answer::{self, MessageOf};
-use synod_protocol::method::{
-    self, ANY, BALLOT, Caller, Entry, Methods, NodeInfo, Parameter, Plan, Role, Runner, Shapes, method, methods,
-};
 use synod_protocol::paxos;
-use synod_protocol::paxos::methods::DecisionMethods;
 use synod_protocol::paxos::wire::CALLS;
-use synod_protocol::registry::methods::ProtocolMethods;
-use synod_protocol::service::board::methods::BoardMethods;
-use synod_protocol::service::elections::ElectionMethods;
-use synod_protocol::service::endpoints::EndpointMethods;
-use synod_protocol::service::files::methods::FileMethods;
-use synod_protocol::service::kv::history::methods::HistoryMethods;
-use synod_protocol::service::kv::methods::KvMethods;
-use synod_protocol::service::locks::methods::LockMethods;
-use synod_protocol::service::outcome::CallMethods;
-use synod_protocol::service::queues::methods::QueueMethods;
-use synod_protocol::service::sessions::methods::SessionMethods;
-use synod_protocol::service::txn::methods::TxnMethods;
-use synod_protocol::strong::methods::ClusterMethods;
 use synod_xmlrpc::{self as xmlrpc, DecodeError, Fault, I8, Limits};
 
 use super::backup::BackupMethods;
@@ -38,6 +39,7 @@ use super::topics::TopicMethods;
 use super::validator1::ValidatorMethods;
 use super::wire::Envelope;
 pub use crate::compat::in_rpc_methods::*;
+use crate::methods::{Caller, NodeInfo, Plan, Runner, Starter};
 use crate::rpc::handle::Handle;
 
 /// Declares the lists of methods. The boolean after a list's name marks whether its results may contain node-generated
@@ -96,7 +98,7 @@ macro_rules! registry {
             /// Starts the method with `runner`.
             pub(super) fn start<R: Runner>(self, handle: &Arc<Handle>, caller: &Caller<'_>, runner: R) -> R::Started {
                 match self {
-                    $(Self::$List(method) => method.start(FromHandle::of(handle), caller, runner),)+
+                    $(Self::$List(method) => method.dispatch(Starter { node: FromHandle::of(handle), caller, runner }),)+
                 }
             }
         }
@@ -118,7 +120,10 @@ registry! {
     SessionMethods: true;
     CallMethods: true;
     ClusterMethods: true;
-    ProtocolMethods: true;
+    EventualMethods: true;
+    RegisterMethods: true;
+    OverlayMethods: true;
+    TpcMethods: true;
     // The node's own methods.
     NodeMethods: true;
     RestartMethods: true;
@@ -469,7 +474,7 @@ fn is_paxos_message(name: &str) -> bool {
 
 methods! {
     /// The methods by which the registry describes itself.
-    IntrospectionMethods for Arc<Handle>: ListMethods, MethodSignature, MethodHelp
+    IntrospectionMethods: ListMethods, MethodSignature, MethodHelp
 }
 
 method! {
@@ -477,7 +482,7 @@ method! {
     public "system.listMethods" as ListMethods() -> [String]
 }
 
-impl method::Method for ListMethods {
+impl crate::methods::Method for ListMethods {
     type Node = Arc<Handle>;
 
     fn start(self, _: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<Vec<String>>, Fault> {
@@ -491,7 +496,7 @@ method! {
     public "system.methodSignature" as MethodSignature(name: String) -> [Vec<String>]
 }
 
-impl method::Method for MethodSignature {
+impl crate::methods::Method for MethodSignature {
     type Node = Arc<Handle>;
 
     fn start(self, _: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<Vec<Vec<String>>>, Fault> {
@@ -505,7 +510,7 @@ method! {
     public "system.methodHelp" as MethodHelp(name: String) -> String as "string"
 }
 
-impl method::Method for MethodHelp {
+impl crate::methods::Method for MethodHelp {
     type Node = Arc<Handle>;
 
     fn start(self, _: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<String>, Fault> {

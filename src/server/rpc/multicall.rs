@@ -11,8 +11,8 @@ use std::{fmt, mem};
 
 use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize, forward_to_deserialize_any};
+use synod_api::txn::TxnMethods;
 use synod_protocol::acl::{Space, Use};
-use synod_protocol::service::txn::methods::TxnMethods;
 use synod_xmlrpc::{self as xmlrpc, ArrayResponse, Call, Fault, I8, Value};
 
 use super::methods::{self, InOnePass, Method, Request};
@@ -134,7 +134,7 @@ impl OneCall {
     pub(super) fn fetches_values(&self) -> bool {
         match &self.request {
             Request::Call(methods::Call::TxnMethods(TxnMethods::Transact(txn))) => txn.has_gets(),
-            Request::Call(call @ methods::Call::ProtocolMethods(_)) => {
+            Request::Call(call @ (methods::Call::RegisterMethods(_) | methods::Call::OverlayMethods(_))) => {
                 // Flooding lookups do not count as fetches. Fetches run in consecutive groups, and a flooding lookup
                 // that finds nothing takes the whole timeout, so every group would be delayed by that much.
                 let is_remote = |space| matches!(space, Space::Register | Space::Dht | Space::Index);
@@ -323,7 +323,7 @@ impl<'de, E: serde::de::Error> Deserializer<'de> for Missing<E> {
 
 #[cfg(test)]
 mod tests {
-    use synod_protocol::service::calls::WriteOptions;
+    use synod_api::calls::WriteOptions;
     use synod_xmlrpc::from_response;
 
     use super::*;

@@ -6,16 +6,16 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
+use synod_api::cluster::Member;
+use synod_api::method::{AnswerOptions, method, methods};
 use synod_lab::parent::Request;
 use synod_protocol::acl::{Object, Rule, Space, Use};
 use synod_protocol::clock::Stamp;
 use synod_protocol::durable::InstanceState;
 use synod_protocol::faults::{NO_MEMBER, NOT_NOW};
 use synod_protocol::host::Problem;
-use synod_protocol::method::{AnswerOptions, Caller, Method, Plan, method, methods};
 use synod_protocol::paxos::limit::{ByteUsage, InstanceUsage};
 use synod_protocol::recovery::state::Part;
-use synod_protocol::strong::methods::Member;
 use synod_protocol::strong::status::StrongStatus;
 use synod_protocol::types::{Ballot, Instance, NodeId, Value};
 use synod_xmlrpc::Fault;
@@ -24,6 +24,7 @@ use super::http::ServerCertificate;
 pub use super::restart::{RestartOptions, Restarted};
 use super::run::stopped;
 use crate::formats::{self, Versions};
+use crate::methods::{Caller, Method, Plan};
 use crate::node::status::{InstanceStatus, RecoveryStatus, STATUS_BYTES, Snapshot};
 use crate::rpc::handle::Handle;
 
@@ -31,7 +32,7 @@ const STATUS_INSTANCES: usize = 100;
 
 methods! {
     /// The methods about a node itself.
-    NodeMethods for Arc<Handle>: AskStatus, Crash, Start
+    NodeMethods: AskStatus, Crash, Start
 }
 
 method! {
@@ -54,7 +55,7 @@ method! {
 #[derive(Debug)]
 pub(crate) struct InstanceName(Option<Instance>);
 
-synod_protocol::method::typed! { "string" => InstanceName; }
+synod_api::method::typed! { "string" => InstanceName; }
 
 impl<'de> Deserialize<'de> for InstanceName {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {

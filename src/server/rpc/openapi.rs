@@ -6,7 +6,7 @@
 use std::sync::LazyLock;
 
 use serde_json::{Map, Value as Json, json};
-use synod_protocol::method::{ANY, BALLOT, Parameter, Shapes};
+use synod_api::method::{ANY, BALLOT, Parameter, Shapes};
 use synod_xmlrpc::Shape;
 
 use super::json::PATH;

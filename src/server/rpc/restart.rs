@@ -18,10 +18,11 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
+use synod_api::method::{Definition as _, Options, method, methods, typed};
 use synod_lab::links::{Links, file_of};
 use synod_protocol::faults::BAD_OPTION;
 use synod_protocol::host::{Era, Extent};
-use synod_protocol::method::{Caller, Definition as _, Method, Options, Plan, disk_full, method, methods, typed};
+use synod_protocol::strong::Replica;
 use synod_protocol::strong::status::StrongStatus;
 use synod_protocol::types::NodeId;
 use synod_xmlrpc::Fault;
@@ -31,6 +32,7 @@ use super::cluster_id::ExpectedCluster;
 use super::handle::Handle;
 use super::http::while_blocked;
 use super::run::stopped;
+use crate::methods::{Caller, Method, Plan, disk_full};
 
 /// A node that does not respond within this time counts as unreachable.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -40,7 +42,7 @@ const ELECTION_POLL: Duration = Duration::from_millis(1);
 
 methods! {
     /// The methods that restart a lab.
-    RestartMethods for Arc<Handle>: Restart, Reset, RestartLocal
+    RestartMethods: Restart, Reset, RestartLocal
 }
 
 method! {
@@ -207,7 +209,7 @@ fn restart_local(handle: &Handle, order: Option<Order>) -> Result<Report, Fault>
     }
     let (reply, report) = sync_channel(1);
     handle.look(Box::new(move |host| {
-        _ = reply.send(Report { era: host.era(), log: host.strong().map(StrongStatus::of) });
+        _ = reply.send(Report { era: host.era(), log: host.strong().map(Replica::status) });
     }));
     report.recv().map_err(|_| stopped())
 }

@@ -19,7 +19,6 @@ use synod_protocol::faults::{
     DISK_FULL, HALF_WRITTEN, NOT_CONFIRMED, NOT_NOW, NOT_REACHED, START_NODES, STOPPED, UNAVAILABLE, UNKNOWN,
 };
 use synod_protocol::host::{Host, Problem};
-use synod_protocol::method::{Plan, Runner, Watcher};
 use synod_xmlrpc::{self as xmlrpc, ArrayResponse, EncodeError, Fault, I8, WithI8};
 
 use super::access::Permit;
@@ -29,6 +28,7 @@ use super::http::{DeferredReply, Reply, caller_is_gone, while_blocked};
 use super::in_flight::Admitted;
 use super::traced_call::TracedCall;
 use super::{cluster_id, encoders, size};
+use crate::methods::{Plan, Runner, Watcher};
 use crate::rpc::handle::Handle;
 
 /// How often a waiting thread checks whether its client has disconnected.

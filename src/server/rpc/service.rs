@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
+use synod_api::method::Role;
 use synod_base::error;
 use synod_lab::links::FaultAction;
 use synod_protocol::Message;
@@ -16,7 +17,6 @@ use synod_protocol::answer::{self, Answer, Refusal};
 use synod_protocol::delivery::Arrival;
 use synod_protocol::faults::{FORBIDDEN, IGNORED, NOT_A_LAB, UNAVAILABLE};
 use synod_protocol::host::Sender;
-use synod_protocol::method::Role;
 use synod_protocol::values::check_size;
 use synod_xmlrpc::{self as xmlrpc, Call, Fault, I8, Limits};
 

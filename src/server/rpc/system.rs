@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use synod_api::method::{method, methods};
 use synod_protocol::faults::{FAULTS, FaultKind};
-use synod_protocol::method::{Caller, Method, Plan, method, methods};
 use synod_xmlrpc::Fault;
 
+use crate::methods::{Caller, Method, Plan};
 use crate::rpc::handle::Handle;
 
 /// The version of the messages between nodes.
@@ -15,7 +16,7 @@ const PROTOCOL_VERSION: i32 = 1;
 
 methods! {
     /// The methods that describe the server; `super::methods` has the introspection methods.
-    SystemMethods for Arc<Handle>: AskVersion, Faults, GetCapabilities
+    SystemMethods: AskVersion, Faults, GetCapabilities
 }
 
 method! {

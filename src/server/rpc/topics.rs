@@ -5,18 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use synod_api::method::{MAX_DEADLINE, method, methods};
 use synod_lab::topics::{Caption, Change, NodeState};
 use synod_lab::trace::Trace;
 use synod_protocol::faults::BAD_OPTION;
 use synod_protocol::log::members::MAX_MEMBERS;
-use synod_protocol::method::{Caller, MAX_DEADLINE, Method, Plan, method, methods};
 use synod_xmlrpc::Fault;
 
 use super::handle::Handle;
+use crate::methods::{Caller, Method, Plan};
 
 methods! {
     /// The methods for the teaching topics.
-    TopicMethods for Arc<Handle>: State, Replay
+    TopicMethods: State, Replay
 }
 
 method! {

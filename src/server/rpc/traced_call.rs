@@ -4,6 +4,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use synod_api::locks::LockAnswer;
 use synod_client::node::decode;
 use synod_lab::explain::call::{Request, Response};
 use synod_lab::explain::operation::Subject;
@@ -13,15 +14,14 @@ use synod_protocol::acl::Object;
 use synod_protocol::ask::{ClientRequest, ClientResult};
 use synod_protocol::clock::Stamp;
 use synod_protocol::host::Host;
-use synod_protocol::method::Plan;
 use synod_protocol::service::command::Command;
-use synod_protocol::service::locks::methods::LockAnswer;
 use synod_protocol::strong::Failure;
 use synod_protocol::types::NodeId;
 use synod_xmlrpc::I8;
 
 use super::handle::Handle;
 use super::run::MethodResult;
+use crate::methods::Plan;
 
 static NEXT_ID: AtomicU64 = AtomicU64::new(1);
 

@@ -4,18 +4,19 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use synod_api::method::{method, methods};
 use synod_protocol::faults::BAD_OPTION;
-use synod_protocol::method::{Caller, Method, Plan, method, methods};
-use synod_protocol::type_encoding::holds_nil;
 use synod_protocol::types;
+use synod_protocol::values::holds_nil;
 use synod_xmlrpc::{Bytes, DateTime, Fault, Value, to_fragment};
 
 use super::run::cannot_encode;
+use crate::methods::{Caller, Method, Plan};
 use crate::rpc::handle::Handle;
 
 methods! {
     /// The methods of the validator1 suite.
-    ValidatorMethods for Arc<Handle>:
+    ValidatorMethods:
         ArrayOfStructs, CountTheEntities, EasyStruct, EchoStruct, ManyTypes, ModerateSizeArray, NestedStruct,
         SimpleStructReturn
 }

@@ -14,7 +14,6 @@ use synod_lab::trace::ring::Ring;
 use synod_protocol::durable::Durable;
 use synod_protocol::host::{self, Host};
 use synod_protocol::log::members::{MAX_ADDRESS, MAX_MEMBERS, Membership};
-use synod_protocol::method::NodeInfo;
 use synod_protocol::recovery::StartContext;
 use synod_protocol::types::NodeId;
 use synod_protocol::{Record, registry};
@@ -24,6 +23,7 @@ use synod_store::journal::{self, Journal};
 use synod_store::sqlite::Sqlite;
 
 use super::{DecidedFormat, Settings, identity};
+use crate::methods::NodeInfo;
 use crate::node::batch_queue::BatchQueues;
 use crate::node::combining_queue::CombiningQueue;
 use crate::node::decided_files::{FileWriter, Stored};

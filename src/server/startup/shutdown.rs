@@ -4,7 +4,7 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use synod_protocol::method::DEFAULT_DEADLINE;
+use synod_api::method::DEFAULT_DEADLINE;
 use synod_protocol::strong::Replica;
 
 use super::GRACE;

@@ -16,8 +16,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use serde::Serialize;
+use synod_api::method::Role;
 use synod_lab::topics::NodeState;
-use synod_protocol::method::Role;
 use synod_protocol::types::{Instance, NodeId};
 use synod_xmlrpc::Fault;
 

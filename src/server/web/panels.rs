@@ -9,8 +9,8 @@ mod tables;
 mod xray;
 
 use maud::{Markup, html};
+use synod_api::method::Role;
 use synod_lab::topics::Topic;
-use synod_protocol::method::Role;
 
 use super::page::Context;
 use super::stage::{self, Selection};

@@ -340,7 +340,8 @@ impl Paxos {
     }
 
     /// Whether this node has learned the instance's value. Does not load the value.
-    pub(in crate::paxos) fn is_learned(&self, instance: &Instance) -> bool {
+    #[doc(hidden)]
+    pub fn is_learned(&self, instance: &Instance) -> bool {
         match self.instances.get(instance) {
             Some(state) => state.decided.is_some(),
             None => self.ext.sequence.evicted.count > 0 && self.ext.sequence.is_stored(instance),

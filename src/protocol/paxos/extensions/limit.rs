@@ -15,33 +15,17 @@ use super::archive;
 use crate::Out;
 use crate::ask::ClientResult;
 use crate::paxos::{Outcome, Paxos};
-use crate::service::reply::{Refusal, Resource};
 use crate::types::{Instance, Value};
 
 /// The default limit on instances.
 pub const DEFAULT_INSTANCES: usize = 2_000_000;
 /// The highest limit that can be set.
-const MAX_INSTANCES: u64 = 1_000_000_000;
+pub(crate) const MAX_INSTANCES: u64 = 1_000_000_000;
 /// The default limit on the bytes of learned values. `MAX_BYTES` is the highest limit that can be set.
 pub(crate) const DEFAULT_BYTES: u64 = 8 << 30;
-const MAX_BYTES: u64 = 1 << 40;
+pub(crate) const MAX_BYTES: u64 = 1 << 40;
 /// The usage at which the alarm is raised.
 const ALARM_PERCENT: u128 = 80;
-
-/// Checks that a new limit is within its range.
-pub(crate) fn check(wanted: u64) -> Result<(), Refusal> {
-    if (1..=MAX_INSTANCES).contains(&wanted) {
-        return Ok(());
-    }
-    Err(Refusal::BadLimit { what: Resource::Instances, wanted, most: MAX_INSTANCES })
-}
-
-pub(crate) fn check_bytes(wanted: u64) -> Result<(), Refusal> {
-    if (1..=MAX_BYTES).contains(&wanted) {
-        return Ok(());
-    }
-    Err(Refusal::BadLimit { what: Resource::InstanceBytes, wanted, most: MAX_BYTES })
-}
 
 fn is_alarming(used: u64, limit: u64) -> bool {
     u128::from(used) * 100 >= u128::from(limit) * ALARM_PERCENT
@@ -202,7 +186,7 @@ mod tests {
     use crate::service::chunks::FilePosition;
     use crate::service::command::{Action, Command, V7, raise, version};
     use crate::service::kv::limits::KvLimitsChange;
-    use crate::service::reply::{Position, Reply};
+    use crate::service::reply::{Position, Refusal, Reply};
 
     fn command(instances: u64, keys: Option<u64>) -> Vec<u8> {
         let limits = KvLimitsChange { keys, ..KvLimitsChange::default() };

@@ -175,7 +175,8 @@ impl Paxos {
 
 impl Paxos {
     /// A retired name stays closed permanently.
-    pub(crate) fn is_retired(&self, instance: &Instance) -> bool {
+    #[doc(hidden)]
+    pub fn is_retired(&self, instance: &Instance) -> bool {
         mutant!(RetiredNameReused => return false);
         self.retired().covering(instance.as_str()).is_some()
     }

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
+pub use synod_api::history as methods;
 use xxhash_rust::xxh64::Xxh64;
 
 use super::entries::Row;
@@ -24,7 +25,6 @@ use crate::service::reply::{Position, Refusal, Resource};
 use crate::service::table::{Rows, Table};
 use crate::types::Value;
 
-pub mod methods;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -88,6 +88,12 @@ pub struct HistoryUsage {
     pub bytes: u64,
     /// The oldest revision whose state can be read.
     pub oldest: u64,
+}
+
+impl From<HistoryUsage> for methods::HistoryRow {
+    fn from(HistoryUsage { limits, bytes, oldest }: HistoryUsage) -> Self {
+        Self { history_ms: limits.history_ms, history_bytes: limits.history_bytes, used: bytes, oldest }
+    }
 }
 
 /// A change, with the state that it replaced.

@@ -41,7 +41,8 @@ impl Range<'_> {
 }
 
 /// A row in a listing with a delimiter: a key, or a common prefix as in a directory listing.
-pub(super) enum Child {
+#[doc(hidden)]
+pub enum Child {
     Key((Arc<str>, KvEntry)),
     /// Represents all keys with this prefix, which ends with the delimiter.
     Prefix(String),
@@ -147,7 +148,8 @@ impl Services {
 
     /// Checks that the changes up to a revision (by default the latest) are retained. Returns the revision at which the
     /// retained changes start.
-    pub(super) fn check_changes(&self, through: Option<u64>) -> Result<u64, Refusal> {
+    #[doc(hidden)]
+    pub fn check_changes(&self, through: Option<u64>) -> Result<u64, Refusal> {
         let kv = &self.state.kv;
         if !kv.history.is_kept() && kv.journal.last() > 0 {
             return Err(Refusal::NoHistory);
@@ -194,18 +196,15 @@ impl Services {
     }
 
     /// The current keys of a range, without consulting the history.
-    pub(super) fn kv_list_now(
-        &self,
-        range: &Range<'_>,
-        after: Option<&str>,
-        limit: usize,
-    ) -> Page<(Arc<str>, KvEntry)> {
+    #[doc(hidden)]
+    pub fn kv_list_now(&self, range: &Range<'_>, after: Option<&str>, limit: usize) -> Page<(Arc<str>, KvEntry)> {
         let rows = self.state.kv.rows_from(range.lower_bound(after));
         page(rows.take_while(|(key, _)| range.contains(key)).map(|(key, row)| (key.into(), row.entry())), bytes, limit)
     }
 
     /// Like [`Services::kv_list_at`], ordered by last write, newest first.
-    pub(super) fn kv_newest(
+    #[doc(hidden)]
+    pub fn kv_newest(
         &self,
         range: &Range<'_>,
         after: Option<&str>,
@@ -218,7 +217,8 @@ impl Services {
 
     /// Lists a range at a revision like a directory, grouping keys by the delimiter. Each row costs one search, however
     /// many keys it represents.
-    pub(super) fn kv_list_directory(
+    #[doc(hidden)]
+    pub fn kv_list_directory(
         &self,
         range: &Range<'_>,
         after: Option<&str>,
@@ -251,7 +251,8 @@ impl Services {
     }
 
     /// The number of keys in a range after the key `after`, at a revision.
-    pub(super) fn kv_count(&self, range: &Range<'_>, after: Option<&str>, revision: u64) -> Result<u64, Refusal> {
+    #[doc(hidden)]
+    pub fn kv_count(&self, range: &Range<'_>, after: Option<&str>, revision: u64) -> Result<u64, Refusal> {
         self.check_revision(revision)?;
         Ok(self.state.kv.rows_at(range, after, revision).count() as u64)
     }

@@ -17,7 +17,7 @@ use crate::acl::{Rules, may_read_lock};
 /// that the caller's access rules do not let it read.
 ///
 /// The search is breadth-first and visits each lock and each owner once, so it is linear in the grants and waits.
-pub(super) fn deadlock(locks: &Locks, name: &str, owner: &str, rules: &Rules) -> Option<Vec<String>> {
+pub(in crate::service) fn deadlock(locks: &Locks, name: &str, owner: &str, rules: &Rules) -> Option<Vec<String>> {
     let (name, owner): (Arc<str>, Arc<str>) = (name.into(), owner.into());
     let blocks = |grant: &&Grant| matches!(grant.terms.share, Share::Alone | Share::Shared);
     let mut visited = BTreeSet::new();

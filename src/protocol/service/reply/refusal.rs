@@ -373,7 +373,8 @@ impl fmt::Display for Resource {
 
 impl Refusal {
     /// The fault that the client gets.
-    pub(crate) fn fault(&self) -> Fault {
+    #[doc(hidden)]
+    pub fn fault(&self) -> Fault {
         let kind = match self {
             Self::Compare { .. } => COMPARE,
             Self::NoPost { .. } | Self::NoFile { .. } | Self::NoKeyToUpdate => NOT_FOUND,

@@ -74,7 +74,8 @@ fn rolled_back_accounts_are_reported_as_lost_until_reopened() {
         cluster.run_transfer("", &[]);
         cluster.restore(payer, cluster.disks[&payer].registered.tpc.clone(), 7);
         assert_eq!([cluster.balance(payer), cluster.balance(payee)], [80, 120]);
-        assert_eq!(cluster.nodes[&payer].lost, Lost { state_lost: true, accounts: BTreeMap::new() });
+        let lost = cluster.nodes[&payer].lost();
+        assert_eq!((lost.state_lost, &lost.accounts), (true, &BTreeMap::new()));
     }
 }
 

@@ -11,8 +11,8 @@ use argon2::password_hash::phc::PasswordHash;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
+use synod_api::method::Role;
 use synod_protocol::acl::{Rule, Rules};
-use synod_protocol::method::Role;
 
 use super::super::http::OF_SERVER;
 use super::{NODE_NAME, hashing};

@@ -10,15 +10,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use synod_api::locks::LockMethods;
+use synod_api::method::{MAX_DEADLINE, Role};
 use synod_base::clock;
 use synod_protocol::acl::Space;
 use synod_protocol::ask::{ClientRequest, Run};
 use synod_protocol::faults::FORBIDDEN;
-use synod_protocol::method::{MAX_DEADLINE, Plan, Role};
-use synod_protocol::service::locks::methods::LockMethods;
 use synod_xmlrpc::{Fault, I8};
 
 use super::{DecoderGuard, Pending, Prepared, Progress, Service, catch_panic};
+use crate::methods::Plan;
 use crate::rpc::access::Principal;
 use crate::rpc::budget::{Budget, not_started};
 use crate::rpc::http::caller_is_gone;
@@ -89,7 +90,13 @@ impl Profile {
         profile.waits = call.is_given_up()
             || method.parameters.iter().any(|parameter| parameter.name == "timeout_ms")
             || matches!(call, Call::LockMethods(LockMethods::Release(release)) if release.waits());
-        if matches!(call, Call::DecisionMethods(_) | Call::ProtocolMethods(_) | Call::LockMethods(_)) {
+        if let Call::DecisionMethods(_)
+        | Call::LockMethods(_)
+        | Call::EventualMethods(_)
+        | Call::RegisterMethods(_)
+        | Call::OverlayMethods(_)
+        | Call::TpcMethods(_) = call
+        {
             // A read of a register writes the value back.
             let objects = call.objects().into_iter().flatten();
             let mut changed = objects.filter(|object| method.role == Role::Client || object.space == Space::Register);

@@ -2,14 +2,15 @@
 
 use std::net::Ipv4Addr;
 
+use synod_api::method::Dispatch;
+use synod_api::{history, kv, locks, queues, sessions, txn};
 use synod_history::Answer;
 use synod_protocol::ask::ClientRequest;
-use synod_protocol::method::{Caller, Methods, NodeInfo, Plan, Runner};
 use synod_protocol::service::kv::KvEntry;
 use synod_protocol::service::reply::{Refusal, Reply};
-use synod_protocol::service::{kv, locks, queues, sessions, txn};
 use synod_protocol::types::NodeId;
 use synod_protocol::values::shown;
+use synod_server::methods::{Caller, NodeInfo, Plan, Runner, Starter};
 use synod_xmlrpc::Fault;
 
 use crate::workload::Request;
@@ -19,24 +20,24 @@ use crate::workload::Request;
 pub(super) fn ask(request: &Request, id: NodeId) -> ClientRequest {
     let node = NodeInfo { id, process: 0, address: (Ipv4Addr::LOCALHOST, 0).into(), lab: false };
     let services = [
-        start::<kv::methods::KvMethods>,
-        start::<kv::history::methods::HistoryMethods>,
-        start::<txn::methods::TxnMethods>,
-        start::<locks::methods::LockMethods>,
-        start::<queues::methods::QueueMethods>,
-        start::<sessions::methods::SessionMethods>,
+        start::<kv::KvMethods>,
+        start::<history::HistoryMethods>,
+        start::<txn::TxnMethods>,
+        start::<locks::LockMethods>,
+        start::<queues::QueueMethods>,
+        start::<sessions::SessionMethods>,
     ];
     let ask = services.iter().find_map(|start| start(request, &node));
     ask.unwrap_or_else(|| panic!("{} {} does not reach the log", request.method, request.params))
 }
 
-fn start<M: Methods<Node = NodeInfo>>(request: &Request, node: &NodeInfo) -> Option<ClientRequest> {
+fn start<M>(request: &Request, node: &NodeInfo) -> Option<ClientRequest>
+where
+    M: for<'a> Dispatch<Starter<'a, NodeInfo, FirstAsk>, Option<ClientRequest>>,
+{
     let number = M::all().iter().position(|entry| entry.name == request.method)?;
-    M::read(number, &request.params).expect("the workload's calls are well-formed").start(
-        node,
-        &Caller::default(),
-        FirstAsk,
-    )
+    let call = M::read(number, &request.params).expect("the workload's calls are well-formed");
+    call.dispatch(Starter { node, caller: &Caller::default(), runner: FirstAsk })
 }
 
 struct FirstAsk;
