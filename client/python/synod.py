@@ -355,8 +355,11 @@ class _Encoders(dict[Any, Any]):
 _OPAQUE = (set, frozenset, deque, Enum, complex, Decimal, io.IOBase, type, FunctionType, MethodType)
 
 
-def _attributes(value: object) -> dict[str, Any]:
-    """An object's `vars` and slots, and an exception's `args` unless the other attributes hold them."""
+def _attributes(value: object, storable: Callable[[object], object]) -> dict[str, Any]:
+    """An object's `vars` and slots, and an exception's `args` unless the other attributes hold them.
+
+    Slots and `args` pass through `storable`.
+    """
     found, slots = dict(getattr(value, "__dict__", {})), {}
     for kind in () if isinstance(value, (tuple, dict)) else type(value).__mro__:
         # An `AttributeError` refers to the whole object that lacked the attribute.
@@ -365,16 +368,8 @@ def _attributes(value: object) -> dict[str, Any]:
                 slots[name] = getattr(value, name)
     held = {id(member) for member in (*found.values(), *slots.values())}
     if isinstance(value, BaseException) and not held.issuperset(map(id, value.args)):
-        found["args"] = [arg if _is_storable(arg) else repr(arg) for arg in value.args]
-    return {**found, **{name: member if _is_storable(member) else repr(member) for name, member in slots.items()}}
-
-
-def _is_storable(value: object) -> bool:
-    try:
-        _encode("", [value])
-    except (TypeError, ValueError, OverflowError):
-        return False
-    return True
+        found["args"] = [storable(arg) for arg in value.args]
+    return {**found, **{name: storable(member) for name, member in slots.items()}}
 
 
 def _data_attributes(value: object) -> list[str]:
@@ -405,7 +400,7 @@ class _Marshaller(Marshaller):
     def _object(self, value: object, write: Any) -> None:
         # A container keeps its contents in one attribute. With further public ones it is a record.
         if isinstance(value, (Mapping, UserList, UserString)) and len(names := _data_attributes(value)) > 1:
-            if not all(name.startswith("_") for name in names) and _is_storable(vars(value)):
+            if not all(name.startswith("_") for name in names) and self._is_storable(vars(value)):
                 return self._struct(vars(value), write)
             _warn_of_dropped(value, names)
         if isinstance(value, Mapping):
@@ -414,8 +409,23 @@ class _Marshaller(Marshaller):
             self.dispatch[type(value.data)](self, value.data, write)
         elif isinstance(value, _OPAQUE) or not hasattr(value, "__dict__"):
             raise TypeError(f"cannot marshal {type(value)} objects: convert the value to a dict, list, string or number")
+        elif id(value) in self.memo:
+            raise TypeError(f"cannot marshal a {type(value)} object that contains itself")
         else:
-            self._struct(_attributes(value), write)
+            self.memo[id(value)] = None
+            self._struct(_attributes(value, self._storable), write)
+            del self.memo[id(value)]
+
+    def _storable(self, value: object) -> object:
+        return value if self._is_storable(value) else repr(value)
+
+    def _is_storable(self, value: Any) -> bool:
+        trial = _TrialMarshaller("utf-8", False)
+        trial.memo.update(self.memo)  # The enclosing values, to which this one must not refer.
+        try:
+            return not re.search("<double>-?(nan|inf)", trial.dumps((value,)))
+        except (TypeError, ValueError, OverflowError):
+            return False
 
     def _text(self, value: str, write: Any) -> None:
         write(f"<value><string>{_escape(value)}</string></value>\n")
@@ -431,6 +441,13 @@ class _Marshaller(Marshaller):
 
     dispatch.update({int: _int, str: _text, dict: _struct, type(None): _none})
     dispatch.update({datetime: _date, float: _float, object: _object})
+
+
+class _TrialMarshaller(_Marshaller):
+    """Skips the members that can fall back on `repr`. Nested trials would double the work at each level."""
+
+    def _storable(self, value: object) -> object:
+        return ""
 
 
 def _encode(method: str, args: Sequence[Any]) -> bytes:

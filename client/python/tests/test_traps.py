@@ -14,6 +14,7 @@ from configparser import ConfigParser
 from datetime import timedelta
 from pathlib import Path
 from queue import SimpleQueue
+from types import SimpleNamespace
 from unittest import mock
 
 import synod
@@ -141,6 +142,17 @@ class Traps(unittest.TestCase):
             self.assertEqual(self.cluster.kv.get("record"), {"held": read})
         self.assertWarnsRegex(RuntimeWarning, "label", self.cluster.kv.put, "record", labelled(dict))
         self.assertWarns(RuntimeWarning, self.cluster.kv.put, "record", ConfigParser())
+
+    def test_an_exception_may_refer_to_its_record_or_wrap_many_others(self):
+        job, record, wrapped, read = SimpleNamespace(), {}, ValueError(float("nan")), {"args": ["nan"]}
+        job.error, record["error"] = ValueError(job), ValueError(record)
+        for _ in range(25):
+            wrapped, read = RuntimeError(wrapped), {"args": [read]}
+        self.cluster.kv.put("record", [job, record, wrapped, job])
+        cut = [{"error": {"args": [repr(each)]}} for each in (job, record)]
+        self.assertEqual(self.cluster.kv.get("record"), [*cut, read, cut[0]])
+        job.parent = job
+        self.assertRaisesRegex(TypeError, "contains itself", self.cluster.kv.put, "record", job)
 
     def test_from_env_has_the_connection_and_the_fence_of_synod_lock(self):
         code = "import synod; synod.Cluster.from_env().kv.put('inherited', 1)"
