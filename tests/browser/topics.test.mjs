@@ -64,6 +64,8 @@ async function play(page, button, count) {
     assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} is too wide`);
   }
   assert.doesNotMatch(await page.locator('main').textContent(), /\d\|\d|\(\d+, \d+\)/, 'another notation than round.node');
+  await page.locator('#position').fill('0');
+  assert.doesNotMatch(await page.locator('#said').textContent(), /stays down/, 'the replay is back at its start');
   await LESSONS[name]?.(page);
 }
 

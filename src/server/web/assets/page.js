@@ -275,7 +275,10 @@ async function send(action, fields) {
   // An error is always shown, even if a newer request was answered before. The end of a race is for the stage to tell.
   // A scenario's notice describes the lab after its last step.
   const isEarly = ok && isRace && new URLSearchParams(fields).has('scenario') && !stage.isNow;
-  if (isEarly) stage.onEnd = () => isNewest() && say(notice, false);
+  if (isEarly) {
+    stage.onEnd = () => isNewest() && say(notice, false);
+    stage.onRewind = () => said.textContent === notice && say('', false);
+  }
   const text = ok && isRace ? notice : message;
   if (isNewest() || !ok) say(isEarly ? '' : text, !ok);
   return ok;

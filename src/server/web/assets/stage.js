@@ -129,6 +129,8 @@ export class Stage {
     if (ending) {
       this.onEnd?.();
       this.onEnd = null;
+    } else {
+      this.onRewind?.();
     }
     // The words of a step may give away the answer to the question that follows it.
     const next = this.position + 1;
