@@ -135,6 +135,13 @@ check('topics: an operation from the shell is drawn with the states before and a
   }
 });
 
+check('topics: a lock of the shell leaves the player on a projector', () => onView('mutex', { viewport: SIZES.projector }, async (page) => {
+  await cluster.shell('lock plotter');
+  await page.locator('.frame:visible .node').getByText(/^shell-/).first().waitFor();
+  const bottom = await page.locator('#player').evaluate((player) => player.getBoundingClientRect().bottom);
+  assert.ok(bottom <= SIZES.projector.height, `the player ends at ${bottom} px`);
+}));
+
 check('topics: a refused post is drawn, and the present shows the partition', () => onView('board', { expected: [/status of 503/] }, async (page) => {
   const [, node] = cluster.ports;
   await page.getByRole('button', { name: `Cut off ${node}` }).click();
