@@ -164,6 +164,8 @@ fn an_abridged_election_shows_its_winner_even_if_a_loser_is_outranked_late() {
     let rows = Picture::brief(&trace, 100, Names::default()).rows;
     let senders = |label| Vec::from_iter(rows.iter().filter(|it| it.label == label).map(|it| it.arrows()[0].from + 1));
     assert_eq!(["Candidacy", "Outranked", "No objection"].map(senders), [vec![1, 3], vec![3], vec![1]]);
+    let steps = steps::of(&trace, &Picture::brief(&trace, 100, Names::default()));
+    assert!(steps.iter().any(|step| step.what == "2 also stood in this election."), "{steps:#?}");
 }
 
 #[test]

@@ -148,7 +148,7 @@ fn contest(events: &[Event], rows: &[Row]) -> Option<Vec<Row>> {
     let mut others = candidacies.clone().filter(|arrow| ![first, best].contains(&arrow.from));
     let lanes = Vec::from_iter(BTreeSet::from_iter(others.clone().map(|arrow| arrow.from)));
     let others =
-        others.next().map(|it| row(Shape::Marks(Mark::Begins, lanes), it, "also stands (messages omitted)".into()));
+        others.next().map(|it| row(Shape::Marks(Mark::Begins, lanes), it, "also stood (messages omitted)".into()));
     let marks = |name| rows.iter().filter(move |row| events[row.first].name() == name).cloned();
     let exchanges =
         exchange(first).into_iter().chain([others]).chain(exchange(best).into_iter().filter(|_| best != first));

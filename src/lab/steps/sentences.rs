@@ -28,6 +28,10 @@ impl Context<'_> {
             None if self.event.name() == Name::Propose => {
                 (self.describe_local(&words, &self.to), self.unlearned_note())
             }
+            // The row of the omitted candidates has no time of its own: they may have yielded already.
+            None if self.event.name() == Name::BullyElection => {
+                (format!("{} also stood in this election.", self.names.list(&self.to)), words.why.to_owned())
+            }
             None => (self.describe_local(&words, &self.to), words.why.to_owned()),
             Some(arrow) => {
                 let messages = self.row.parts().map(|part| self.describe_messages(part));
