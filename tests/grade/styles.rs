@@ -170,7 +170,8 @@ fn two_values_chosen_by_unobserved_steps_are_traced_to_the_defect() {
 #[test]
 fn a_participant_that_never_learns_the_decision_is_still_tested_for_safety() {
     let report = report(&with_defect("signed", "never-asks,forgets-vote"), "decision-lost,participant-restart");
-    let expected = ["A vote or decision is lost in a restart", "A transaction never finishes after a lost message"];
+    let expected =
+        ["A vote, decision or balance is lost in a restart", "A transaction never finishes after a lost message"];
     assert_eq!(titles(&report), expected);
 }
 

@@ -280,7 +280,7 @@ fn a_crash_between_two_commits_is_not_blamed_for_a_participant_that_gives_up() {
 
 #[test]
 fn a_repeated_commit_does_not_hide_a_lost_decision() {
-    let titles = ["A repeated decision is applied again", "A vote or decision is lost in a restart"];
+    let titles = ["A repeated decision is applied again", "A vote, decision or balance is lost in a restart"];
     Submission::new("labs", "2pc", "DEFECT=repeats-commits,commits-twice,forgets-decision")
         .has("decision-lost,coordinator-late", &titles);
 }
@@ -377,7 +377,7 @@ fn a_duplicated_post_is_distinguished_from_a_restored_one() {
 fn a_committed_transfer_must_survive_a_restart() {
     for defects in ["DEFECT=resets-balance", "DEFECT=resets-balance,never-asks"] {
         let report = Submission::new("labs", "2pc", defects)
-            .has("participant-restart", &["A vote or decision is lost in a restart"]);
+            .has("participant-restart", &["A vote, decision or balance is lost in a restart"]);
         assert!(evidence(&report).ends_with("99 and 101, but they have 100 and 100."), "{report:#}");
     }
 }

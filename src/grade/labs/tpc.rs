@@ -515,7 +515,7 @@ const BLOCKS: Rule = Rule {
 };
 const DURABLE: Rule = Rule {
     name: "durable",
-    cause: Cause::safety("A vote or decision is lost in a restart"),
+    cause: Cause::safety("A vote, decision or balance is lost in a restart"),
     source: BOOK,
     statement: "A yes vote, a commit decision and the balances after a committed transfer survive a crash.",
     hints: ["What did the server promise before it crashed?", "Compare what it has sent with what it loads at start."],
