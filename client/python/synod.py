@@ -2103,15 +2103,12 @@ class Board:
 class Decision(NamedTuple):
     """What `propose` came to: the chosen value, for good, and in which ballot.
 
-    `outcome` is 'yours' if it is the value that was proposed, and else "another's". In that case the decision is false.
+    `outcome` is 'yours' if it is the value that was proposed, and else "another's".
     """
 
     value: Any
     outcome: str
     ballot: str
-
-    def __bool__(self) -> bool:
-        return self.outcome == "yours"
 
 
 class _Background(threading.Thread):

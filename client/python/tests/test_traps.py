@@ -49,10 +49,11 @@ class Traps(unittest.TestCase):
             self.assertRaises(LockBusy, rival.acquire)
             self.assertEqual((bool(leadership), bool(rival)), (True, False))
 
-    def test_a_failed_comparison_and_a_lost_proposal_are_false(self):
+    def test_a_failed_comparison_is_false_and_any_decision_is_true(self):
         claims = [self.cluster.kv.txn([{"key": "t", "exists": False}], [{"put": "t", "value": 1}]) for _ in "ab"]
-        proposals = [self.cluster.propose(value, "truth") for value in "ab"]
-        self.assertEqual(list(map(bool, claims + proposals)), [True, False] * 2)
+        proposals = [self.cluster.propose("a", "truth"), *self.cluster.propose_many({"truth": "b"})]
+        self.assertEqual(list(map(bool, claims + proposals)), [True, False, True, True])
+        self.assertEqual([decision.outcome for decision in proposals], ["yours", "another's"])
 
     def test_an_error_is_false_as_a_result_and_true_once_raised(self):
         with Cluster([f"127.0.0.1:{port}" for port in free_ports(2)]) as down, ThreadPoolExecutor() as pool:
