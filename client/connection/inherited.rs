@@ -23,6 +23,8 @@ const CLIENT_CERT: &str = "SYNOD_CLIENT_CERT";
 const RECORD: &str = "SYNOD_INHERITED";
 /// The record's entry for all known addresses, which the user's own `SYNOD_CONNECT` may lack.
 const ADDRESSES: &str = "addresses";
+/// The record's entry for the addresses of a local lab, which `synod` calls without the user's credentials and TLS.
+const LAB: &str = "lab";
 
 /// For each variable, the value that the wrapper has passed, and the user's own.
 type Record = BTreeMap<String, (Option<String>, Option<String>)>;
@@ -60,6 +62,8 @@ impl Connection {
         let entry = |(name, value): &(&str, Option<OsString>)| ((*name).to_owned(), (text(value.clone()), own(name)));
         let mut record: Record = variables.iter().map(entry).collect();
         record.insert(ADDRESSES.to_owned(), (Some(addresses.join(",")), None));
+        let lab = if given.is_empty() { Some(addresses.join(",")) } else { passed(LAB) };
+        record.insert(LAB.to_owned(), (lab, None));
         variables.extend([(RECORD, serde_json::to_string(&record).ok().map(Into::into)), file(SECRET_FILE, &None)]);
         variables
     }
@@ -67,7 +71,7 @@ impl Connection {
     /// Whether the user's own variables are meant for this connection's cluster.
     fn agrees_with_variables(&self, addresses: &[String]) -> bool {
         let Some(connect) = &self.connect else {
-            return [CONTEXT, CONNECT, USER, TLS_CA, CLIENT_CERT].into_iter().all(|name| own(name).is_none());
+            return own(CONTEXT).is_none() && own(CONNECT).is_none();
         };
         match (own(CONNECT), own(CONTEXT)) {
             _ if connect.origin == Origin::Environment => true,
@@ -90,6 +94,11 @@ impl ConnectArgs {
             }
             Some(connect) if connect.value.join(",") == passed_connect => {}
             _ => self.undo_inheritance(),
+        }
+        if self.connect.as_ref().is_some_and(|connect| Some(connect.value.join(",")) == passed(LAB)) {
+            self.user.take_if(|user| user.origin == Origin::Environment);
+            self.tls_ca.take_if(|file| file.origin == Origin::Environment);
+            self.client_cert.take_if(|file| file.origin == Origin::Environment);
         }
         self
     }
