@@ -8,7 +8,7 @@ use crate::client::{Caller, millis};
 use crate::environment::Fence;
 use crate::failover::ATTEMPT;
 use crate::lease::{Lease, Renewer};
-use crate::lock_wait::{self, WAITER_TTL, Waiter};
+use crate::lock_wait::{self, Waiter};
 use crate::{Client, Error, ErrorKind, Result};
 
 /// An exclusive lock, which a thread renews. Dropping it releases the lock.
@@ -57,23 +57,12 @@ impl Client {
         let mut pending = Pending { caller, grant };
         let granted = lock_wait::acquire(&mut pending, ttl, wait);
         if granted.is_err() && pending.caller.is_cancelled() {
-            pending.withdraw();
+            pending.caller.cancel = None;
+            let (limit, token) = (pending.deadline().min(ATTEMPT) / 2, Some(pending.grant.token).filter(|&it| it > 0));
+            _ = lock_wait::leave(&mut pending, ttl, token, limit);
             return Err(Error::cancelled());
         }
         granted?.map(|(_, lease)| Lock::start_renewing(self, pending.caller, pending.grant, lease)).transpose()
-    }
-}
-
-impl Pending {
-    /// Leaves the queue, or releases a grant that has just been made. If that fails, either expires by itself.
-    fn withdraw(mut self) {
-        self.caller.cancel = None;
-        let limit = self.deadline().min(ATTEMPT);
-        let left = self.request(self.grant.ttl.min(WAITER_TTL), Duration::ZERO, ATTEMPT, limit / 2);
-        let token = left.ok().and_then(|answer| answer.token).unwrap_or(self.grant.token);
-        if token > 0 {
-            _ = self.caller.waiting(limit / 2, |caller| Grant { token, ..self.grant }.release(caller));
-        }
     }
 }
 
@@ -101,10 +90,15 @@ impl Waiter for Pending {
             }
             Err(error) if !error.is_definite() => Err(error),
             Err(error) => {
-                _ = self.caller.waiting(attempt, |caller| self.grant.release(caller));
+                _ = self.release(token, attempt);
                 Err(error)
             }
         }
+    }
+
+    fn release(&mut self, token: u64, limit: Duration) -> Result<()> {
+        self.grant.token = token;
+        self.caller.waiting(limit, |caller| self.grant.release(caller))
     }
 }
 

@@ -15,7 +15,7 @@ pub const WAITER_TTL: Duration = Duration::from_secs(5);
 /// How long one call waits for the lock.
 const POLL: Duration = Duration::from_secs(1);
 
-/// The cluster calls that [`acquire`] makes for one owner and one lock. In each call, `attempt` is the per-node
+/// The cluster calls that [`acquire`] and [`leave`] make for one owner and one lock. In each call, `attempt` is the per-node
 /// deadline, and `limit` the time for which the call is retried.
 pub trait Waiter {
     type Error;
@@ -31,6 +31,9 @@ pub trait Waiter {
 
     /// Renews a new grant for its whole TTL; `false` if it has already expired.
     fn confirm(&mut self, token: u64, attempt: Duration, limit: Duration) -> Result<bool, Self::Error>;
+
+    /// Releases a grant.
+    fn release(&mut self, token: u64, limit: Duration) -> Result<(), Self::Error>;
 
     /// Whether to keep waiting after this response.
     fn keep_waiting(&mut self, _: &LockAnswer) -> bool {
@@ -81,6 +84,16 @@ pub fn acquire<W: Waiter>(waiter: &mut W, ttl: Duration, wait: Duration) -> Resu
     }
 }
 
+/// Leaves the queue, by a request without a wait. Releases the grant that this request returns, or else `granted`. Each
+/// of the two calls may take `limit`. After an error, the queue entry or the grant expires by itself.
+pub fn leave<W: Waiter>(waiter: &mut W, ttl: Duration, granted: Option<u64>, limit: Duration) -> Result<(), W::Error> {
+    let left = waiter.request(ttl.min(WAITER_TTL), Duration::ZERO, ATTEMPT, limit);
+    match left.as_ref().ok().and_then(|answer| answer.token).or(granted) {
+        Some(token) => waiter.release(token, limit),
+        None => left.map(drop),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -90,16 +103,21 @@ mod tests {
     struct Script(Vec<Option<u64>>, Vec<(Duration, Duration)>);
 
     impl Waiter for Script {
-        type Error = ();
+        type Error = u64;
 
-        fn request(&mut self, ttl: Duration, queued: Duration, _: Duration, _: Duration) -> Result<LockAnswer, ()> {
+        fn request(&mut self, ttl: Duration, queued: Duration, _: Duration, _: Duration) -> Result<LockAnswer, u64> {
             self.1.push((ttl, queued));
             let token = self.0.remove(0);
             Ok(LockAnswer { granted: token.is_some(), token, ..LockAnswer::default() })
         }
 
-        fn confirm(&mut self, token: u64, _: Duration, _: Duration) -> Result<bool, ()> {
+        fn confirm(&mut self, token: u64, _: Duration, _: Duration) -> Result<bool, u64> {
             Ok(token.is_multiple_of(2))
+        }
+
+        /// Reports the token as its error.
+        fn release(&mut self, token: u64, _: Duration) -> Result<(), u64> {
+            Err(token)
         }
 
         fn keep_waiting(&mut self, _: &LockAnswer) -> bool {
@@ -110,6 +128,15 @@ mod tests {
     #[test]
     fn a_grant_that_expires_while_it_is_confirmed_is_not_returned() {
         assert!(acquire(&mut Script(vec![Some(2)], Vec::new()), Duration::ZERO, Duration::MAX).unwrap().is_none());
+    }
+
+    #[test]
+    fn leaving_releases_a_late_or_an_earlier_grant() {
+        for (late, earlier, released) in [(None, None, None), (Some(4), Some(2), Some(4)), (None, Some(2), Some(2))] {
+            let mut script = Script(vec![late], Vec::new());
+            assert_eq!(leave(&mut script, Duration::MAX, earlier, ATTEMPT).err(), released);
+            assert_eq!(script.1, [(WAITER_TTL, Duration::ZERO)]);
+        }
     }
 
     #[test]

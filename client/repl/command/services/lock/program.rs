@@ -17,7 +17,7 @@ use synod_client::lock_wait::{self, WAITER_TTL, Waiter};
 
 use super::{Lock, millis, steal};
 use crate::cluster::caller::{ATTEMPT, Caller, LOCK, TOKEN};
-use crate::repl::command::{Answered, Ended, Failed, Lab, Status, one_line};
+use crate::repl::command::{Ended, Failed, Lab, Status, one_line};
 use crate::repl::runner::{Program, Runner};
 
 /// How long a cancelled waiter tries to leave the queue. Otherwise its entry expires.
@@ -34,9 +34,10 @@ struct Held<'a> {
 /// A shell that waits for a lock, and reports its position in the queue.
 struct Waiting<'a> {
     lab: &'a mut Lab,
-    caller: &'a mut Caller,
+    caller: Caller,
     lock: &'a Lock,
     owner: &'a str,
+    steals: bool,
     reported_position: Option<u64>,
     has_reported_deadlock: bool,
 }
@@ -51,10 +52,10 @@ impl Waiter for Waiting<'_> {
         attempt: Duration,
         limit: Duration,
     ) -> Result<LockAnswer, Failed> {
-        let (Lock { name, share, steals, .. }, owner) = (self.lock, self.owner);
+        let (Lock { name, share, .. }, owner, steals) = (self.lock, self.owner, self.steals);
         let params = |options| (name, owner, millis(ttl), millis(queued), share.options(options));
         let request = |caller: &mut Caller| {
-            if *steals { steal(caller, name, owner, ttl) } else { caller.write_within(attempt, "lock.acquire", params) }
+            if steals { steal(caller, name, owner, ttl) } else { caller.write_within(attempt, "lock.acquire", params) }
         };
         Ok(self.caller.waiting(limit, request)?.answer)
     }
@@ -65,6 +66,11 @@ impl Waiter for Waiting<'_> {
             Err(failed) if failed.is(NOT_HOLDER) => Ok(false),
             renewed => renewed.map(|()| true),
         }
+    }
+
+    fn release(&mut self, token: u64, limit: Duration) -> Result<(), Failed> {
+        let params = |options| (&self.lock.name, self.owner, token, options);
+        self.caller.waiting(limit, |caller| caller.write::<_, Wrote>("lock.release", params)).map(drop)
     }
 
     fn keep_waiting(&mut self, answer: &LockAnswer) -> bool {
@@ -109,20 +115,24 @@ impl Lab {
         })
     }
 
-    fn wait_for_lock(&mut self, mut caller: Caller, lock: &Lock, owner: &str) -> Result<(u64, Lease), Failed> {
+    fn wait_for_lock(&mut self, caller: Caller, lock: &Lock, owner: &str) -> Result<(u64, Lease), Failed> {
         let wait = lock.program_options.wait.unwrap_or(Duration::MAX);
         let mut waiting = Waiting {
             lab: self,
-            caller: &mut caller,
+            caller,
             lock,
             owner,
+            steals: lock.steals,
             reported_position: None,
             has_reported_deadlock: false,
         };
         let acquired = lock_wait::acquire(&mut waiting, lock.time_to_live(), wait);
         let outcome = format!("waiting for lock '{}'; nothing was run", one_line(&lock.name));
-        if self.is_interrupted() {
-            caller.cancel_on(&Arc::default()).waiting(LEAVE_TIMEOUT, |caller| leave_queue(caller, lock, owner));
+        if waiting.lab.is_interrupted() {
+            let mut leaving = Waiting { caller: waiting.caller.cancel_on(&Arc::default()), steals: false, ..waiting };
+            if let Err(failed) = lock_wait::leave(&mut leaving, WAITER_TTL, None, LEAVE_TIMEOUT / 2) {
+                log::debug!("cannot leave the queue of lock '{}': {}", lock.name, failed.text);
+            }
             return Err(Failed::new(self.cancelled(), format!("interrupted while {outcome}")));
         }
         let acquired =
@@ -187,18 +197,4 @@ impl Held<'_> {
 
 fn not_renewed(Failed { status, text, .. }: Failed) -> NotRenewed {
     if status == Status::Refused { NotRenewed::Rejected(text) } else { NotRenewed::Unconfirmed(text) }
-}
-
-/// Leaves the wait queue, by requesting the lock with a zero wait. If that request is granted, the lock is released.
-fn leave_queue(caller: &mut Caller, Lock { name, share, .. }: &Lock, owner: &str) {
-    let left = caller.write("lock.acquire", |options| (name, owner, millis(WAITER_TTL), 0, share.options(options)));
-    let left = left.and_then(|Answered { answer, .. }: Answered<LockAnswer>| match answer.token {
-        Some(token) if answer.granted => {
-            caller.write::<_, Wrote>("lock.release", |options| (name, owner, token, options)).map(|_| ())
-        }
-        _ => Ok(()),
-    });
-    if let Err(failed) = left {
-        log::debug!("cannot leave the queue of lock '{name}': {}", failed.text);
-    }
 }
