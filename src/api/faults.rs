@@ -23,6 +23,11 @@ pub struct FaultKind {
 #[doc(hidden)]
 pub const START_NODES: &str = "start the nodes that are down";
 
+/// The start of the message of a [`BAD_OPTION`] fault that means a conflict: `kv.incr` found no integer, or the sum
+/// overflows. A fault has only a code and a string, and that code is released, so this prefix is part of the wire format.
+#[doc(hidden)]
+pub const NO_SUM: &str = "cannot add ";
+
 /// No majority responded before the deadline, and no Accept with the value was sent.
 pub const UNAVAILABLE: FaultKind = FaultKind {
     code: 100,

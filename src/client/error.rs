@@ -3,8 +3,8 @@
 use std::fmt;
 
 use synod_api::faults::{
-    BAD_OPTION, COMPARE, DISK_FULL, EXISTS, FENCED, FORBIDDEN, FORGOTTEN, FULL, FaultKind, NO_SESSION, NOT_FOUND,
-    NOT_HOLDER, OTHER_CLUSTER, OTHER_HISTORY, RETIRED, TOO_LARGE, UNAVAILABLE,
+    BAD_OPTION, COMPARE, DISK_FULL, EXISTS, FENCED, FORBIDDEN, FORGOTTEN, FULL, FaultKind, NO_SESSION, NO_SUM,
+    NOT_FOUND, NOT_HOLDER, OTHER_CLUSTER, OTHER_HISTORY, RETIRED, TOO_LARGE, UNAVAILABLE,
 };
 
 use crate::failover::{Attempt, Failure};
@@ -105,7 +105,7 @@ impl Error {
     pub(crate) fn from_call(error: &CallError) -> Self {
         let (kind, fault_code) = match error {
             // On the wire, a key that holds no integer shares its fault code with invalid options.
-            CallError::Fault(fault) if fault.code == BAD_OPTION.code && fault.string.starts_with("cannot add ") => {
+            CallError::Fault(fault) if fault.code == BAD_OPTION.code && fault.string.starts_with(NO_SUM) => {
                 (ErrorKind::Conflict, Some(fault.code))
             }
             CallError::Fault(fault) => (kind_of(fault.code), Some(fault.code)),

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use synod_xmlrpc::Fault;
 
 use crate::faults::{
-    BAD_OPTION, COMPARE, DISK_FULL, EXISTS, FENCED, FORGOTTEN, FULL, NO_SESSION, NOT_FOUND, NOT_HOLDER, RESULT_EVICTED,
-    REUSED, SUPERSEDED, TOO_LARGE, UNKNOWN,
+    BAD_OPTION, COMPARE, DISK_FULL, EXISTS, FENCED, FORGOTTEN, FULL, NO_SESSION, NO_SUM, NOT_FOUND, NOT_HOLDER,
+    RESULT_EVICTED, REUSED, SUPERSEDED, TOO_LARGE, UNKNOWN,
 };
 use crate::paxos::retirement::MAX_PREFIXES;
 use crate::service::limits::Limits;
@@ -161,7 +161,7 @@ pub enum Refusal {
     #[error("the leader's disk is full; nothing was written")]
     NoRoom,
     /// The key does not hold an integer that the number can be added to.
-    #[error("cannot add {by} to key '{key}': not an integer, or the sum overflows 64 bits; nothing was written")]
+    #[error("{NO_SUM}{by} to key '{key}': not an integer, or the sum overflows 64 bits; nothing was written")]
     NoSum {
         /// The key.
         key: Arc<str>,
