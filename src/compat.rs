@@ -2,7 +2,7 @@
 //!
 //! Results and messages may gain fields and variants in any release, so match them with `..` and `_`. In 0.5.0 these are
 //! `api::Restarted`, `api::TracePage`, `lab::explain::story::Ballot`, `node::status::Snapshot`,
-//! `protocol::eventual::message::Tell` and `protocol::recovery::message::Page`.
+//! `protocol::eventual::message::Tell`, `protocol::recovery::message::Page` and `sim::manual::FlightView`.
 //!
 //! # Porting from late 0.1.0
 //!

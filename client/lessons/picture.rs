@@ -57,14 +57,13 @@ pub(super) fn cuts(view: &View) -> BTreeSet<Wire> {
     view.cuts.iter().map(wire).collect()
 }
 
-/// The colour of a message with this text, as in the diagram.
-pub(super) fn tone(text: &str) -> &'static str {
-    svg::class_of(words::tone(Name::of(text.split('(').next().unwrap_or_default())))
+/// The colour of a message, as in the diagram.
+fn tone(flight: &FlightView) -> &'static str {
+    if flight.routine { "routine" } else { svg::class_of(words::tone(Name::of(&flight.kind))) }
 }
 
 /// The explorer's picture. Each message in flight is a button in front of its receiver, the oldest nearest.
 pub(super) fn interactive(view: &View, before: &View) -> Markup {
-    let tone = |flight: &FlightView| if flight.routine { "routine" } else { tone(&flight.text) };
     let mut flights: Vec<&FlightView> = view.flights.iter().collect();
     // Heartbeats would hide the messages that matter.
     flights.sort_by_key(|flight| flight.routine);
@@ -78,11 +77,11 @@ pub(super) fn interactive(view: &View, before: &View) -> Markup {
     let inbox = |node: &u32| {
         html! {
             @for flight in flights.iter().filter(|flight| flight.to == *node) {
-                @let (kind, details) = flight.text.split_once('(').unwrap_or((&flight.text, ""));
+                @let details = flight.text.strip_prefix(&format!("{}(", flight.kind)).unwrap_or_default();
                 button.flight.delayed[flight.delayed] data-flight=(flight.name) data-tone=(tone(flight))
                     aria-pressed="false"
                 {
-                    b { (kind) } " "
+                    b { (flight.kind) } " "
                     span class="details" { (prose(details.strip_suffix(')').unwrap_or(details), &ids)) } " "
                     small { "from " (flight.from) span class="sr" { " to " (node) } @if flight.delayed { ", delayed" } }
                 }

@@ -170,7 +170,7 @@ fn choose(session: &mut Session, choices: &str) -> Result<Vec<FlightView>, Strin
         }
         let mut flights = session.view().flights;
         if let Some(wanted) = line.strip_prefix("all ") {
-            flights.retain(|flight| kind(flight) == wanted);
+            flights.retain(|flight| flight.kind == wanted);
             flights.first().ok_or_else(|| format!("no {wanted} is in flight"))?;
             for flight in &flights {
                 // Older messages of the same name are gone by now, so this one needs no number.
@@ -194,21 +194,17 @@ fn await_message(session: &mut Session, wanted: &str) -> Result<(), String> {
     for _ in 0..MAX_WAITS {
         session.choose(Choice::Settle)?;
         session.choose(Choice::Wait)?;
-        if session.view().flights.iter().any(|flight| kind(flight) == wanted) {
+        if session.view().flights.iter().any(|flight| flight.kind == wanted) {
             return Ok(());
         }
     }
     Err(format!("no node sends {wanted}"))
 }
 
-fn kind(flight: &FlightView) -> &str {
-    flight.name.split(' ').nth(2).unwrap_or_default()
-}
-
 /// The name of a message in the captions.
 fn label(flight: &FlightView) -> String {
-    let name = match (Name::of(kind(flight)), flight.text.split('\'').nth(1)) {
-        (Name::Accept | Name::Commit, Some(value)) => return format!("{} {value}", kind(flight)),
+    let name = match (Name::of(&flight.kind), &flight.value) {
+        (Name::Accept | Name::Commit, Some(value)) => return format!("{} {value}", flight.kind),
         (Name::LogForward, _) => "Forward",
         (Name::LogAccept, _) => "Accept",
         (Name::LogAccepted, _) => "Accepted",
@@ -216,7 +212,7 @@ fn label(flight: &FlightView) -> String {
         (Name::TextbookElection, _) => "Election",
         (Name::TextbookOk, _) => "OK",
         (Name::TextbookWon, _) => "I won",
-        _ => kind(flight),
+        _ => &flight.kind,
     };
     name.to_owned()
 }

@@ -86,6 +86,12 @@ pub struct FlightView {
     pub delayed: bool,
     /// Whether it is a heartbeat or the like, which pictures leave out.
     pub routine: bool,
+    /// The message's name in traces, with which `text` begins.
+    #[serde(skip)]
+    pub kind: String,
+    /// The value that it carries.
+    #[serde(skip)]
+    pub value: Option<String>,
 }
 
 /// A step of the branch.
@@ -121,13 +127,18 @@ impl Session {
         let (world, protocol) = (&self.state.world, self.setup().protocol);
         let instance = self.last_events().find_map(|event| event.about.instance.clone());
         let shown: Option<Instance> = instance.as_ref().and_then(|name| name.parse().ok());
-        let flights = self.state.flights().map(|(name, flight)| FlightView {
-            name: name.to_string(),
-            from: flight.from.number(),
-            to: flight.to.number(),
-            text: narration::message(&flight.message),
-            delayed: flight.is_delayed,
-            routine: flight.is_routine,
+        let flights = self.state.flights().map(|(name, flight)| {
+            let about = flight.message.about();
+            FlightView {
+                name: name.to_string(),
+                from: flight.from.number(),
+                to: flight.to.number(),
+                text: narration::message(&flight.message),
+                delayed: flight.is_delayed,
+                routine: flight.is_routine,
+                value: about.value.as_ref().map(synod_protocol::values::shown),
+                kind: about.name.unwrap_or_default().into_owned(),
+            }
         });
         let length = self.branch.len() - 1;
         let near = self.position.saturating_sub(NEAR_STEPS)..=length.min(self.position + NEAR_STEPS);
