@@ -97,7 +97,7 @@ chapters! {
     "internals" {
         code: "a proposal, an election and a post, through the source",
         architecture: "crates, threads, invariants and dependencies",
-        protocols: "the protocol interface, and how to add a protocol",
+        protocols: "the protocol interface, peer messages, adding a protocol",
         simulation: "deterministic simulation testing",
         histories: "check recorded histories for linearizability",
         contributing: "layout, tests, CI, and how to add a method",

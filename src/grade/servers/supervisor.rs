@@ -4,6 +4,9 @@
 //! that socket however the grader exits, even on SIGKILL. On Linux the supervisor is also a subreaper, so it finds daemons
 //! that have left their process group. It writes each [`Notification`] to stdout; the command's output goes to stderr.
 //!
+//! Unlike the shell's supervisor, which shares the user's terminal and signals with a trusted program, it confines the
+//! command to a process group of its own and gives it no grace period.
+//!
 //! Two bytes on stdin name a peer, and whether its bridge must refuse connections. One byte acknowledges them.
 
 use std::io::{self, Read, Write};

@@ -13,7 +13,7 @@
 //! | `unlogged` | the number of refusals of unauthenticated clients suppressed since the last one logged |
 //!
 //! Values and call parameters are never logged. Unauthenticated clients cause at most one line per second. Records of
-//! authenticated users are never dropped: if the diagnostic log is busy, they wait.
+//! authenticated users are not rate-limited, and the program's log queue buffers them while its output is busy.
 
 use std::net::IpAddr;
 use std::sync::Arc;
