@@ -344,7 +344,10 @@ class _Encoders(dict[Any, Any]):
         def encode(marshaller: Any, value: object, write: Any) -> None:
             # The private attributes of these only repeat the value.
             is_known = isinstance(value, (Enum, _TruncatedDate))
-            if dropped := [name for name in _data_attributes(value) if not (is_known and name.startswith("_"))]:
+            # On PyPy the base's own contents are slots too.
+            slots = _slots(value) if any(vars(each).get("__slots__") for each in kind.__mro__) else {}
+            names = _data_attributes(value) + [name for name in slots if not hasattr(base, name) and not callable(slots[name])]
+            if dropped := [name for name in names if not (is_known and name.startswith("_"))]:
                 _warn_of_dropped(value, dropped)
             self[base](marshaller, value, write)
 
@@ -360,16 +363,21 @@ def _attributes(value: object, storable: Callable[[object], object]) -> dict[str
 
     Slots and `args` pass through `storable`.
     """
-    found, slots = dict(getattr(value, "__dict__", {})), {}
-    for kind in () if isinstance(value, (tuple, dict)) else type(value).__mro__:
-        # An `AttributeError` refers to the whole object that lacked the attribute.
-        for name, member in () if kind is AttributeError else vars(kind).items():
-            if isinstance(member, MemberDescriptorType) and not name.startswith("__") and getattr(value, name, None) is not None:
-                slots[name] = getattr(value, name)
+    found, slots = dict(getattr(value, "__dict__", {})), _slots(value)
     held = {id(member) for member in (*found.values(), *slots.values())}
     if isinstance(value, BaseException) and not held.issuperset(map(id, value.args)):
         found["args"] = [storable(arg) for arg in value.args]
     return {**found, **{name: storable(member) for name, member in slots.items()}}
+
+
+def _slots(value: object) -> dict[str, Any]:
+    slots = {}
+    for kind in () if isinstance(value, tuple) else type(value).__mro__:
+        # An `AttributeError` refers to the whole object that lacked the attribute.
+        for name, member in () if kind is AttributeError else vars(kind).items():
+            if isinstance(member, MemberDescriptorType) and not name.startswith("__") and getattr(value, name, None) is not None:
+                slots[name] = getattr(value, name)
+    return slots
 
 
 def _data_attributes(value: object) -> list[str]:

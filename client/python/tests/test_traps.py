@@ -142,6 +142,7 @@ class Traps(unittest.TestCase):
             self.cluster.kv.put("record", {"held": value})
             self.assertEqual(self.cluster.kv.get("record"), {"held": read})
         self.assertWarnsRegex(RuntimeWarning, "label", self.cluster.kv.put, "record", labelled(dict))
+        self.assertWarnsRegex(RuntimeWarning, "label", self.cluster.kv.put, "record", labelled(dict, __slots__=("label",)))
         self.assertWarns(RuntimeWarning, self.cluster.kv.put, "record", ConfigParser())
 
     def test_an_exception_may_refer_to_its_record_or_wrap_many_others(self):
