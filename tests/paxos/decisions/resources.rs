@@ -4,10 +4,11 @@ use std::fs;
 use std::process::Command;
 
 use serde_json::json;
+use synod::api::LimitsAnswer;
 use synod::protocol::faults::{BAD_OPTION, FULL, UNAVAILABLE};
 
 use super::{decide, decide_many, write};
-use crate::support::nodes::{Nodes, SYNOD, address_of, fault};
+use crate::support::nodes::{Nodes, SYNOD, address_of, fault, retry_unavailable};
 use crate::support::process::Ran;
 use crate::support::tools::may_mount;
 use crate::support::wait_for;
@@ -20,7 +21,11 @@ fn failed_proposals_do_not_count_towards_the_limit() {
     nodes.start(0);
     (0..5).for_each(|at| assert_eq!(fault(nodes.try_propose(0, 1, &format!("i{at}"), 20)).code, UNAVAILABLE.code));
     nodes.start_stopped_nodes();
-    write(&nodes, "kv.put", &("k", 1));
+    // Unlike a write, a read returns only once this follower has applied the log, and with it the limit.
+    assert_eq!(
+        retry_unavailable(|| nodes.client(0).call::<_, LimitsAnswer>("kv.limits", &())).unwrap().instance_limit,
+        Some(3)
+    );
     assert_eq!(nodes.status(0).counters["instances"], 0);
     ["a", "b", "c"].into_iter().for_each(|instance| _ = decide(&nodes, instance, "x"));
     assert_eq!(fault(nodes.try_propose(0, 1, "i0", 5000)).code, FULL.code);
