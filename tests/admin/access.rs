@@ -160,7 +160,7 @@ fn each_call_of_a_multicall_is_authorized_separately() {
 
 /// The members of a `synod.outcome` result that these tests check.
 #[derive(Debug, Deserialize)]
-struct Outcome {
+struct RequestOutcome {
     applied: bool,
     answer: Option<Wrote>,
 }
@@ -178,7 +178,7 @@ fn request_ids_are_scoped_to_their_user() {
         let (alone, together) = (format!("me/{}", 2 * node + 1), format!("me/{}", 2 * node + 2));
         let options = || WriteOptions { request: Some(alone.clone()), ..WriteOptions::default() };
         let post = |client: &Client| client.call::<_, Wrote>("board.strong.post", &("the same words", options()));
-        let outcome = |client: &Client| client.call::<_, Outcome>("synod.outcome", &(&alone,)).unwrap();
+        let outcome = |client: &Client| client.call::<_, RequestOutcome>("synod.outcome", &(&alone,)).unwrap();
         let hers = until("a leader", || post(&alice).ok());
         assert!(!outcome(&root).applied, "node {node}: no other client has asked for that");
         let his = post(&root).unwrap();

@@ -49,9 +49,9 @@ fn as_json(value: &Value) -> Json {
 }
 
 /// The result of a call, or its fault code.
-type Outcome = Result<Json, i64>;
+type ResultOrCode = Result<Json, i64>;
 
-fn over_xml(nodes: &Nodes, method: &str, arguments: &[Value]) -> Outcome {
+fn over_xml(nodes: &Nodes, method: &str, arguments: &[Value]) -> ResultOrCode {
     match nodes.client(0).call::<_, Value>(method, &arguments) {
         Ok(value) => Ok(as_json(&value)),
         Err(CallError::Fault(fault)) => Err(fault.code.into()),
@@ -59,7 +59,7 @@ fn over_xml(nodes: &Nodes, method: &str, arguments: &[Value]) -> Outcome {
     }
 }
 
-fn over_json(port: u16, method: &str, arguments: &Json) -> Outcome {
+fn over_json(port: u16, method: &str, arguments: &Json) -> ResultOrCode {
     let response = call(port, method, &arguments.to_string());
     if response.status == 200 { Ok(serde_json::from_str(&response.body).unwrap()) } else { Err(problem(&response)) }
 }
@@ -126,7 +126,7 @@ fn each_method_returns_the_same_over_json_and_xml() {
         let after = over_xml(&nodes, method.name, &arguments);
         for found in found {
             let name = method.name;
-            let fits = |known: &Outcome| found.as_ref().map(form) == known.as_ref().map(form);
+            let fits = |known: &ResultOrCode| found.as_ref().map(form) == known.as_ref().map(form);
             assert!(fits(&before) || fits(&after), "{name}: {found:?}, but over XML {before:?} and {after:?}");
             let is_constant = ["system.", "validator1.", "synod."].iter().any(|family| name.starts_with(family));
             assert!(!is_constant || found == before, "{name}: {found:?}, but over XML {before:?}");

@@ -18,7 +18,7 @@ struct Envelope {
 
 /// The relevant members of an acceptor's response to a peer.
 #[derive(Deserialize)]
-struct Answer {
+struct AcceptorResponse {
     promised: Option<bool>,
     accepted: Option<bool>,
     generation: u64,
@@ -86,13 +86,13 @@ fn a_message_that_names_an_old_generation_is_ignored() {
     for generation in 0..now {
         let envelope = || Envelope { from, to, generation };
         let ballot = format!("9.{from}");
-        let answer: Answer = nodes.call(1, "accept", &(&ballot, "old", "default", envelope()));
+        let answer: AcceptorResponse = nodes.call(1, "accept", &(&ballot, "old", "default", envelope()));
         assert_eq!((answer.accepted, answer.generation), (None, now));
         assert!(answer.ignored.is_some());
-        let answer: Answer = nodes.call(1, "prepare", &(&ballot, "default", envelope()));
+        let answer: AcceptorResponse = nodes.call(1, "prepare", &(&ballot, "default", envelope()));
         assert_eq!((answer.promised, answer.generation), (None, now));
         assert!(answer.ignored.is_some());
-        let answer: Answer = nodes.call(1, "commit", &(&ballot, "old", "default", envelope()));
+        let answer: AcceptorResponse = nodes.call(1, "commit", &(&ballot, "old", "default", envelope()));
         assert_eq!(answer.generation, now);
         assert!(answer.ignored.is_some());
         assert_eq!(nodes.status(1).instances, []);
