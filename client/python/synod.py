@@ -51,7 +51,7 @@ from decimal import Decimal
 from enum import Enum
 from functools import partial
 from http.client import BadStatusLine, HTTPException, HTTPResponse
-from types import FunctionType, MemberDescriptorType, MethodType
+from types import FunctionType, GetSetDescriptorType, MemberDescriptorType, MethodType
 from typing import TYPE_CHECKING, Any, NamedTuple, TypedDict, TypeVar, Union
 from urllib.parse import unquote, urlsplit
 from xml.parsers.expat import ExpatError
@@ -371,11 +371,12 @@ def _attributes(value: object, storable: Callable[[object], object]) -> dict[str
 
 
 def _slots(value: object) -> dict[str, Any]:
-    slots = {}
+    # PyPy defines the fields of its exceptions as properties.
+    slots, types = {}, (MemberDescriptorType, GetSetDescriptorType) if isinstance(value, BaseException) else MemberDescriptorType
     for kind in () if isinstance(value, tuple) else type(value).__mro__:
         # An `AttributeError` refers to the whole object that lacked the attribute.
-        for name, member in () if kind is AttributeError else vars(kind).items():
-            if isinstance(member, MemberDescriptorType) and not name.startswith("__") and getattr(value, name, None) is not None:
+        for name, member in () if kind in (AttributeError, BaseException) else vars(kind).items():
+            if isinstance(member, types) and not name.startswith("__") and getattr(value, name, None) is not None:
                 slots[name] = getattr(value, name)
     return slots
 
