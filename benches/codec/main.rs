@@ -1,4 +1,4 @@
-//! Compares the XML-RPC codec with others on the same data: bare quick-xml (the codec's fallback for unusual markup),
+//! Compares the XML-RPC codec with others on the same data: bare quick-xml (the codec's reader),
 //! the crate dxr, and Python's `xmlrpc.client`.
 //!
 //! `cargo bench -p synod-codec-bench` runs each case under criterion, then prints a table from interleaved runs, so

@@ -216,9 +216,6 @@ impl<'de> MemberTokens<'_, 'de> {
 
     /// Reads the name of a member whose `<member>` is consumed, and its value if that comes first.
     fn name(&mut self) -> Result<Cow<'de, str>, DecodeError> {
-        if self.pull.opens_short("<name>") {
-            return self.pull.text();
-        }
         loop {
             match self.pull.tag()? {
                 Some(Tag::Name) => return self.pull.text(),

@@ -32,9 +32,6 @@ impl<'a, 'de> Opened<'a, 'de> {
     /// Opens the value whose `<value>` was the last token.
     pub(super) fn read(pull: &'a mut Pull<'de>) -> Result<Self, DecodeError> {
         pull.count_value()?;
-        if pull.opens_short("<string>") {
-            return Ok(Self::Typed(pull, Type::String));
-        }
         match pull.text_to_tag()? {
             (text, None) => Ok(Self::Untyped(text)),
             (text, Some(Tag::Type(kind))) if is_whitespace(&text) => Ok(Self::Typed(pull, kind)),

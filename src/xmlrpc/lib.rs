@@ -1,7 +1,6 @@
 //! The wire format: XML-RPC as a serde data format.
 //!
-//! The codec has its own tokenizer (`pull.rs`) and its own writer. It calls quick-xml only for less common markup (tags
-//! with attributes or white space, references, CDATA, comments, processing instructions, the XML declaration).
+//! The codec reads XML with quick-xml (`pull.rs`). It has its own writer, because the written bytes are a stored format.
 //!
 //! | Rust | XML-RPC |
 //! |---|---|
@@ -50,8 +49,8 @@
 //! # Invariants
 //!
 //! - No input causes a panic, a recursion deeper than [`Limits::depth`], or a copy of text that can be borrowed.
-//! - `pull.rs` and `decode.rs` check that end tags match, that there is exactly one root, that references are valid,
-//!   and that tags appear only where the grammar allows them.
+//! - quick-xml checks that end tags match. `pull.rs` and `decode.rs` check that there is exactly one root, that
+//!   references are valid, and that tags appear only where the grammar allows them.
 //! - Reading a type directly gives the same result, or the same kind of error, as reading a [`Value`] first and the
 //!   type from it.
 //! - Dropping a deeply nested [`Value`] needs no more stack than a flat one, and the writer rejects values that nest

@@ -1,15 +1,14 @@
-//! The XML tokenizer.
+//! Turns the events of quick-xml into the tokens of XML-RPC.
 //!
-//! Nearly every document consists of tags without attributes and text without references. [`Pull::token`] splits these
-//! itself, with a few comparisons each. All other markup is left to quick-xml, one event at a time, in
-//! [`Pull::slow_token`]. This module also performs the well-formedness checks that quick-xml leaves to its caller: end
-//! tags match, there is one root and no text outside it, no DOCTYPE, and only the five predefined entities and valid
-//! character references. A test compares the tokens with those of quick-xml alone.
+//! One [`Reader`] reads the whole document, and checks its syntax and that end tags match. This module performs the
+//! well-formedness checks that quick-xml leaves to its caller: there is one complete root and no text outside it, no
+//! DOCTYPE, and only the five predefined entities and valid character references.
 
 use std::borrow::Cow;
 
-use memchr::{memchr, memchr2};
+use memchr::memchr;
 use quick_xml::Reader;
+use quick_xml::errors::{Error, IllFormedError};
 use quick_xml::events::Event;
 
 use super::Limits;
@@ -80,29 +79,24 @@ pub(super) enum Token<'de> {
     End,
 }
 
-/// An element that is open.
-struct Element<'de> {
-    name: &'de [u8],
-    /// The name packed by [`short_name`]; 0 if it is not known.
-    word: u64,
-}
-
 /// The reader of one document.
 pub(super) struct Pull<'de> {
+    reader: Reader<&'de [u8]>,
+    /// The document without its byte order mark, which the reader's positions do not count.
     text: &'de str,
     limits: Limits,
     /// Whether the document contains `\r`, so that line ends need normalizing; most have none.
     has_return: bool,
     /// The byte offset of the last token.
     at: usize,
-    /// The byte offset of the next token.
-    next: usize,
-    /// The open elements, the innermost last.
-    open: Vec<Element<'de>>,
+    /// The number of open elements.
+    open: usize,
     /// Whether the last token was the `Open` of a self-closing tag such as `<nil/>`, so that the next token must be its
     /// `Close`.
     empty: bool,
     has_root: bool,
+    /// The reader's error, after which it reads no further.
+    failure: Option<String>,
     /// The number of open arrays and structs.
     depth: usize,
     /// The number of values opened so far.
@@ -114,16 +108,20 @@ pub(super) struct Pull<'de> {
 
 impl<'de> Pull<'de> {
     pub(super) fn new(text: &'de str, limits: &Limits) -> Self {
-        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+        // The other defaults fit. Trimming would lose the white space of strings, and `expand_empty_elements` allocates
+        // for each `<nil/>`.
+        let mut reader = Reader::from_str(text);
+        reader.config_mut().check_comments = true;
         Self {
-            text,
+            reader,
+            text: text.strip_prefix('\u{feff}').unwrap_or(text),
             limits: *limits,
             has_return: memchr(b'\r', text.as_bytes()).is_some(),
             at: 0,
-            next: 0,
-            open: Vec::with_capacity(16),
+            open: 0,
             empty: false,
             has_root: false,
+            failure: None,
             depth: 0,
             values: 0,
             names: Vec::new(),
@@ -136,165 +134,103 @@ impl<'de> Pull<'de> {
     }
 
     /// The next token. [`Token::End`] comes only after a complete document, and then every time.
-    #[inline]
+    #[inline(always)]
     pub(super) fn token(&mut self) -> Result<Token<'de>, DecodeError> {
-        match self.short_tag() {
-            Some(Some(tag)) => Ok(Token::Open(tag)),
-            Some(None) => Ok(Token::Close),
-            None => self.any_token(),
-        }
-    }
-
-    /// The fast path for tags: consumes the next token if it is a short XML-RPC tag inside the root element. Returns
-    /// `Some(None)` for an end tag, and `None` if the fast path does not apply.
-    fn short_tag(&mut self) -> Option<Option<Tag>> {
-        if self.closes_short(self.next) {
-            return Some(None);
-        }
-        let [b'<', rest @ ..] = self.text.as_bytes().get(self.next..)? else { return None };
-        let opened = short_name(rest).filter(|_| !self.empty && !self.open.is_empty())?;
-        let tag = tag(opened.name)?;
-        (self.at, self.next) = (self.next, self.next + opened.name.len() + 2);
-        self.open.push(opened);
-        Some(Some(tag))
-    }
-
-    /// Consumes the start tag `markup` if it comes next inside the root element. This is a fast path for places where
-    /// the grammar determines the next tag: it takes one comparison with a constant, and each call site gets its own
-    /// well-predicted branch.
-    #[inline(always)]
-    pub(super) fn opens_short(&mut self, markup: &str) -> bool {
-        let rest = self.text.as_bytes().get(self.next..).filter(|rest| rest.starts_with(markup.as_bytes()));
-        let opened = rest.filter(|_| !self.empty && !self.open.is_empty()).and_then(|rest| short_name(&rest[1..]));
-        let Some(opened) = opened else { return false };
-        self.open.push(opened);
-        (self.at, self.next) = (self.next, self.next + markup.len());
-        true
-    }
-
-    /// Consumes the input through the short end tag of the innermost element, if that tag begins at this offset.
-    #[inline(always)]
-    fn closes_short(&mut self, at: usize) -> bool {
-        let Some([b'<', b'/', rest @ ..]) = self.text.as_bytes().get(at..) else { return false };
-        let innermost = self.open.last().filter(|_| !self.empty).map(|innermost| innermost.word);
-        let Some(closed) = short_name(rest).filter(|closed| Some(closed.word) == innermost) else { return false };
-        self.open.pop();
-        (self.at, self.next) = (at, at + closed.name.len() + 3);
-        true
-    }
-
-    fn any_token(&mut self) -> Result<Token<'de>, DecodeError> {
         if self.empty {
             self.empty = false;
             return Ok(self.close_element());
         }
         loop {
-            self.at = self.next;
-            let rest = &self.text[self.at..];
-            match rest.as_bytes() {
-                [] => return self.end_of_input(),
-                [b'<', b'/', ..] if self.consume_end_tag(&rest[2..]) => return Ok(self.close_element()),
-                [b'<', ..] => {
-                    if let Some((name, empty)) = plain_tag(&rest[1..]) {
-                        self.next = self.at + name.len() + if empty { 3 } else { 2 };
-                        return self.open_element(name, empty);
-                    }
-                    if let Some(token) = self.slow_token()? {
+            self.at = self.position();
+            // Every arm takes its event by value. Otherwise each token pays for a call that drops the whole `Result`.
+            match self.reader.read_event() {
+                Ok(Event::Start(start)) => return self.open_element(start.name().0),
+                Ok(Event::End(_end)) => return Ok(self.close_element()),
+                Ok(Event::Text(_text)) if self.open > 0 => {
+                    return Ok(Token::Text(&self.text[self.at..self.position()]));
+                }
+                Ok(event) => {
+                    if let Some(token) = self.rare_token(event)? {
                         return Ok(token);
                     }
                 }
-                [b'&', ..] => {
-                    if let Some(token) = self.slow_token()? {
-                        return Ok(token);
-                    }
-                }
-                bytes => {
-                    let length = memchr2(b'<', b'&', bytes).unwrap_or(bytes.len());
-                    self.next = self.at + length;
-                    let text = &rest[..length];
-                    if !self.open.is_empty() {
-                        return Ok(Token::Text(text));
-                    }
-                    if !is_whitespace(text) {
-                        return Err(self.stray_text());
-                    }
-                }
+                Err(error) => return Err(self.fail(error)),
             }
         }
     }
 
-    /// Consumes the end tag of the innermost element, and returns whether it did. `rest` is the text after `</`. An end
-    /// tag that contains white space is not matched here.
-    fn consume_end_tag(&mut self, rest: &str) -> bool {
-        let Some(Element { name, .. }) = self.open.last() else { return false };
-        // A start tag's name can contain a quoted `>`, as in `<a'>'>`. No end tag matches such a name, because
-        // quick-xml ends every end tag at the first `>`.
-        let closes = rest.as_bytes().get(name.len()) == Some(&b'>')
-            && rest.as_bytes().starts_with(name)
-            && !name.contains(&b'>');
-        if closes {
-            self.next = self.at + name.len() + 3;
+    /// The token for an event other than a start tag, an end tag or text within the root. `None` if it produces none.
+    #[cold]
+    fn rare_token(&mut self, event: Event<'de>) -> Result<Option<Token<'de>>, DecodeError> {
+        let inside = self.open > 0;
+        match &event {
+            Event::Empty(start) => {
+                let token = self.open_element(start.name().0)?;
+                self.empty = true;
+                Ok(Some(token))
+            }
+            Event::CData(text) if inside => {
+                Ok(Some(Token::Text(&self.text[self.at + "<![CDATA[".len()..][..text.len()])))
+            }
+            Event::GeneralRef(name) if inside => resolve(name).map(Token::Char).map(Some),
+            Event::Text(text) if is_whitespace(text) => Ok(None),
+            Event::Comment(_) | Event::PI(_) => Ok(None),
+            Event::Decl(_) if self.at == 0 => Ok(None),
+            Event::Decl(_) => Err(DecodeError::not_well_formed("the XML declaration must come first")),
+            Event::DocType(_) => Err(DecodeError::not_well_formed("a DOCTYPE is not allowed")),
+            Event::Eof => self.end_of_input().map(Some),
+            _ => Err(self.stray_text()),
         }
-        closes
     }
 
-    fn close_element(&mut self) -> Token<'de> {
-        self.open.pop();
-        Token::Close
+    /// The byte offset of the next event.
+    fn position(&self) -> usize {
+        // The cast is lossless: it is a position in a slice.
+        self.reader.buffer_position() as usize
     }
 
-    fn open_element(&mut self, name: &'de str, empty: bool) -> Result<Token<'de>, DecodeError> {
-        if self.open.is_empty() {
+    #[inline(always)]
+    fn open_element(&mut self, name: &str) -> Result<Token<'de>, DecodeError> {
+        if self.open == 0 {
             if self.has_root {
                 return Err(DecodeError::not_well_formed("a second root element"));
             }
             self.has_root = true;
         }
-        self.open.push(Element { name: name.as_bytes(), word: 0 });
-        self.empty = empty;
+        self.open += 1;
         Ok(Token::Open(tag(name.as_bytes()).unwrap_or_else(|| extension_tag(name))))
     }
 
-    /// Lets quick-xml read the markup or reference that begins here. `None` if it produces no token.
+    /// Cannot underflow, because the reader refuses an end tag without a start tag.
+    fn close_element(&mut self) -> Token<'de> {
+        self.open -= 1;
+        Token::Close
+    }
+
+    /// Ends the input at an error of the reader. It would otherwise resume after the ill-formed markup, and a
+    /// `Deserialize` implementation that ignores an error could get the document accepted.
     #[cold]
-    fn slow_token(&mut self) -> Result<Option<Token<'de>>, DecodeError> {
-        let mut reader = Reader::from_str(&self.text[self.at..]);
-        let config = reader.config_mut();
-        config.check_comments = true;
-        // This module checks the end tags itself.
-        config.check_end_names = false;
-        config.allow_unmatched_ends = true;
-        let event = reader.read_event().map_err(|error| DecodeError::not_well_formed(error.to_string()))?;
-        // The cast is lossless: it is a position in a slice.
-        self.next = self.at + reader.buffer_position() as usize;
-        let inside = !self.open.is_empty();
-        match &event {
-            Event::Start(start) | Event::Empty(start) => {
-                let name = &self.text[self.at + 1..][..start.name().0.len()];
-                self.open_element(name, matches!(event, Event::Empty(_))).map(Some)
+    fn fail(&mut self, error: Error) -> DecodeError {
+        let message = match error {
+            // The message of quick-xml is only "ill-formed XML".
+            Error::IllFormed(IllFormedError::MismatchedEndTag { .. } | IllFormedError::UnmatchedEndTag(_)) => {
+                "unmatched end tag".to_owned()
             }
-            Event::End(end) if self.open.last().is_some_and(|open| open.name == end.name().0.as_bytes()) => {
-                Ok(Some(self.close_element()))
-            }
-            Event::End(_) => Err(DecodeError::not_well_formed("unmatched end tag")),
-            Event::CData(text) if inside => {
-                // The text between `<![CDATA[` and `]]>`.
-                Ok(Some(Token::Text(&self.text[self.at + 9..][..text.len()])))
-            }
-            Event::GeneralRef(name) if inside => resolve(name).map(Token::Char).map(Some),
-            Event::Comment(_) | Event::PI(_) => Ok(None),
-            Event::Decl(_) if self.at == 0 => Ok(None),
-            Event::Decl(_) => Err(DecodeError::not_well_formed("the XML declaration must come first")),
-            Event::DocType(_) => Err(DecodeError::not_well_formed("a DOCTYPE is not allowed")),
-            _ => Err(self.stray_text()),
-        }
+            _ => error.to_string(),
+        };
+        self.reader = Reader::from_str("");
+        self.failure = Some(message.clone());
+        DecodeError::not_well_formed(message)
     }
 
     fn end_of_input(&self) -> Result<Token<'de>, DecodeError> {
+        if let Some(message) = &self.failure {
+            return Err(DecodeError::not_well_formed(message.clone()));
+        }
         if !self.has_root {
             return Err(DecodeError::not_well_formed("the document is empty"));
         }
-        if !self.open.is_empty() {
+        if self.open > 0 {
             return Err(DecodeError::not_well_formed("the document ends inside an element"));
         }
         Ok(Token::End)
@@ -336,12 +272,6 @@ impl<'de> Pull<'de> {
     /// The text of an element without child elements; consumes its end tag.
     #[inline]
     pub(super) fn text(&mut self) -> Result<Cow<'de, str>, DecodeError> {
-        // Most text is a single token, and can be borrowed unchanged.
-        let (text, begin) = (self.text, self.next);
-        let end = begin + memchr2(b'<', b'&', &text.as_bytes()[begin..]).unwrap_or(0);
-        if !self.has_return && self.closes_short(end) {
-            return Ok(Cow::Borrowed(&text[begin..end]));
-        }
         match self.text_to_tag()? {
             (text, None) => Ok(text),
             (_, Some(_)) => Err(self.unexpected("text")),
@@ -377,22 +307,15 @@ impl<'de> Pull<'de> {
     /// Consumes an end tag, and white space before it.
     #[inline]
     pub(super) fn close(&mut self) -> Result<(), DecodeError> {
-        if self.closes_short(self.next) {
-            return Ok(());
-        }
         match self.tag()? {
             None => Ok(()),
             Some(_) => Err(self.unexpected("an end tag")),
         }
     }
 
-    /// Consumes the start tag `wanted`, and any white space before it. `name` must be the tag's exact markup, such as
-    /// `<value>`, because the fast path compares it with the input.
-    #[inline(always)]
+    /// Consumes the start tag `wanted`, and any white space before it. `name` is the tag as an error shows it.
+    #[inline]
     pub(super) fn expect(&mut self, wanted: Tag, name: &str) -> Result<(), DecodeError> {
-        if self.opens_short(name) {
-            return Ok(());
-        }
         match self.tag()? {
             Some(tag) if tag == wanted => Ok(()),
             _ => Err(self.unexpected(name)),
@@ -400,14 +323,8 @@ impl<'de> Pull<'de> {
     }
 
     /// Consumes a start tag, or else an end tag; returns whether it was the start tag. `name` is as for [`Self::expect`].
-    #[inline(always)]
+    #[inline]
     pub(super) fn next_is(&mut self, wanted: Tag, name: &str) -> Result<bool, DecodeError> {
-        if self.opens_short(name) {
-            return Ok(true);
-        }
-        if self.closes_short(self.next) {
-            return Ok(false);
-        }
         match self.tag()? {
             Some(tag) if tag != wanted => Err(self.unexpected(name)),
             tag => Ok(tag.is_some()),
@@ -460,35 +377,7 @@ impl<'de> Pull<'de> {
     }
 }
 
-/// Parses a tag name if its closing `>` is within the first eight bytes. The name and the `>` are packed into one
-/// `u64`, so that comparing tags takes a single instruction.
-#[inline]
-fn short_name(rest: &[u8]) -> Option<Element<'_>> {
-    const fn repeat_byte(byte: u8) -> u64 {
-        u64::from_le_bytes([byte; 8])
-    }
-    let word = u64::from_le_bytes(*rest.first_chunk()?);
-    // Find the first `>` without a loop. The XOR turns each `>` into a zero byte. Subtracting 1 from every byte then
-    // borrows first at the lowest zero byte, so the lowest set bit of `ends` is that byte's top bit.
-    let others = word ^ repeat_byte(b'>');
-    let ends = others.wrapping_sub(repeat_byte(1)) & !others & repeat_byte(0x80);
-    let through = ends ^ ends.checked_sub(1)?;
-    Some(Element { name: &rest[..ends.trailing_zeros() as usize / 8], word: word & through })
-}
-
-/// Parses a start tag without attributes and white space, whose `<` is consumed: its name, and whether it is empty.
-fn plain_tag(rest: &str) -> Option<(&str, bool)> {
-    let of_name = |byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b':' | b'_' | b'-');
-    let length = rest.bytes().position(|byte| !of_name(&byte))?;
-    match rest.as_bytes()[length..] {
-        _ if length == 0 => None,
-        [b'>', ..] => Some((&rest[..length], false)),
-        [b'/', b'>', ..] => Some((&rest[..length], true)),
-        _ => None,
-    }
-}
-
-#[inline]
+#[inline(always)]
 fn tag(name: &[u8]) -> Option<Tag> {
     // Match on bytes: the compiler builds a decision tree for byte patterns, but would compare string patterns one by
     // one.

@@ -1,13 +1,11 @@
-//! Tests that the tokenizer in `pull.rs` produces the same tokens as quick-xml.
-
-use std::iter;
+//! Tests the tokens of `pull.rs`, and the well-formedness checks that it adds to those of quick-xml.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
 use quick_xml::Reader;
 use quick_xml::events::Event;
 
-use super::pull::{Pull, Tag, Token};
+use super::pull::{Pull, Token};
 use super::*;
 
 /// A normalized token. Adjacent text is joined, because its boundaries do not matter.
@@ -85,13 +83,13 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(3000))]
 
     #[test]
-    fn tokenizer_agrees_with_quick_xml(items in vec(prop::sample::select(vec![
+    fn tokens_match_the_events_of_quick_xml(items in vec(prop::sample::select(vec![
         "<a>", "</a>", "<a>", "</a>", "<a/>", "<b>", "</b>", "<a >", "</a >", "<a x='>'>", "<a x=\"/>\"/>", "<a\n/>", "<ns:a-b.c_1>",
         "</ns:a-b.c_1>", "<é>", "</é>", "<a", "</a", "</", "<", ">", "/>", "/", "'", "\"", "text", " ", "\r\n", "ü", "<!-- c -->",
         "<!-- -- -->", "<![CDATA[", "]]>", "<![CDATA[x]]>", "<?pi ?>", "<?", "?>", "<!", "<1>", "<>", "</>", "<a<b>", "<a'>", "</a'>",
         "<int>", "</int>", "<int></int>", "<int/>", "</int >", "</in>", "<boolean>", "</boolean>", "</booleans>", "<i4>?</i8>",
     ]), 0..14)) {
-        for document in [items.concat(), format!("<params>{}</params> ", items.concat())] {
+        for document in [items.concat(), format!("\u{feff}<params>{}</params> ", items.concat())] {
             if let Some(theirs) = quick_xml_tokens(&document) {
                 prop_assert_eq!(own_tokens(&document), theirs, "{}", document);
             }
@@ -99,58 +97,40 @@ proptest! {
     }
 }
 
-/// Runs one parsing operation, selected by `step`, and returns its result as text. With `has_shortcuts` it uses the
-/// fast path; otherwise it uses only the general tokenizer.
-fn step(pull: &mut Pull<'_>, step: u8, has_shortcuts: bool) -> Result<String, DecodeError> {
-    let is_value = |pull: &mut Pull<'_>| match pull.tag()? {
-        Some(tag) if tag != Tag::Value => Err(pull.unexpected("<value>")),
-        tag => Ok(tag.is_some()),
-    };
-    Ok(match (step, has_shortcuts) {
-        (0, true) => pull.next_is(Tag::Value, "<value>")?.to_string(),
-        (0, false) => is_value(pull)?.to_string(),
-        (1, true) => pull.expect(Tag::Value, "<value>").map(|()| String::new())?,
-        (1, false) => is_value(pull)?.then(String::new).ok_or_else(|| pull.unexpected("<value>"))?,
-        (2, true) => pull.close().map(|()| String::new())?,
-        (2, false) => pull.tag()?.is_none().then(String::new).ok_or_else(|| pull.unexpected("an end tag"))?,
-        (3, true) => pull.text()?.into_owned(),
-        (3, false) => match pull.text_to_tag()? {
-            (text, None) => text.into_owned(),
-            (_, Some(_)) => return Err(pull.unexpected("text")),
-        },
-        _ => format!("{:?}", pull.token()?),
-    })
-}
-
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(3000))]
-
-    /// Tries every parsing operation at every token position, with and without its fast path. Both the result and the
-    /// remaining tokens must be equal.
-    #[test]
-    fn fast_paths_match_the_tokenizer(items in vec(prop::sample::select(vec![
-        "<value>", "</value>", "<value>", "</value>", "<value/>", "<value >", "</value >", "<values>", "<name>", "</name>", "<name/>",
-        "text", " ", "\r\n", "ü", "&amp;", "<!-- c -->", "<![CDATA[x]]>", "<", "</",
-    ]), 0..10)) {
-        let document = items.concat();
-        for (before, tried) in (0..=items.len()).flat_map(|before| (0..4).map(move |tried| (before, tried))) {
-            let read = |has_shortcuts| {
-                let mut pull = Pull::new(&document, &Limits::default());
-                let steps = iter::repeat_n(4, before).chain([tried]).chain(iter::repeat_n(4, items.len()));
-                let mut steps = steps.map(|next| step(&mut pull, next, has_shortcuts).map_err(|error| error.to_string()));
-                let mut read = Vec::new();
-                while read.last().is_none_or(Result::is_ok) && let Some(next) = steps.next() {
-                    read.push(next);
-                }
-                read
-            };
-            prop_assert_eq!(read(true), read(false), "{}", &document);
+/// The first error in a document.
+fn first_error(pull: &mut Pull<'_>) -> String {
+    loop {
+        match pull.token() {
+            Ok(Token::End) => panic!("accepted: {}", pull.source().0),
+            Ok(_) => {}
+            Err(error) => return error.to_string(),
         }
     }
 }
 
 #[test]
-fn tag_name_containing_a_closing_bracket_never_matches() {
-    let document = "<a'><a x='>'></a'><a>";
-    assert_eq!(Some(own_tokens(document)), quick_xml_tokens(document));
+fn ill_formed_documents_have_their_messages() {
+    for (document, message) in [
+        (" ", "the document is empty"),
+        ("<a>", "the document ends inside an element"),
+        ("<a></b>", "unmatched end tag"),
+        ("<a/></a>", "unmatched end tag"),
+        ("<a/><a/>", "a second root element"),
+        ("<a/>&#32;", "text after the root element"),
+        ("\u{feff}\u{feff}<a/>", "text before the root element"),
+        (" <?xml version='1.0'?><a/>", "the XML declaration must come first"),
+        ("<!DOCTYPE a><a/>", "a DOCTYPE is not allowed"),
+    ] {
+        let error = first_error(&mut Pull::new(document, &Limits::default()));
+        assert!(error.contains(message), "{document}: {error}");
+    }
+}
+
+#[test]
+fn reading_does_not_resume_after_a_syntax_error() {
+    for document in ["<a>& </a>", "<a><!-- -- --></a>", "<a></b></a>", "<a/><"] {
+        let mut pull = Pull::new(document, &Limits::default());
+        let error = first_error(&mut pull);
+        assert_eq!(pull.token().unwrap_err().to_string(), error, "{document}");
+    }
 }
