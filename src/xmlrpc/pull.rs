@@ -95,7 +95,7 @@ pub(super) struct Pull<'de> {
     /// `Close`.
     empty: bool,
     has_root: bool,
-    /// The reader's error, after which it reads no further.
+    /// The error after which the reader reads no further.
     failure: Option<String>,
     /// The number of open arrays and structs.
     depth: usize,
@@ -193,7 +193,7 @@ impl<'de> Pull<'de> {
     fn open_element(&mut self, name: &str) -> Result<Token<'de>, DecodeError> {
         if self.open == 0 {
             if self.has_root {
-                return Err(DecodeError::not_well_formed("a second root element"));
+                return Err(self.stop("a second root element".to_owned()));
             }
             self.has_root = true;
         }
@@ -207,17 +207,21 @@ impl<'de> Pull<'de> {
         Token::Close
     }
 
-    /// Ends the input at an error of the reader. It would otherwise resume after the ill-formed markup, and a
-    /// `Deserialize` implementation that ignores an error could get the document accepted.
     #[cold]
     fn fail(&mut self, error: Error) -> DecodeError {
-        let message = match error {
+        self.stop(match error {
             // The message of quick-xml is only "ill-formed XML".
             Error::IllFormed(IllFormedError::MismatchedEndTag { .. } | IllFormedError::UnmatchedEndTag(_)) => {
                 "unmatched end tag".to_owned()
             }
             _ => error.to_string(),
-        };
+        })
+    }
+
+    /// Ends the input at an error. The reader would otherwise resume after the ill-formed markup, and a `Deserialize`
+    /// implementation that ignores an error could get the document accepted.
+    #[cold]
+    fn stop(&mut self, message: String) -> DecodeError {
         self.reader = Reader::from_str("");
         self.failure = Some(message.clone());
         DecodeError::not_well_formed(message)

@@ -128,7 +128,7 @@ fn ill_formed_documents_have_their_messages() {
 
 #[test]
 fn reading_does_not_resume_after_a_syntax_error() {
-    for document in ["<a>& </a>", "<a><!-- -- --></a>", "<a></b></a>", "<a/><"] {
+    for document in ["<a>& </a>", "<a><!-- -- --></a>", "<a></b></a>", "<a/><", "<a/><b></b>"] {
         let mut pull = Pull::new(document, &Limits::default());
         let error = first_error(&mut pull);
         assert_eq!(pull.token().unwrap_err().to_string(), error, "{document}");
