@@ -210,10 +210,12 @@ impl<'de> Pull<'de> {
     #[cold]
     fn fail(&mut self, error: Error) -> DecodeError {
         self.stop(match error {
-            // The message of quick-xml is only "ill-formed XML".
+            // The messages of these would repeat names of any length.
             Error::IllFormed(IllFormedError::MismatchedEndTag { .. } | IllFormedError::UnmatchedEndTag(_)) => {
                 "unmatched end tag".to_owned()
             }
+            Error::IllFormed(cause) => format!("ill-formed XML: {cause}"),
+            Error::Syntax(cause) => format!("syntax error: {cause}"),
             _ => error.to_string(),
         })
     }

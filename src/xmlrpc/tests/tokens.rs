@@ -115,6 +115,8 @@ fn ill_formed_documents_have_their_messages() {
         ("<a>", "the document ends inside an element"),
         ("<a></b>", "unmatched end tag"),
         ("<a/></a>", "unmatched end tag"),
+        ("<a>b & c</a>", "ill-formed XML: entity or character reference not closed"),
+        ("<a><!-- </a>", "syntax error: comment not closed"),
         ("<a/><a/>", "a second root element"),
         ("<a/>&#32;", "text after the root element"),
         ("\u{feff}\u{feff}<a/>", "text before the root element"),
