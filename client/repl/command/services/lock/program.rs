@@ -20,7 +20,7 @@ use crate::cluster::caller::{ATTEMPT, Caller, LOCK, TOKEN};
 use crate::repl::command::{Ended, Failed, Lab, Status, one_line};
 use crate::repl::runner::{Program, Runner};
 
-/// How long a cancelled waiter tries to leave the queue. Otherwise its entry expires.
+/// How long a cancelled waiter tries to leave the queue, and then to release a late grant. Otherwise these expire.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A lock that this process holds for a program.
@@ -130,7 +130,7 @@ impl Lab {
         let outcome = format!("waiting for lock '{}'; nothing was run", one_line(&lock.name));
         if waiting.lab.is_interrupted() {
             let mut leaving = Waiting { caller: waiting.caller.cancel_on(&Arc::default()), steals: false, ..waiting };
-            if let Err(failed) = lock_wait::leave(&mut leaving, WAITER_TTL, None, LEAVE_TIMEOUT / 2) {
+            if let Err(failed) = lock_wait::leave(&mut leaving, WAITER_TTL, None, LEAVE_TIMEOUT) {
                 log::debug!("cannot leave the queue of lock '{}': {}", lock.name, failed.text);
             }
             return Err(Failed::new(self.cancelled(), format!("interrupted while {outcome}")));
