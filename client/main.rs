@@ -2,7 +2,7 @@
 //!
 //! | Module | Purpose |
 //! |---|---|
-//! | [`repl`] | the shell and its commands |
+//! | [`repl`] | the shell and its commands, which `synod status` runs too |
 //! | [`serve`] | `serve` and `up` |
 //! | [`admin`] | subcommands for operators: `doctor`, `backup`, `certs` and others |
 //! | [`mod@bench`] | benchmarks |

@@ -1,8 +1,8 @@
 //! What a caller and a node must agree on: the name, help, parameters and result of each method, and the limits and
 //! faults. Clients depend on this crate alone; the server's module `methods` implements the methods.
 //!
-//! [`method`] explains the form of a definition. Each service has a module with its methods, and [`calls`] has what they
-//! share. [`types`] are the identifiers and values that the protocols use too.
+//! [`method`] explains the form of a definition. Each service has a module with its methods, and [`calls`] has what
+//! they share. [`types`] are the identifiers and values that the protocols use too.
 //!
 //! Programs get these types from `synod::api`. Hidden items are public only for a sibling crate, and may change.
 

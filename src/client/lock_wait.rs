@@ -15,8 +15,8 @@ pub const WAITER_TTL: Duration = Duration::from_secs(5);
 /// How long one call waits for the lock.
 const POLL: Duration = Duration::from_secs(1);
 
-/// The cluster calls that [`acquire`] and [`leave`] make for one owner and one lock. In each call, `attempt` is the per-node
-/// deadline, and `limit` the time for which the call is retried.
+/// The cluster calls that [`acquire`] and [`leave`] make for one owner and one lock. In each call, `attempt` is the
+/// per-node deadline, and `limit` the time for which the call is retried.
 pub trait Waiter {
     type Error;
 

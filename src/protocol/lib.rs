@@ -27,8 +27,8 @@
 //! three ways to look up a key. [`durable`] is a node's persistent state, rebuilt from its records, and [`recovery`]
 //! detects and repairs state loss. [`cluster`] is the cluster's identity, and [`clock`] has the logical clocks.
 //!
-//! [`types`], [`faults`], [`acl`] and the modules named `methods` are re-exported from `synod-api`. The server implements
-//! the RPC methods; no protocol knows them.
+//! [`types`], [`faults`], [`acl`] and the modules named `methods` are re-exported from `synod-api`. The server
+//! implements the RPC methods; no protocol knows them.
 
 #[macro_use]
 pub mod mutants;
