@@ -204,14 +204,15 @@ def stage(port, name):
     with urlopen(f"http://127.0.0.1:{port}/run?instance={name}") as response:
         frames = response.read().decode().split("<template>")[1:]
     for frame in frames:
-        if "starts ballot" in frame:
-            return
         cells = [html.unescape(re.sub("<[^>]*>", "", cell)) for cell in re.findall("<dd>(.*?)</dd>", frame)]
         rows = [cells[at : at + 3] for at in range(0, 3 * len(PORTS), 3)]
-        yield [
+        state = [
             (None if promised == "none" else parse(promised), None if ballot == "none" else (parse(ballot), value))
             for promised, ballot, value in rows
         ]
+        if any(promised and promised[1] in PORTS for promised, _ in state):
+            return
+        yield state
 
 
 def check_stage():
