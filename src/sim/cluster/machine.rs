@@ -260,6 +260,7 @@ impl World {
             self.strays.check(host)?;
             if let Some(histories) = &mut self.histories {
                 histories.observe(host)?;
+                received.iter().for_each(|(sender, message)| self.log_message(sender, at, message));
                 self.send_requests(at);
                 return result.map_err(|error| store_failure(at, error));
             }

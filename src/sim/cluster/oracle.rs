@@ -286,11 +286,15 @@ impl World {
         self.cover_abstract_state();
     }
 
+    pub(super) fn log_message(&mut self, sender: &Sender, at: usize, message: &Message) {
+        self.log(|_| format!("{} -> {}: {:.400}", sender.from, node_id(at), format!("{message:?}")));
+    }
+
     pub(super) fn observe_messages(&mut self, at: usize, received: &[(Sender, Message)]) -> Step {
         let generation = Some(self.oracle.generation);
         for (sender, message) in received.iter().filter(|(sender, _)| sender.generation == generation) {
             let (from, incarnation) = (sender.from, sender.identity.as_ref().map_or(0, |it| it.life.incarnation));
-            self.log(|_| format!("{from} -> {}: {:.400}", node_id(at), format!("{message:?}")));
+            self.log_message(sender, at, message);
             self.record_for_echo(at, sender, message);
             self.reach_if(
                 matches!(message, Message::Paxos(paxos::Message::Learned(page)) if page.more),
