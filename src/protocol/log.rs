@@ -231,6 +231,9 @@ pub struct Log {
     /// The highest round seen so far.
     highest_round: u64,
     repair: Repair,
+    /// How much longer a repair waits for a chunk, because earlier chunks came too late. It outlasts a [`Repair`] that
+    /// starts again.
+    repair_extension_ticks: u64,
     /// The time of the last Accept of the promised epoch.
     followed_ticks: Option<u64>,
     /// The learners and their addresses. Some may be members by now.
@@ -268,6 +271,7 @@ impl Log {
             role: Role::Follower,
             fetching: None,
             suspended: None,
+            repair_extension_ticks: 0,
             snapshot_sender: SnapshotSender::default(),
             now_ticks: 0,
             highest_round,

@@ -386,8 +386,9 @@ impl Log {
 
     /// The node that this node fetches from, if its response is overdue.
     fn overdue_source(&self) -> Option<NodeId> {
-        let late = |fetching: &&Fetching| fetching.request_ticks + self.options.resend_ticks <= self.now_ticks;
-        self.fetching.as_ref().filter(late).map(|fetching| fetching.from)
+        let fetching = self.fetching.as_ref()?;
+        let timeout = self.options.resend_ticks + if fetching.is_repair() { self.repair_extension_ticks } else { 0 };
+        (fetching.request_ticks + timeout <= self.now_ticks).then_some(fetching.from)
     }
 
     /// Serves the next entries or snapshot chunk to a follower, a candidate or a node under repair.
@@ -466,11 +467,14 @@ impl Log {
     }
 
     pub(super) fn on_fetched(&mut self, from: NodeId, epoch: Option<Ballot>, piece: Piece, out: &mut Out) {
-        let Some(fetching) = &mut self.fetching else { return };
         let is_over = epoch.is_some() && self.durable.promised != epoch;
-        if fetching.from != from || fetching.epoch != epoch || is_over {
+        let is_awaited = |fetching: &&mut Fetching| fetching.from == from && fetching.epoch == epoch && !is_over;
+        let Some(fetching) = self.fetching.as_mut().filter(is_awaited) else {
+            if epoch.is_none() {
+                self.extend_repair_timeout(piece.weight());
+            }
             return;
-        }
+        };
         if !matches!(piece, Piece::Entries { .. }) {
             fetching.extend_to_last_gap(self.durable.gaps.back());
         }

@@ -159,6 +159,20 @@ pub enum Piece {
     },
 }
 
+impl Piece {
+    /// Its approximate size in bytes.
+    pub(super) fn weight(&self) -> usize {
+        match self {
+            Self::Entries { entries, .. } => weight_of(entries),
+            Self::Snapshot { bytes, .. } | Self::Rows { rows: bytes, .. } => bytes.len(),
+        }
+    }
+}
+
+fn weight_of(entries: &[Entry]) -> usize {
+    entries.iter().map(|entry| entry.command.weight() + 32).sum()
+}
+
 /// `None` is encoded as an absent field.
 impl Encoded for Option<Arc<Membership>> {
     fn to_bytes(&self) -> Vec<u8> {
@@ -174,10 +188,8 @@ impl Message {
     /// The approximate size of its entries or its snapshot chunk, in bytes.
     pub(crate) fn weight(&self) -> usize {
         match self {
-            Self::Accept { entries, .. } | Self::Fetched { piece: Piece::Entries { entries, .. }, .. } => {
-                entries.iter().map(|entry| entry.command.weight() + 32).sum()
-            }
-            Self::Fetched { piece: Piece::Snapshot { bytes, .. } | Piece::Rows { rows: bytes, .. }, .. } => bytes.len(),
+            Self::Accept { entries, .. } => weight_of(entries),
+            Self::Fetched { piece, .. } => piece.weight(),
             _ => 0,
         }
     }

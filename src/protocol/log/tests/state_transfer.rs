@@ -4,6 +4,7 @@ use super::changes::{TestNode, epoch};
 use super::recovering::chain;
 use super::*;
 use crate::log::state::Gap;
+use crate::recovery::message::Log as Report;
 
 /// Node 1 of five, whose entries 2 to 5 of 6 are corrupt.
 fn node_with_gap(entries: &[Entry]) -> TestNode {
@@ -54,6 +55,40 @@ pub(crate) fn a_repair_resumes_with_the_next_source() {
     assert_eq!([(); 6].map(|()| next_request(&mut one)), [(2, 3), (3, 3), (4, 3), (5, 3), (2, 3), (3, 3)]);
     deliver_entries(&mut one, 3, None, 3, &entries[3..]);
     assert!(one.log.votes());
+}
+
+/// Ticks while each source responds with one entry after `delay` ticks. Returns whether the node votes in the end.
+fn repairs_with_slow_sources(mut one: TestNode, entries: &[Entry], delay: u64) -> bool {
+    let mut responses = BTreeMap::new();
+    for now in 0..50 * delay {
+        one.step(Log::on_tick);
+        if let Some((from, after)) = responses.remove(&now) {
+            deliver_entries(&mut one, from, None, after, &entries[after..=after]);
+        }
+        for (to, message) in one.sent.drain(..) {
+            if let Message::Fetch { after, .. } = message {
+                responses.insert(now + delay, (to.number(), after as usize));
+            }
+        }
+    }
+    one.log.votes()
+}
+
+#[test]
+fn repair_completes_if_every_chunk_takes_longer_than_the_timeout() {
+    let mut entries = chain(epoch(1, 2), 1);
+    for _ in 1..6 {
+        let command = Command::Service(vec![0; 500_000].into());
+        entries.push(Entry::after(entries[entries.len() - 1].hash, epoch(1, 2), command));
+    }
+    let holds = LogSummary { accepted: Some(epoch(1, 2)), length: 6, committed: 6 };
+    let report = Report { promised: holds.accepted, holds, hash: entries[5].hash, members: None, previous: None };
+    for delay in [55, 110, 220, 450] {
+        assert!(repairs_with_slow_sources(node_with_gap(&entries), &entries, delay), "a gap, {delay} ticks");
+        let mut wiped = TestNode { log: new_log(1, 5, DurableState::default()), sent: Vec::new() };
+        wiped.step(|log, out| log.inherit((2..=5).map(|id| (node(id), &report)), out));
+        assert!(repairs_with_slow_sources(wiped, &entries, delay), "a lost log, {delay} ticks");
+    }
 }
 
 #[test]
