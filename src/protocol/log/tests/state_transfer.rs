@@ -57,13 +57,21 @@ pub(crate) fn a_repair_resumes_with_the_next_source() {
     assert!(one.log.votes());
 }
 
-/// Ticks while each source responds with one entry after `delay` ticks. Returns whether the node votes in the end.
-fn repairs_with_slow_sources(mut one: TestNode, entries: &[Entry], delay: u64) -> bool {
+/// Ticks while nodes 2 to 5 send one of `entries` per request, `delay` ticks later. Like the host, it restores the log
+/// from their reports at the start, if it is lost, and whenever it has lost its sources.
+fn repair_from_slow_sources(one: &mut TestNode, entries: &[Entry], delay: u64) {
+    let (last, length) = (&entries[entries.len() - 1], entries.len() as u64);
+    let holds = LogSummary { accepted: Some(last.epoch), length, committed: length };
+    let report = Report { promised: holds.accepted, holds, hash: last.hash, members: None, previous: None };
     let mut responses = BTreeMap::new();
     for now in 0..50 * delay {
+        if now == 0 && !one.log.durable().proven || one.log.has_lost_sources() {
+            one.log.begin_recovery();
+            one.step(|log, out| log.inherit((2..=5).map(|id| (node(id), &report)), out));
+        }
         one.step(Log::on_tick);
         if let Some((from, after)) = responses.remove(&now) {
-            deliver_entries(&mut one, from, None, after, &entries[after..=after]);
+            deliver_entries(one, from, None, after, &entries[after..=after]);
         }
         for (to, message) in one.sent.drain(..) {
             if let Message::Fetch { after, .. } = message {
@@ -71,23 +79,22 @@ fn repairs_with_slow_sources(mut one: TestNode, entries: &[Entry], delay: u64) -
             }
         }
     }
-    one.log.votes()
 }
 
 #[test]
 fn repair_completes_if_every_chunk_takes_longer_than_the_timeout() {
-    let mut entries = chain(epoch(1, 2), 1);
-    for _ in 1..6 {
-        let command = Command::Service(vec![0; 500_000].into());
-        entries.push(Entry::after(entries[entries.len() - 1].hash, epoch(1, 2), command));
+    let mut entries: Vec<Entry> = Vec::new();
+    for _ in 0..6 {
+        let previous = entries.last().map_or(0, |last| last.hash);
+        entries.push(Entry::after(previous, epoch(1, 2), Command::Service(vec![0; 500_000].into())));
     }
-    let holds = LogSummary { accepted: Some(epoch(1, 2)), length: 6, committed: 6 };
-    let report = Report { promised: holds.accepted, holds, hash: entries[5].hash, members: None, previous: None };
     for delay in [55, 110, 220, 450] {
-        assert!(repairs_with_slow_sources(node_with_gap(&entries), &entries, delay), "a gap, {delay} ticks");
-        let mut wiped = TestNode { log: new_log(1, 5, DurableState::default()), sent: Vec::new() };
-        wiped.step(|log, out| log.inherit((2..=5).map(|id| (node(id), &report)), out));
-        assert!(repairs_with_slow_sources(wiped, &entries, delay), "a lost log, {delay} ticks");
+        let wiped = TestNode { log: new_log(1, 5, DurableState::default()), sent: Vec::new() };
+        for (loss, mut one) in [("a gap", node_with_gap(&entries)), ("a lost log", wiped)] {
+            repair_from_slow_sources(&mut one, &entries, delay);
+            assert!(one.log.votes(), "{loss}, {delay} ticks");
+            assert_eq!(one.log.repair_extension_ticks, 0, "the next repair begins with the usual timeout");
+        }
     }
 }
 
