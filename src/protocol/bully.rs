@@ -578,11 +578,6 @@ impl Bully {
         self.peers.iter().filter(move |(_, peer)| peer.is_connected(self.now, silence)).map(|(&id, _)| id)
     }
 
-    /// Whether a live peer has reported a more up-to-date log.
-    pub(crate) fn has_newer_peer(&self) -> bool {
-        self.live_peers().any(|(_, peer)| peer.rank.is_some_and(|rank| rank.log_end() > self.rank.log_end()))
-    }
-
     /// Whether all connected peers report this epoch or a later one.
     pub(crate) fn all_peers_follow(&self, epoch: Ballot) -> bool {
         self.connected_peers().all(|node| node == epoch.node || self.peers[&node].follows(epoch))

@@ -3,18 +3,20 @@
 
 mod response;
 pub(super) mod transitions;
+mod wipes;
 
 use synod_base::warn;
 
 pub(super) use self::transitions::{Readmission, is_restoring};
 use self::transitions::{Transition, best_log, configuration_of, has_enough_responses, is_forced, salvaged_logs};
+pub(super) use self::wipes::UnsavedWipes;
 use super::bootstrap::{self, Bootstrap};
 use super::{Host, Message, Out, Screening, Sender, State};
 use crate::cluster::{Cluster, Stored};
 use crate::durable::InstanceState;
 use crate::eventual::Eventual;
 use crate::recovery::message::{InquiryResponse, Page, Referral, Verdict};
-use crate::recovery::state::{BootId, Part};
+use crate::recovery::state::Part;
 use crate::recovery::{Disposition, Message as Recovery, Status};
 use crate::types::{Instance, NodeId};
 
@@ -108,10 +110,16 @@ impl Host {
         if from == self.id || is_notice && !self.recovery.counts(from, identity) {
             return Ok(());
         }
-        if self.is_premature(from, identity.life, message) {
-            // The election has no votes, and shows operators that the sender is running.
-            let reason = "the sender has lost its state, and too few members are running to readmit it";
-            return matches!(message, Message::Bully(_)).then_some(()).ok_or(reason);
+        if self.defers_wipe(from, identity.life, message) {
+            match message {
+                // The election has no votes, and shows operators that the sender is running.
+                Message::Bully(_) => return Ok(()),
+                Message::Recovery(Recovery::Inquire(inquiry)) if inquiry.part == Part::Log => {
+                    response::abstain(self, from, inquiry, out);
+                }
+                _ => {}
+            }
+            return Err("the sender has lost its state, and too few intact members have responded to readmit it");
         }
         let mut renewed = Vec::new();
         let disposition = self.recovery.hear(from, identity, &mut renewed, out);
@@ -119,6 +127,7 @@ impl Host {
         match disposition {
             Disposition::Counts => {
                 self.admission.on_message(from, self.clock.now_ticks);
+                self.unsaved_wipes.on_message(from, identity.life, message);
                 self.recovery.record_progress(from, identity.progress, out);
                 Ok(())
             }
@@ -322,29 +331,6 @@ impl From<Recovery> for Message {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Host {
-    /// Whether a message reports the loss of a member's whole state while too few members run to readmit it. Its directory
-    /// may only be elsewhere, after a wrong `--data` or before its disk is mounted. Once a peer has saved the new
-    /// incarnation, that directory counts as rolled back, which could permanently leave too few intact members.
-    fn is_premature(&self, from: NodeId, life: BootId, message: &Message) -> bool {
-        mutant!(LossSavedAtOnce => return false);
-        let known = self.recovery.peer(from);
-        let is_news = known.is_first_hand() && BootId::has_lost_all_between(known.life.incarnation, life.incarnation);
-        let Some(strong) = self.strong.as_ref().filter(|strong| is_news && strong.is_member()) else { return false };
-        let cannot_wait = match message {
-            Message::Recovery(Recovery::Inquire(inquiry)) => inquiry.is_forced,
-            // Other members have readmitted it.
-            Message::Bully(message) => message.shows_log(),
-            _ => false,
-        };
-        let members = strong.log().members();
-        let runs = |node: &NodeId| *node == self.id || self.admission.is_running(*node, self.clock);
-        members.contains(from)
-            && members.others(from).filter(runs).count() < members.blocking()
-            // A newer log may have fewer members.
-            && !(cannot_wait || strong.bully().has_newer_peer() || bootstrap::is_unused(self))
-            && self.state() == State::Voting
-    }
-
     /// Voids the earlier votes of nodes that have a new incarnation. This must happen even if the reporting message is
     /// ignored: the incarnation is already saved, so no later message would report it as new.
     fn void_earlier_incarnations(&mut self, renewed: Vec<NodeId>, disposition: Disposition) {

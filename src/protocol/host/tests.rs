@@ -7,6 +7,7 @@ pub(crate) mod lifecycle;
 mod progress;
 pub(crate) mod state_loss;
 mod states;
+pub(crate) mod wrong_directories;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -13,7 +13,7 @@ use rayon::prelude::*;
 use super::{Finder, Mutant, failure};
 use crate::bully::tests::{candidates, non_members, properties as elections, quiet, scripts as bully};
 use crate::eventual::tests::{scripts as eventual, state_loss as board};
-use crate::host::tests::{self as host, instances, lifecycle, state_loss};
+use crate::host::tests::{self as host, instances, lifecycle, state_loss, wrong_directories};
 use crate::log::tests as log;
 use crate::log::tests::{changes, recovering, replicas, state_transfer};
 use crate::paxos::tests::{acceptor, archive, catch_up, fast_ballot, fixed_quorum, learning, proposing, scripts};
@@ -70,7 +70,8 @@ const TABLES: &[(&str, fn())] = &[
     ("board_recovery", board::recovery_lasts_until_the_advanced_clock_is_durable),
     ("board_sources", board::recovering_peers_are_no_sources),
     ("board_at_absent_peer", board::recovery_keeps_the_operations_that_only_an_absent_peer_has),
-    ("wrong_directories", lifecycle::a_majority_that_starts_on_empty_directories_by_mistake_loses_nothing),
+    ("wrong_directories", wrong_directories::a_majority_loses_nothing),
+    ("wrong_directory_in_recovery", wrong_directories::a_recovering_peer_is_no_witness),
     ("log_adoption", log::the_log_of_the_highest_epoch_is_adopted),
     ("log_vote_count", log::votes_of_another_epoch_are_not_counted),
     ("log_reads", log::read_waits_for_confirmation_round_started_after_it),

@@ -30,19 +30,34 @@ pub(super) fn respond(host: &Host, from: NodeId, inquiry: Inquiry, out: &mut Out
     };
     // Responses about instances carry a referral too, because a new acceptor may lack the addresses of the initial
     // members.
-    let referral = matches!(part, Part::Log | Part::Single).then(|| {
-        let members = host.log().and_then(|log| log.durable().members_at(u64::MAX).cloned());
-        Box::new(Referral {
-            members,
-            initial: bootstrap::proposed_members(host),
-            is_unused: bootstrap::is_unused(host),
-        })
-    });
+    let referral = matches!(part, Part::Log | Part::Single).then(|| referral(host));
     let retired = retired_prefixes_for(host, page.as_ref());
     let is_new_to_board = part == Part::Board && host.protocol::<Eventual>().is_some_and(|it| it.is_new(from));
     let response =
         InquiryResponse { part, incarnation, after, page, learned, referral, is_salvaged, retired, is_new_to_board };
     out.send(from, Recovery::Told(response));
+}
+
+/// Responds without state, to a node whose incarnation is not saved. The referral names the other members, and keeps the
+/// node from bootstrapping again if they are wiped too.
+pub(super) fn abstain(host: &Host, from: NodeId, inquiry: &Inquiry, out: &mut Out) {
+    let response = InquiryResponse {
+        part: inquiry.part,
+        incarnation: inquiry.incarnation,
+        after: inquiry.after.clone(),
+        page: None,
+        learned: None,
+        referral: Some(referral(host)),
+        is_salvaged: false,
+        retired: Vec::new(),
+        is_new_to_board: false,
+    };
+    out.send(from, Recovery::Told(response));
+}
+
+fn referral(host: &Host) -> Box<Referral> {
+    let members = host.log().and_then(|log| log.durable().members_at(u64::MAX).cloned());
+    Box::new(Referral { members, initial: bootstrap::proposed_members(host), is_unused: bootstrap::is_unused(host) })
 }
 
 fn page(host: &Host, to: NodeId, part: Part, after: Option<&str>, omits_learned: bool) -> Option<Page> {

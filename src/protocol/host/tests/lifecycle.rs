@@ -23,7 +23,7 @@ fn register(value: Option<&str>) -> register::Ask {
     register::Ask { name: "r".to_owned(), value: value.map(Value::new) }
 }
 
-fn has_one_key(cluster: &HostCluster, id: u32) -> bool {
+pub(super) fn has_one_key(cluster: &HostCluster, id: u32) -> bool {
     cluster.host(id).strong().unwrap().services().keys() == 1
 }
 
@@ -55,26 +55,6 @@ pub(crate) fn recovery_counts_current_members_not_contacts() {
     assert!(!cluster.log(4).votes(), "one response of three members");
     cluster.boot(2, &[1]);
     cluster.until("readmission", |cluster| cluster.votes(4));
-}
-
-#[test]
-pub(crate) fn a_majority_that_starts_on_empty_directories_by_mistake_loses_nothing() {
-    for (members, mistaken) in [(&THREE[..], &[1, 2][..]), (&[1, 2, 3, 4, 5], &[1, 2, 3])] {
-        let mut cluster = HostCluster::of(members, 1);
-        assert!(cluster.put(1, "acknowledged"));
-        cluster.run(50);
-        cluster.stop(mistaken);
-        cluster.run(200);
-        let disks = cluster.disks.clone();
-        mistaken.iter().for_each(|id| cluster.wipe(*id));
-        mistaken.iter().for_each(|id| cluster.boot(*id, members));
-        cluster.run(300);
-        cluster.stop(mistaken);
-        mistaken.iter().for_each(|id| cluster.replace_disk(node(*id), disks[&node(*id)].clone()));
-        mistaken.iter().for_each(|id| cluster.boot(*id, members));
-        cluster.run(300);
-        assert!(members.iter().all(|id| cluster.votes(*id) && has_one_key(&cluster, *id)));
-    }
 }
 
 #[test]
