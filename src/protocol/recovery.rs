@@ -22,7 +22,7 @@
 //!    each such quorum.
 //! 4. **Readmission.** The node adopts the highest promises, accepted values and timestamps in the responses, and then
 //!    votes again. Until then it refuses to vote, and reports which responses are missing.
-//! 5. **Crash-consistent quorums.** Before responding, a peer persists the new incarnation, and includes it in every
+//! 5. **Crash-consistent quorums.** Before it sends state, a peer persists the new incarnation, and includes it in every
 //!    later message. A node that learns of a new incarnation discards the votes of earlier ones ([`super::host::Host`]
 //!    notifies all protocols), so no quorum combines votes from before and after the loss. The responses of step 3 are
 //!    such a quorum too: a peer that loses state after responding must respond again.
@@ -59,7 +59,7 @@
 //! | `Blank` | a node with an empty disk | all peers | repeated until it knows whether the cluster is new |
 //! | `Memory` | the receiver of a `Blank` | its sender | reports whether it is empty too |
 //! | `Inquire` | a recovering node | all peers | repeated until enough responses are complete |
-//! | `Told` | the receiver of an `Inquire` | its sender | a page of its state, unless it has lost that part too |
+//! | `Told` | the receiver of an `Inquire` | its sender | a page of its state, unless it has lost that part too or defers the sender's wipe |
 //! | `Remember` | the receiver of a stale boot ID | its sender | the newer boot ID |
 //! | `Progress` | every node | one peer of an earlier release, in turn | periodically reports its progress |
 //!
@@ -69,7 +69,7 @@
 //! # Invariants
 //!
 //! - A node persists its own boot ID before sending a message with it, and a peer's boot ID before handling that peer's
-//!   message.
+//!   message. While it defers a wipe (`host::readmission::wipes`), it handles only what involves no vote or state.
 //! - A node's stored incarnation never decreases, and messages from earlier incarnations are ignored.
 //! - A part is recovered only from responses to the current incarnation, sent by nodes that have that part intact and
 //!   are not known to have lost state since.

@@ -9,7 +9,7 @@ use synod_base::warn;
 
 pub(super) use self::transitions::{Readmission, is_restoring};
 use self::transitions::{Transition, best_log, configuration_of, has_enough_responses, is_forced, salvaged_logs};
-pub(super) use self::wipes::UnsavedWipes;
+pub(super) use self::wipes::DeferredWipes;
 use super::bootstrap::{self, Bootstrap};
 use super::{Host, Message, Out, Screening, Sender, State};
 use crate::cluster::{Cluster, Stored};
@@ -110,7 +110,7 @@ impl Host {
         if from == self.id || is_notice && !self.recovery.counts(from, identity) {
             return Ok(());
         }
-        if self.defers_wipe(from, identity.life, message) {
+        if self.defer_wipe(from, identity.life, message) {
             match message {
                 // The election has no votes, and shows operators that the sender is running.
                 Message::Bully(_) => return Ok(()),
@@ -119,15 +119,15 @@ impl Host {
                 }
                 _ => {}
             }
-            return Err("the sender has lost its state, and too few intact members have responded to readmit it");
+            return Err("the sender has lost its state, and too few intact members are known to run to readmit it");
         }
         let mut renewed = Vec::new();
-        let disposition = self.recovery.hear(from, identity, &mut renewed, out);
+        let disposition = self.recovery.hear(from, &self.without_relayed_wipes(from, identity), &mut renewed, out);
         self.void_earlier_incarnations(renewed, disposition);
         match disposition {
             Disposition::Counts => {
                 self.admission.on_message(from, self.clock.now_ticks);
-                self.unsaved_wipes.on_message(from, identity.life, message);
+                self.deferred_wipes.on_message(from, identity.life, message);
                 self.recovery.record_progress(from, identity.progress, out);
                 Ok(())
             }
@@ -342,6 +342,7 @@ impl Host {
     pub(super) fn void_votes(&mut self, node: NodeId) {
         mutant!(EarlierVotesCount => return);
         self.recovery.renewed(node);
+        self.deferred_wipes.on_state_loss(node);
         self.on_verdict(node, Verdict::of_both(true));
         self.paxos.renewed(node);
         self.strong.iter_mut().for_each(|strong| strong.renewed(node));

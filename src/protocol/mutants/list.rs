@@ -411,8 +411,9 @@ mutants! {
     CoversUnseenPosts: "board: claims all its earlier posts before every peer has returned them", Scripts;
     DhtTrustsFormingRing: "reports a key as missing although the ring omits its owners", Overlays;
     LossSavedAtOnce: "records a peer's state loss although too few members run to readmit it", Scripts;
-    CrashedPeerIsWitness: "expects a member that was last heard before a peer's state loss to readmit that peer", Scripts;
-    RecoveringPeerIsWitness: "expects a member that is recovering itself to readmit a peer", Scripts;
+    CrashedPeerReadmits: "expects a member that was last heard before a peer's state loss to readmit that peer", Scripts;
+    RecoveringPeerReadmits: "expects a member that is recovering itself to readmit a peer", Scripts;
+    StaleSenderRelaysWipe: "records a member's wipe that a node on a wrong directory relays", Scripts;
     FastQuorumsShareBallot: "uses one fast ballot for all acceptors and for the fixed quorum", Seeds;
     FixedQuorumFollowsProposer: "sends Offers to another majority than its peers do", Seeds;
     InheritsOutsideFixedQuorum: "copies an acceptance of the fixed quorum although it is outside that quorum", Scripts;

@@ -38,8 +38,8 @@ pub(super) fn respond(host: &Host, from: NodeId, inquiry: Inquiry, out: &mut Out
     out.send(from, Recovery::Told(response));
 }
 
-/// Responds without state, to a node whose incarnation is not saved. The referral names the other members, and keeps the
-/// node from bootstrapping again if they are wiped too.
+/// Responds without state, to a node whose incarnation is not saved. The referral names the members, and keeps the
+/// node from bootstrapping again if all other members are wiped too.
 pub(super) fn abstain(host: &Host, from: NodeId, inquiry: &Inquiry, out: &mut Out) {
     let response = InquiryResponse {
         part: inquiry.part,
