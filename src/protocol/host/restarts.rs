@@ -1,17 +1,20 @@
 //! Generations, restarts and resets: the three ways in which a lab discards state. [`super`] has the rules.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
+use super::readmission::transitions::is_forced;
 use super::{Host, MAX_GENERATION_LEAP, Screening, Sender, fork_rng};
 use crate::ask::ClientResult;
 use crate::durable::Durable;
 use crate::log::state::DurableState;
 use crate::paxos::{Outcome, Paxos, retirement::Prefixes};
-use crate::recovery::{Identity, message::Verdict, state::Part};
+use crate::recovery::{Identity, Message as Recovery, message::Verdict, state::Part};
 use crate::registry::{Protocols, Start};
 use crate::restart_count::RestartCount;
 use crate::strong::Replica;
-use crate::types::Instance;
+use crate::types::{Instance, NodeId};
 use crate::{Event, Message, Out, Record};
 
 /// The node's generation. The restart count within it is part of the node's [`Identity`].
@@ -20,11 +23,13 @@ pub(super) struct Restarts {
     generation: u64,
     /// A later generation that a peer has reported, but that this node is not allowed to adopt.
     later_generation: Option<u64>,
+    /// The acceptors' restart counts, while this node recovers its Paxos instances.
+    peer_counts: BTreeMap<NodeId, RestartCount>,
 }
 
 impl Restarts {
     pub(super) const fn new(durable: &Durable) -> Self {
-        Self { generation: durable.generation, later_generation: None }
+        Self { generation: durable.generation, later_generation: None, peer_counts: BTreeMap::new() }
     }
 }
 
@@ -242,10 +247,7 @@ impl Host {
     pub(super) fn check_restart_count(&mut self, sender: &Sender, message: &Message, out: &mut Out) -> Screening {
         let (from, Some(sender)) = (sender.from, &sender.identity) else { return Ok(()) };
         let (theirs, ours) = (RestartCount::from(sender.restarts), self.restart_count());
-        // A production cluster may have begun as a lab, and so have a non-zero count. A recovering node without
-        // instances adopts that count, because it has nothing to lose.
-        let follows = self.shares_lab_with(Some(sender))
-            || self.recovery.is_lost(Part::Single) && self.paxos.instance_count() == 0;
+        let follows = self.shares_lab_with(Some(sender)) || self.inherits_count(from, theirs, message);
         if follows && theirs.is_ahead_of(ours, MAX_GENERATION_LEAP) {
             self.advance_count(theirs, out);
         }
@@ -258,6 +260,28 @@ impl Host {
             out.send(from, Message::Elsewhere);
         }
         Err("the sender has a different Paxos restart or reset count")
+    }
+
+    /// Records a peer's count during a recovery, and returns whether to adopt it. A production cluster may have begun as a
+    /// lab, and a recovering node without instances has nothing to lose. But the count never decreases, and one peer's may
+    /// be wrong. So it needs as many acceptors as a readmission does, or a recovery that needs no such quorum.
+    fn inherits_count(&mut self, from: NodeId, count: RestartCount, message: &Message) -> bool {
+        if !self.recovery.is_lost(Part::Single) || self.paxos.instance_count() > 0 {
+            self.restarts.peer_counts.clear();
+            return false;
+        }
+        if self.acceptors().contains(from) {
+            self.restarts.peer_counts.insert(from, count);
+        }
+        let agrees = |node: &NodeId| self.restarts.peer_counts.get(node) == Some(&count);
+        let needs_no_quorum = match message {
+            Message::Recovery(Recovery::Inquire(inquiry)) => inquiry.is_forced,
+            Message::Recovery(Recovery::Told(response)) => response.referral.as_ref().is_some_and(|it| it.is_unused),
+            _ => false,
+        };
+        needs_no_quorum
+            || is_forced(self)
+            || self.acceptors().sets().all(|set| set.others(self.id).filter(agrees).count() >= set.blocking())
     }
 
     /// Deletes what the restarts and resets up to `count` have deleted.

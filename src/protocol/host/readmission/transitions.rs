@@ -140,7 +140,7 @@ pub(in crate::host) fn is_restoring(host: &Host) -> bool {
         && log.durable().snapshot.as_ref().is_some_and(|snapshot| snapshot.slot == log.durable().length())
 }
 
-pub(super) fn is_forced(host: &Host) -> bool {
+pub(in crate::host) fn is_forced(host: &Host) -> bool {
     host.recovery.durable().is_forced() || is_restoring(host)
 }
 

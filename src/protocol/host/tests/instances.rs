@@ -181,3 +181,49 @@ pub(crate) fn a_handoff_copies_the_retired_prefixes() {
     assert!(deliver(&old, response, &mut new).contains(&Effect::Save(Record::Retire { prefix: name_of(1) })));
     assert!(new.paxos.is_retired(&name_of(17)));
 }
+
+/// A cluster with one decision, after a lab restart on these stopped nodes.
+fn cluster_after_lab_restart(restarted: &[u32]) -> HostCluster {
+    let mut cluster = HostCluster::of(&THREE, 1);
+    assert!(cluster.put(1, "used"));
+    cluster.stop(restarted);
+    restarted.iter().for_each(|id| cluster.disk_mut(node(*id)).apply(&Record::Restart { restarts: 1 }));
+    restarted.iter().for_each(|id| cluster.boot(*id, &THREE));
+    cluster.run(300);
+    let decided = cluster.call(1, lifecycle::propose(0, "A"));
+    assert!(matches!(decided, ClientResult::Chosen(Outcome::Chosen { .. })), "{decided:?}");
+    cluster
+}
+
+/// The new node's only contact is the member whose count is wrong.
+#[test]
+fn recovering_node_does_not_adopt_the_restart_count_of_a_minority() {
+    let mut cluster = cluster_after_lab_restart(&[2]);
+    cluster.boot(4, &[2]);
+    cluster.run(300);
+    assert_eq!((cluster.host(4).restarts(), cluster.host(4).has_state()), (0, true));
+}
+
+#[test]
+fn recovering_node_adopts_the_restart_count_of_a_former_lab() {
+    let mut cluster = cluster_after_lab_restart(&THREE);
+    cluster.wipe(2);
+    cluster.boot(2, &THREE);
+    cluster.until("readmission", |cluster| cluster.votes(2));
+    assert_eq!((cluster.host(2).restarts(), cluster.host(2).paxos().instance_count()), (1, 1));
+}
+
+/// Only node 1 has the count. The forced node takes it from there, and node 3 from the forced node.
+#[test]
+fn forced_recovery_adopts_the_restart_count_of_a_sole_survivor() {
+    let mut cluster = cluster_after_lab_restart(&THREE);
+    [2, 3].into_iter().for_each(|id| cluster.wipe(id));
+    [2, 3].into_iter().for_each(|id| cluster.boot(id, &THREE));
+    cluster.run(100);
+    cluster.stop(&[2]);
+    let disk = cluster.disk_mut(node(2));
+    disk.give_up("now", 7).records.iter().for_each(|record| disk.apply(record));
+    cluster.boot(2, &THREE);
+    cluster.until("readmission", |cluster| cluster.votes(2) && cluster.votes(3));
+    assert_eq!(THREE.map(|id| cluster.host(id).restarts()), [1; 3]);
+}
