@@ -69,7 +69,7 @@
 //! # Invariants
 //!
 //! - A node persists its own boot ID before sending a message with it, and a peer's boot ID before handling that peer's
-//!   message. While it defers a wipe (`host::readmission::wipes`), it handles only what involves no vote or state.
+//!   message. While it defers a wipe (`host::readmission::wipes`), it counts no vote of that peer, and sends it no state.
 //! - A node's stored incarnation never decreases, and messages from earlier incarnations are ignored.
 //! - A part is recovered only from responses to the current incarnation, sent by nodes that have that part intact and
 //!   are not known to have lost state since.

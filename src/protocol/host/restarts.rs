@@ -264,9 +264,12 @@ impl Host {
 
     /// Records a peer's count during a recovery, and returns whether to adopt it. A production cluster may have begun as a
     /// lab, and a recovering node without instances has nothing to lose. But the count never decreases, and one peer's may
-    /// be wrong. So it needs as many acceptors as a readmission does, or a recovery that needs no such quorum.
+    /// be wrong. So it needs as many acceptors as a readmission does, except in a forced recovery or a bootstrap.
     fn inherits_count(&mut self, from: NodeId, count: RestartCount, message: &Message) -> bool {
-        if !self.recovery.is_lost(Part::Single) || self.paxos.instance_count() > 0 {
+        let is_empty = self.paxos.instance_count() == 0;
+        // Counts are recorded only once the node was empty, so any instances since then are copies.
+        let has_own_instances = !is_empty && self.restarts.peer_counts.is_empty();
+        if !self.recovery.is_lost(Part::Single) || has_own_instances {
             self.restarts.peer_counts.clear();
             return false;
         }
@@ -276,11 +279,11 @@ impl Host {
         let agrees = |node: &NodeId| self.restarts.peer_counts.get(node) == Some(&count);
         let needs_no_quorum = match message {
             Message::Recovery(Recovery::Inquire(inquiry)) => inquiry.is_forced,
+            Message::Recovery(Recovery::Memory { blank, .. }) => *blank,
             Message::Recovery(Recovery::Told(response)) => response.referral.as_ref().is_some_and(|it| it.is_unused),
             _ => false,
         };
-        needs_no_quorum
-            || is_forced(self)
+        is_empty && (needs_no_quorum || is_forced(self))
             || self.acceptors().sets().all(|set| set.others(self.id).filter(agrees).count() >= set.blocking())
     }
 

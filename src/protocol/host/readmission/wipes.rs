@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::transitions::is_forced;
 use crate::host::{Host, Message, State, bootstrap};
 use crate::log::Message as Log;
+use crate::recovery::message::Page;
 use crate::recovery::state::BootId;
 use crate::recovery::{Identity, Message as Recovery};
 use crate::types::NodeId;
@@ -51,8 +52,8 @@ impl DeferredWipes {
 }
 
 impl Host {
-    /// Whether this incarnation reports a member's wipe that this node may defer. A removed node defers none: no member
-    /// calls it, yet the wiped one may need its response as a former acceptor.
+    /// Whether this incarnation reports a member's wipe that this node may defer. A node that knows of its own
+    /// removal defers none: no member calls it, yet the wiped one may need its response as a former acceptor.
     fn is_new_wipe(&self, node: NodeId, incarnation: u64) -> bool {
         let known = self.recovery.peer(node);
         known.is_first_hand()
@@ -62,10 +63,11 @@ impl Host {
     }
 }
 
-/// A learner gets no heartbeats, so it needs the leader's messages for this.
+/// Only members get heartbeats, so other nodes need the leader's messages or a response for this.
 const fn shows_log(message: &Message) -> bool {
     matches!(message, Message::Bully(message) if message.shows_log())
         || matches!(message, Message::Log(Log::Prepare { .. } | Log::Accept { .. }))
+        || matches!(message, Message::Recovery(Recovery::Told(response)) if matches!(response.page, Some(Page::Log(_))))
 }
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
@@ -74,7 +76,7 @@ impl Host {
     /// Defers the wipe that a message reports, unless the sender can be readmitted. Returns whether it did.
     pub(super) fn defer_wipe(&mut self, from: NodeId, life: BootId, message: &Message) -> bool {
         mutant!(LossSavedAtOnce => return false);
-        // A sender that has a log was readmitted by other members.
+        // A sender with a log does not run on an empty directory, or was readmitted there.
         if !self.is_new_wipe(from, life.incarnation) || shows_log(message) {
             return false;
         }
@@ -97,11 +99,12 @@ impl Host {
         has_sent && self.admission.is_running(node, self.clock)
     }
 
-    /// A sender's identity without the new wipes of other members, if its boot ID is stale. The sender may itself run on
-    /// a wrong directory, where it defers nothing. Its message is ignored, so no vote depends on what it relays.
+    /// A sender's identity without the new wipes of other members, if the sender may itself run on an empty
+    /// directory, where it defers nothing. Its boot ID is stale, so no vote depends on what it relays.
     pub(super) fn without_relayed_wipes<'a>(&self, from: NodeId, identity: &'a Identity) -> Cow<'a, Identity> {
         let mut identity = Cow::Borrowed(identity);
         mutant!(StaleSenderRelaysWipe => return identity);
+        mutant!(LossInIgnoredMessageUntold => return identity);
         if !self.recovery.is_current(from, identity.life) {
             identity.to_mut().incarnations.retain(|node, incarnation| !self.is_new_wipe(*node, *incarnation));
         }

@@ -213,6 +213,28 @@ fn recovering_node_adopts_the_restart_count_of_a_former_lab() {
     assert_eq!((cluster.host(2).restarts(), cluster.host(2).paxos().instance_count()), (1, 1));
 }
 
+/// Node 3 has missed the restart, and its obsolete instance reaches the new node before the second report of the count.
+#[test]
+fn recovering_node_discards_copies_from_before_the_restart_of_a_majority() {
+    let mut cluster = cluster_after_lab_restart(&[1, 2]);
+    cluster.stop(&[2, 3]);
+    cluster.disk_mut(node(3)).apply(&Record::Promise { instance: name_of(9), ballot: ballot(4, 3) });
+    [3, 4].into_iter().for_each(|id| cluster.boot(id, &THREE));
+    cluster.until("a copy", |cluster| cluster.host(4).paxos().instance_count() > 0);
+    cluster.boot(2, &THREE);
+    cluster.until("readmission", |cluster| cluster.host(4).has_state());
+    assert_eq!((cluster.host(4).restarts(), cluster.host(4).paxos().instance_count()), (1, 1));
+}
+
+#[test]
+fn bootstrap_adopts_the_restart_count_of_an_unused_member() {
+    let mut cluster = HostCluster::empty(1);
+    cluster.replace_disk(node(1), Durable { restarts: 1, ..Durable::empty() });
+    THREE.into_iter().for_each(|id| cluster.boot(id, &THREE));
+    cluster.until("bootstrap", |cluster| THREE.into_iter().all(|id| cluster.votes(id)));
+    assert_eq!(THREE.map(|id| cluster.host(id).restarts()), [1; 3]);
+}
+
 /// Only node 1 has the count. The forced node takes it from there, and node 3 from the forced node.
 #[test]
 fn forced_recovery_adopts_the_restart_count_of_a_sole_survivor() {
