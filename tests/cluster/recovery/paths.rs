@@ -64,11 +64,17 @@ fn a_misplaced_seal_is_refused_after_an_upgrade() {
     assert_misplaced_seals_are_refused(stopped(earlier_binary()));
 }
 
+/// That release left the marker of an external seal empty.
+#[test]
+fn a_misplaced_seal_is_refused_after_an_upgrade_from_0_4_0() {
+    assert_misplaced_seals_are_refused(stopped(binary_of("5aef14b")));
+}
+
 /// That release did not mark a directory whose seal is external.
 #[test]
 fn a_misplaced_seal_is_refused_after_an_upgrade_from_0_3_0() {
     // The sample does not build that release. The next one wrote the same files, apart from the marker.
-    let cluster = stopped(if sample_or_full(true, false) { earlier_binary() } else { binary_of("d66019c") });
+    let cluster = stopped(binary_of(sample_or_full("5aef14b", "d66019c")));
     cluster.run("rm -f */seal.external");
     assert_misplaced_seals_are_refused(cluster);
 }
