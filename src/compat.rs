@@ -1,8 +1,9 @@
 //! Deprecated paths of earlier releases, forwarded to their present equivalents.
 //!
-//! Results and messages may gain fields and variants in any release, so match them with `..` and `_`. In 0.5.0 these are
+//! Results and messages may gain fields and variants in any release, so match them with `..` and `_`. 0.5.0 extended
 //! `api::Restarted`, `api::TracePage`, `lab::explain::story::Ballot`, `node::status::Snapshot`,
-//! `protocol::eventual::message::Tell`, `protocol::recovery::message::Page` and `sim::manual::FlightView`.
+//! `protocol::eventual::message::Tell`, `protocol::recovery::message::Page`, `protocol::strong::Failure` and
+//! `sim::manual::FlightView`.
 //!
 //! # Porting from late 0.1.0
 //!

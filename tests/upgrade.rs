@@ -46,6 +46,11 @@ fn directories_of_5aef14b_open_intact() {
     directories_open_intact("5aef14b", 8);
 }
 
+#[test]
+fn directories_of_57fec12_open_intact() {
+    directories_open_intact("57fec12", 8);
+}
+
 /// No release writes version 6 of the log commands, or the snapshot of that version.
 #[test]
 #[ignore = "slow"]
@@ -60,15 +65,22 @@ fn directories_with_command_version_7_open_intact() {
     fixture_opens_intact("eb0803e", "snapshot", 7);
 }
 
-/// The same for version 10, and for format 1 of the vote file.
+/// Without its peers, a crashed node can have these decisions only from its vote file.
 #[test]
-#[ignore = "slow"]
-fn directories_with_vote_files_open_intact() {
-    let fixture = Fixture::unpack("69b473c", "snapshot-killed");
-    let verify = |node| Ran::run(Command::new(SYNOD).arg("verify").arg(fixture.data(node)), "").stdout;
-    assert!(fixture.recorded.nodes.iter().any(|node| verify(node).contains("votes: ")));
-    drop(fixture);
-    fixture_opens_intact("69b473c", "snapshot-killed", 8);
+fn decisions_that_57fec12_left_in_a_vote_file_are_kept() {
+    let fixture = Fixture::unpack("57fec12", "snapshot-killed");
+    let node = &fixture.recorded.nodes[0];
+    let is_archived = || -> bool {
+        let query = "SELECT count(*) > 0 FROM archive WHERE instance = 'last/2'";
+        Connection::open(fixture.data(node).join("node.db")).unwrap().query_row(query, [], |row| row.get(0)).unwrap()
+    };
+    assert!(!is_archived(), "the kill came after the end of a lap; record the fixture again");
+    // Closing the database has moved SQLite's own log into it.
+    fixture.reset();
+    let _alone = fixture.start(node);
+    fixture.assert_intact(node);
+    assert_eq!(call(&fixture.client(node), "decided", &json!(["last/2"]))["value"], 2);
+    assert!(is_archived());
 }
 
 fn directories_open_intact(release: &str, format: i64) {
@@ -112,6 +124,11 @@ fn the_journal_of_d66019c_is_continued() {
 #[test]
 fn the_journal_of_5aef14b_is_continued() {
     journal_is_continued("5aef14b", r#""["a\\n"]""#);
+}
+
+#[test]
+fn the_journal_of_57fec12_is_continued() {
+    journal_is_continued("57fec12", r#""["a\\n"]""#);
 }
 
 fn journal_is_continued(release: &str, json_text: &str) {
@@ -207,6 +224,11 @@ fn a_backup_of_5aef14b_restores_intact() {
     backup_restores_intact("5aef14b", &["decided", "decisions", "register.read", "board.eventual.list"]);
 }
 
+#[test]
+fn a_backup_of_57fec12_restores_intact() {
+    backup_restores_intact("57fec12", &["decided", "decisions", "register.read", "board.eventual.list"]);
+}
+
 /// Asserts that a release's backup restores intact. `leaderless` lists the methods that read any state that the backup
 /// holds outside the log.
 fn backup_restores_intact(release: &str, leaderless: &[&str]) {
@@ -244,6 +266,11 @@ fn an_export_of_d66019c_imports_intact() {
 #[test]
 fn an_export_of_5aef14b_imports_intact() {
     export_imports_intact("5aef14b");
+}
+
+#[test]
+fn an_export_of_57fec12_imports_intact() {
+    export_imports_intact("57fec12");
 }
 
 fn export_imports_intact(release: &str) {

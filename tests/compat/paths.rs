@@ -5,6 +5,7 @@
 
 #![allow(dead_code, deprecated, non_snake_case, unused_imports, clippy::all, reason = "code that never runs")]
 
+mod programs_57fec12;
 mod programs_5aef14b;
 mod programs_d66019c;
 mod programs_eff641d;

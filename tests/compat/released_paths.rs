@@ -1680,3 +1680,28 @@ fn protocol__recovery__message__InquiryResponse() { use synod::protocol::recover
 fn protocol__strong__Replica__new<I1: Into<synod::protocol::log::members::Membership> + 'static>() { use synod::protocol::strong::Replica as It; _ = It::new(any(), any::<I1>(), any(), any(), any()); }
 fn protocol__strong__Replica() { use synod::protocol::strong::Replica as It; let It { .. } = any(); _ = It::command; _ = It::change; _ = It::read; _ = It::read_within; _ = It::forget; _ = It::waiting; _ = It::returned_commands; _ = It::is_learner; _ = It::on_message; _ = It::on_tick; _ = It::set_clock; _ = It::flush; _ = It::disconnected; _ = It::elect; _ = It::is_member; _ = It::take_due; _ = It::snapshot_written; _ = It::give_snapshot_up; _ = It::transfer; _ = It::retire; _ = It::take_changes; _ = It::leader; _ = It::bully; _ = It::log; _ = It::services; _ = It::behind_ms; _ = It::applied; _ = It::check_invariants; }
 }
+
+mod release_57fec12 {
+use super::*;
+fn api__Restarted() { use synod::api::Restarted as It; let It { restarted: _, unreached: _, .. } = any(); }
+fn api__TracePage() { use synod::api::TracePage as It; let It { started_us: _, .. } = any(); }
+fn client__Watch__on_connection<E: 'static, I1: Fn(bool) -> () + Send + Sync + 'static>() { use synod::client::Watch as It; _ = It::<E>::on_connection(any(), any::<I1>()); }
+fn node__status__Snapshot() { use synod::node::status::Snapshot as It; let It { has_copies: _, .. } = any(); }
+fn protocol__eventual__message__Tell() { use synod::protocol::eventual::message::Tell as It; let It { newcomer: _, .. } = any(); }
+fn protocol__eventual__methods__Stamp() { use synod::protocol::eventual::methods::Stamp as It; let It { clock: _, server: _, .. } = any(); }
+fn protocol__host__Survivor() { use synod::protocol::host::Survivor as It; let It { intact_acceptor: _, epoch: _, entry: _, instances: _, registers: _, .. } = any(); _ = It::RANKING; _ = It::rank; _ = It::running; _ = It::stopped; }
+use synod::protocol::quorum::needed as _;
+fn protocol__recovery__message__Page() { use synod::protocol::recovery::message::Page as It; if let It::Keys { rows: _, more: _, .. } = any() {} }
+fn protocol__register__methods__Timestamp() { use synod::protocol::register::methods::Timestamp as It; let It { counter: _, node: _, .. } = any(); }
+fn protocol__service__calls__Wrote() { use synod::protocol::service::calls::Wrote as It; let It { id: _, version: _, value: _, released: _, deleted: _, epoch: _, counter: _, message: _, knows: _, warning: _, .. } = any(); }
+fn protocol__strong__Failure() { use synod::protocol::strong::Failure as It; if let It::Overloaded { .. } = any() {} }
+fn protocol__strong__methods__BackupChunk() { use synod::protocol::strong::methods::BackupChunk as It; let It { epoch: _, counter: _, generation: _, rows: _, next: _, .. } = any(); }
+fn protocol__strong__methods__MessageCounts() { use synod::protocol::strong::methods::MessageCounts as It; let It { election: _, ok: _, won: _, .. } = any(); }
+fn protocol__strong__methods__StrongStatus() { use synod::protocol::strong::methods::StrongStatus as It; let It { leader: _, epoch: _, state: _, eligible: _, hears: _, member: _, learner: _, votes: _, length: _, committed: _, applied: _, snapshot: _, state_hash: _, waiting: _, kv: _, instance_limit: _, has_data: _, textbook: _, coordinator: _, messages: _, .. } = any(); }
+fn protocol__tpc__methods__Done() { use synod::protocol::tpc::methods::Done as It; let It { id: _, silent: _, .. } = any(); }
+fn protocol__tpc__methods__TransactionId() { use synod::protocol::tpc::methods::TransactionId as It; let It { coordinator: _, counter: _, .. } = any(); }
+fn rpc__lab__TracePage() { use synod::rpc::lab::TracePage as It; let It { started_us: _, .. } = any(); }
+fn rpc__node__Restarted() { use synod::rpc::node::Restarted as It; let It { restarted: _, unreached: _, .. } = any(); }
+fn server__DecidedFormat() { use synod::server::DecidedFormat as It; if let It::Journal1 { .. } = any() {} if let It::Journal2 { .. } = any() {} }
+fn sim__manual__FlightView() { use synod::sim::manual::FlightView as It; let It { kind: _, value: _, .. } = any(); }
+}
