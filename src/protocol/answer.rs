@@ -12,7 +12,7 @@ use synod_xmlrpc::{self as xmlrpc};
 use super::clock::Stamp;
 use super::cluster::Cluster;
 use super::paxos::{Batch, learner};
-use super::recovery::Identity;
+use super::recovery::{Identity, PreVote};
 use super::types::{Ballot, Instance, NodeId, Value};
 use super::values;
 use super::{Members, Message};
@@ -98,6 +98,9 @@ pub struct Answer {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[doc(hidden)]
     pub lab: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub pre_vote: Option<PreVote>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ignored: Option<String>,
     /// In a lab: the delay after which the response takes effect.

@@ -229,6 +229,7 @@ impl Durable {
             | Record::Recover { .. }
             | Record::Mark { .. }
             | Record::Cluster(_)
+            | Record::RolledBack { .. }
             | Record::Hear { .. } => {}
         }
     }

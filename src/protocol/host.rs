@@ -10,7 +10,7 @@
 //! | `identity` | the cluster's ID and initial members |
 //! | `contacts` | the addresses of other nodes |
 //! | `admission` | one process per node ID |
-//! | `readmission` | recovery from state loss |
+//! | `readmission` | the pre-vote at a start, and recovery from state loss |
 //! | `joining` | bringing a node up to date before it becomes a member |
 //! | `handoff` | moving the acceptors' state to new members |
 //! | `restarts` | generations, restarts and resets, as described below |
@@ -143,7 +143,7 @@ pub struct Host {
     contacts: contacts::Contacts,
     admission: admission::Admission,
     readmission: readmission::Readmission,
-    deferred_wipes: readmission::DeferredWipes,
+    tally: readmission::PreVoteTally,
     handoff: handoff::Handoff,
     restarts: restarts::Restarts,
     disk: disk_full::Disk,
@@ -212,7 +212,7 @@ impl Host {
             contacts: contacts::Contacts::new(contacts),
             admission: Default::default(),
             readmission: Default::default(),
-            deferred_wipes: Default::default(),
+            tally: Default::default(),
             handoff: Default::default(),
             restarts,
             disk: Default::default(),
@@ -222,6 +222,7 @@ impl Host {
         host.update_recovering();
         host.configure(&mut Out::default());
         host.update_routes();
+        host.begin_pre_vote();
         host
     }
 
@@ -233,7 +234,7 @@ impl Host {
             return;
         }
         match self.screen(&sender, &message, out) {
-            Ok(()) => self.route(sender.from, message, out),
+            Ok(()) => self.route(&sender, message, out),
             Err(reason) => out.ignore(sender.from, reason),
         }
     }
@@ -252,9 +253,10 @@ impl Host {
         Ok(())
     }
 
-    fn route(&mut self, from: NodeId, message: Message, out: &mut Out) {
+    fn route(&mut self, sender: &Sender, message: Message, out: &mut Out) {
+        let from = sender.from;
         match message {
-            Message::Recovery(message) => self.on_recovery(from, message, out),
+            Message::Recovery(message) => self.on_recovery(sender, message, out),
             Message::Paxos(message) if self.decides() => self.paxos.on_message(from, message, out),
             Message::Paxos(_) => out.ignore(from, "this node is not an acceptor"),
             Message::Elsewhere => {}
@@ -303,7 +305,7 @@ impl Host {
     #[doc(hidden)]
     #[must_use]
     pub fn idle_ticks(&self) -> u64 {
-        let is_idle = self.state() == State::Voting && self.paxos.running() == 0;
+        let is_idle = self.state() == State::Voting && self.pre_vote().is_none() && self.paxos.running() == 0;
         self.strong.as_ref().filter(|_| is_idle).map_or(1, Replica::idle_ticks)
     }
 
@@ -366,6 +368,7 @@ impl Host {
     /// Notifies all components that the transport saw a peer's process end.
     pub fn disconnected(&mut self, peer: NodeId, out: &mut Out) {
         self.admission.disconnected(peer);
+        self.on_unaware_peer(peer);
         self.contacts.disconnected(peer, self.clock.now_ticks);
         self.paxos.disconnected(peer, out);
         self.registered.each_mut().for_each(|protocol| protocol.disconnected(peer, out));

@@ -15,7 +15,8 @@
 //! 2. **Detection.** A node that has lost a part of its state takes a new incarnation, higher than any known. Either
 //!    the store reports corruption at startup, or a peer knows a boot ID of the node that is newer, or that the node's
 //!    disk does not descend from (the disk was rolled back or wiped). A boot ID contains random bits from the last few
-//!    starts to prove descent.
+//!    starts to prove descent. Peers save a new boot ID or incarnation only after the node's pre-vote, which
+//!    `synod::guide::state` describes.
 //! 3. **Inquiry.** The node requests that part of the state from the *other* members ([`Message::Inquire`]). In a
 //!    cluster of N with majorities of m, it needs N − m + 1 responses. Every quorum that it belonged to has m − 1 other
 //!    members, and `(m − 1) + (N − m + 1) = N` exceeds the N − 1 other members, so at least one response comes from
@@ -59,7 +60,7 @@
 //! | `Blank` | a node with an empty disk | all peers | repeated until it knows whether the cluster is new |
 //! | `Memory` | the receiver of a `Blank` | its sender | reports whether it is empty too |
 //! | `Inquire` | a recovering node | all peers | repeated until enough responses are complete |
-//! | `Told` | the receiver of an `Inquire` | its sender | a page of its state, unless it has lost that part too or defers the sender's wipe |
+//! | `Told` | the receiver of an `Inquire` | its sender | a page of its state, unless it has lost that part too; the boot IDs that it has saved |
 //! | `Remember` | the receiver of a stale boot ID | its sender | the newer boot ID |
 //! | `Progress` | every node | one peer of an earlier release, in turn | periodically reports its progress |
 //!
@@ -68,11 +69,11 @@
 //!
 //! # Invariants
 //!
-//! - A node persists its own boot ID before sending a message with it, and a peer's boot ID before handling that peer's
-//!   message. While it defers a wipe (`host::readmission::wipes`), it counts no vote of that peer, and sends it no state.
-//! - A node's stored incarnation never decreases, and messages from earlier incarnations are ignored.
+//! - A node persists its own boot ID before sending a message with it, and a peer's boot ID before it counts that peer's
+//!   vote or sends it state.
+//! - A node's own incarnation never decreases, and messages from earlier incarnations are ignored.
 //! - A part is recovered only from responses to the current incarnation, sent by nodes that have that part intact and
-//!   are not known to have lost state since.
+//!   are not known to have lost state since, neither to this node nor to another responder.
 //!
 //! # Caveats
 //!
@@ -92,11 +93,14 @@ mod identity;
 pub mod message;
 pub mod state;
 mod trace;
+mod witnesses;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub use identity::Identity;
+#[doc(hidden)]
+pub use identity::PreVote;
 pub use message::Message;
 use message::{Inquiry, InquiryResponse, Page};
 use rand::RngExt;
@@ -105,7 +109,6 @@ use state::{BootId, DurableState, Part, PeerState, Record};
 use synod_base::{error, info, warn};
 
 use super::cluster::Stored;
-use super::log::members::Membership;
 use super::paxos::learner;
 use super::quorum::Members;
 pub use super::quorum::needed;
@@ -241,6 +244,8 @@ pub struct Recovery {
     is_forced: bool,
     /// The peers that are running and can be called.
     running: Vec<NodeId>,
+    /// The nodes that have responded to the pending inquiries.
+    witnesses: BTreeMap<NodeId, witnesses::Witness>,
 }
 
 impl Recovery {
@@ -267,6 +272,7 @@ impl Recovery {
             carries_progress: BTreeMap::new(),
             is_forced: false,
             running: Vec::new(),
+            witnesses: BTreeMap::new(),
         };
         recovery.update_identity();
         recovery
@@ -288,6 +294,16 @@ impl Recovery {
     #[must_use]
     pub fn is_blank(&self) -> bool {
         self.durable.is_empty()
+    }
+
+    /// Whether this node is empty, or has lost every part of its state.
+    pub(super) fn has_lost_all(&self) -> bool {
+        self.is_blank() || self.durable.forgotten.len() == Part::ALL.len()
+    }
+
+    /// Sets or removes the mark of the pre-vote on this node's messages.
+    pub(super) fn set_pre_vote(&mut self, mark: Option<PreVote>) {
+        Arc::make_mut(&mut self.identity).pre_vote = mark;
     }
 
     /// Sets the number of synced batches.
@@ -375,8 +391,11 @@ impl Recovery {
     /// Checks a sender's identity, and saves any new information in it before its message is handled.
     ///
     /// `renewed` gets the nodes that have a newer incarnation than known before. Their earlier messages no longer
-    /// count, even if this message is ignored: no later message will report them as new.
+    /// count.
     pub fn hear(&mut self, from: NodeId, identity: &Identity, renewed: &mut Vec<NodeId>, out: &mut Out) -> Disposition {
+        if self.rejects(from, identity.life, out) {
+            return Disposition::Forgotten;
+        }
         for (&node, &incarnation) in &identity.incarnations {
             if node == self.id {
                 if incarnation > self.durable.life.incarnation {
@@ -394,25 +413,30 @@ impl Recovery {
                 renewed.push(node);
             }
         }
-        let boot_id = identity.life;
-        let PeerState { life: newest, progress } = self.peer(from);
-        if boot_id == newest {
-            return Disposition::Counts;
-        }
-        if is_stale(boot_id, newest, progress) {
-            let is_rollback = boot_id.incarnation == newest.incarnation && boot_id.start >= newest.start;
-            // Logged once per boot, because the node may send many messages before it learns of the rollback.
-            if is_rollback && self.rolled_back.insert(from, boot_id) != Some(boot_id) {
-                warn!("{from} was rolled back: it reports boot ID {boot_id}, but was last seen with {newest}");
-            }
-            out.send(from, Message::Remember { life: newest, progress });
-            return Disposition::Forgotten;
-        }
+        let (boot_id, newest) = (identity.life, self.peer(from).life);
         if boot_id.incarnation > newest.incarnation {
             renewed.push(from);
         }
-        self.save(Record::Hear { node: from, heard: PeerState { life: boot_id, progress: boot_id.progress } }, out);
+        if boot_id != newest {
+            let heard = PeerState { life: boot_id, progress: boot_id.progress };
+            self.save(Record::Hear { node: from, heard }, out);
+        }
         Disposition::Counts
+    }
+
+    /// Whether a sender's boot ID is stale. If so, sends that node a rollback notice.
+    pub(super) fn rejects(&mut self, from: NodeId, boot_id: BootId, out: &mut Out) -> bool {
+        let PeerState { life: newest, progress } = self.peer(from);
+        if boot_id == newest || !is_stale(boot_id, newest, progress) {
+            return false;
+        }
+        let is_rollback = boot_id.incarnation == newest.incarnation && boot_id.start >= newest.start;
+        // Logged once per boot, because the node may send many messages before it learns of the rollback.
+        if is_rollback && self.rolled_back.insert(from, boot_id) != Some(boot_id) {
+            warn!("{from} was rolled back: it reports boot ID {boot_id}, but was last seen with {newest}");
+        }
+        out.send(from, Message::Remember { life: newest, progress });
+        true
     }
 
     /// Saves the boot ID of a node that has not called before. Returns whether its incarnation is newer than known.
@@ -431,6 +455,9 @@ impl Recovery {
             "{from} has seen a later state of this node: this node's disk was rolled back or wiped; recovering from \
              peers"
         );
+        if !self.has_lost_all() {
+            self.save(Record::RolledBack { witness: from }, out);
+        }
         self.renew(Part::ALL.into(), highest, out);
     }
 
@@ -469,13 +496,8 @@ impl Recovery {
 
     /// Responds to a `Blank` message; `blank` is whether this node is empty too.
     pub fn on_blank(&mut self, from: NodeId, blank: bool, out: &mut Out) {
-        self.respond_to_blank(from, blank, None, out);
-    }
-
-    /// As [`Recovery::on_blank`], with the initial members that this node has or proposes.
-    pub(super) fn respond_to_blank(&self, from: NodeId, blank: bool, initial: Option<Arc<Membership>>, out: &mut Out) {
         let boot_id = self.durable.heard.get(&from).map(|peer| peer.life);
-        out.send(from, Message::Memory { blank, life: boot_id, initial });
+        out.send(from, Message::Memory { blank, life: boot_id, initial: None });
     }
 
     /// Handles a peer's report whether it is empty. Returns whether it shows that this node has lost all its state.
@@ -506,6 +528,9 @@ impl Recovery {
     #[must_use]
     pub fn on_tick(&mut self) -> bool {
         self.now_ticks += 1;
+        if self.inquiries.is_empty() {
+            self.witnesses.clear();
+        }
         self.is_blank() || self.requested_parts().next().is_some() || self.is_progress_report_due()
     }
 
@@ -673,7 +698,10 @@ impl Recovery {
 
     /// Records a page, and requests the next one.
     pub fn take_page(&mut self, from: NodeId, response: InquiryResponse, out: &mut Out) {
-        let InquiryResponse { part, page, is_salvaged, .. } = response;
+        let InquiryResponse { part, page, is_salvaged, is_pre_vote, .. } = response;
+        if is_pre_vote {
+            self.discard_responses_of(from);
+        }
         let (now, Some(inquiry)) = (self.now_ticks, self.inquiries.get_mut(&part)) else { return };
         if is_salvaged {
             inquiry.salvaged.insert(from);

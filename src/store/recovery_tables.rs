@@ -29,6 +29,9 @@ pub(super) fn write(writer: &mut Writer<'_>, record: &Record) -> rusqlite::Resul
             let table = Corruption::BY_HAND.to_owned();
             add_report(writer.connection, &Corruption { table, what: what.clone(), at: at.clone() })
         }
+        Record::RolledBack { witness } => {
+            add_report(writer.connection, &Corruption::rollback(*witness, crate::local_time()))
+        }
         Record::Hear { node, heard: PeerState { life, progress } } => {
             let (life, progress) = (life.to_string(), progress.to_string());
             writer.put(Table::Heard, &[int(i64::from(node.number())), text(&life), text(&progress)])

@@ -102,9 +102,9 @@ pub struct Sqlite {
     seal: Seal,
     /// The content of the seal.
     sealed: Option<SealRecord>,
-    /// Whether the seal is left as the missing database wrote it. That database may only be elsewhere, after a wrong
-    /// `--data` or before its disk is mounted, and would look rolled back beside a newer seal. It stays valid until this
-    /// one recovers a part, because the node cannot vote before.
+    /// Whether the external seal is left as it was found, because this database has lost all its state. The real
+    /// directory may only be elsewhere, after a wrong `--data` or before its disk is mounted, and would look rolled back
+    /// beside a newer seal. It stays valid until this one recovers a part, because the node cannot vote before.
     keeps_seal: bool,
     /// The node's incarnation.
     incarnation: u64,
@@ -547,8 +547,7 @@ impl Sqlite {
         self.keeps_seal = self.seal.is_external()
             && self.sealed.is_some()
             && durable.recovery.forgotten.len() == Part::ALL.len()
-            && !durable.recovery.is_forced()
-            && durable.recovery.damages.iter().any(|damage| damage.what == DATABASE_MISSING);
+            && !durable.recovery.is_forced();
         let sealed = self.sealed;
         self.close_votes()?;
         if sealed != Some(self.seal_record()) {

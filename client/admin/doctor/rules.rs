@@ -6,7 +6,7 @@ use std::fmt;
 use serde::Serialize;
 use synod::api::{InstanceUsage, Problem, Status, StrongStatus};
 use synod::node::FreeSpace;
-use synod::protocol::recovery::state::Part;
+use synod::protocol::recovery::state::{Corruption, Part};
 
 use super::probe::{Clock, Metrics, Node, NodeReport, Observation, Process};
 use crate::tls::expiry;
@@ -507,6 +507,9 @@ fn lost_state(report: &NodeReport) -> Option<String> {
         .collect();
     let waits =
         if waits.is_empty() { String::new() } else { format!("; waiting for {}", Vec::from_iter(waits).join(", ")) };
+    if let Some(rollback) = memory.damage.iter().find(|damage| Corruption::is_rollback(&damage.what)) {
+        return Some(format!("does not vote, because {}; check --data and the mounts{waits}", rollback.what));
+    }
     Some(format!(
         "has lost part of its persistent state and does not vote on that part ({} corrupt records, {entries} corrupt \
          log entries){waits}",

@@ -135,11 +135,6 @@ pub struct LogTime {
 }
 
 impl Message {
-    /// Whether this message shows that its sender's log is not empty.
-    pub(crate) const fn shows_log(&self) -> bool {
-        matches!(self, Self::Heartbeat(beat) if beat.rank.epoch.is_some())
-    }
-
     /// The log time that this message carries.
     pub(crate) const fn log_time(&self) -> Option<LogTime> {
         if let Self::Heartbeat(beat) = self { beat.time } else { None }

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use super::{Host, Message, Out, Sender, State};
 use crate::cluster::Cluster;
 use crate::log::members::Membership;
-use crate::recovery::state::{BootId, Part};
+use crate::recovery::state::{BootId, Corruption, Part};
 use crate::registry::Recoverable;
 use crate::types::NodeId;
 
@@ -126,7 +126,7 @@ pub(super) fn is_unused(host: &Host) -> bool {
     let durable = host.recovery.durable();
     !durable.cluster.is_used
         && durable.cluster.cluster.view.is_none()
-        && durable.damages.is_empty()
+        && durable.damages.iter().all(|damage| Corruption::is_rollback(&damage.what))
         && host.log().is_none_or(|log| log.is_unused())
         && !host.has_accepted()
 }
@@ -151,6 +151,7 @@ impl Host {
         self.registered.each_mut().for_each(|protocol| protocol.founded());
         self.update_recovering();
         self.adopt_contacts(out);
+        self.recovery.set_pre_vote(None);
     }
 
     /// At bootstrap the contacts become the initial members.

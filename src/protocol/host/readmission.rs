@@ -1,34 +1,38 @@
 //! Readmission: connects a node's protocols to recovery. It detects state loss, sends state to recovering peers, and
 //! applies their responses. [`crate::recovery`] describes the protocol.
 
+mod pre_vote;
 mod response;
 pub(super) mod transitions;
-mod wipes;
 
 use synod_base::warn;
 
+pub(super) use self::pre_vote::PreVoteTally;
 pub(super) use self::transitions::{Readmission, is_restoring};
 use self::transitions::{Transition, best_log, configuration_of, has_enough_responses, is_forced, salvaged_logs};
-pub(super) use self::wipes::DeferredWipes;
 use super::bootstrap::{self, Bootstrap};
 use super::{Host, Message, Out, Screening, Sender, State};
 use crate::cluster::{Cluster, Stored};
 use crate::durable::InstanceState;
 use crate::eventual::Eventual;
 use crate::recovery::message::{InquiryResponse, Page, Referral, Verdict};
-use crate::recovery::state::Part;
-use crate::recovery::{Disposition, Message as Recovery, Status};
+use crate::recovery::state::{BootId, Part};
+use crate::recovery::{Disposition, Message as Recovery, PreVote, Status};
 use crate::types::{Instance, NodeId};
+
+const STALE_SENDER: &str = "the sender was rolled back, or the message is from an earlier boot";
 
 impl Host {
     /// Handles a message of the recovery protocol.
-    pub(super) fn on_recovery(&mut self, from: NodeId, message: Recovery, out: &mut Out) {
+    pub(super) fn on_recovery(&mut self, sender: &Sender, message: Recovery, out: &mut Out) {
+        let (from, identity) = (sender.from, sender.identity.as_deref());
+        let boot_id = identity.map(|identity| identity.life);
         match message {
             Recovery::Blank => {
                 // The sender's disk is empty now, so its earlier promises no longer count.
                 self.void_votes(from);
-                let blank = bootstrap::has_no_votes(self);
-                self.recovery.respond_to_blank(from, blank, bootstrap::proposed_members(self), out);
+                let (blank, initial) = (bootstrap::has_no_votes(self), bootstrap::proposed_members(self));
+                out.send(from, Recovery::Memory { blank, life: boot_id, initial });
             }
             Recovery::Memory { life, blank, initial } => {
                 match Bootstrap::on_report(self, life, blank, initial.as_deref()) {
@@ -42,8 +46,11 @@ impl Host {
                 }
             }
             Recovery::Progress { batches } => self.recovery.on_progress(from, batches, out),
-            Recovery::Inquire(inquiry) => response::respond(self, from, inquiry, out),
-            Recovery::Told(response) => self.on_inquiry_response(from, response, out),
+            Recovery::Inquire(inquiry) => {
+                let is_pre_vote = identity.is_some_and(|identity| !self.saves(identity));
+                response::respond(self, from, inquiry, is_pre_vote, out);
+            }
+            Recovery::Told(response) => self.on_inquiry_response(from, boot_id, response, out),
             Recovery::Compare { digests } => self.on_compare(from, &digests, out),
             Recovery::Compared { verdict } => {
                 self.on_verdict(from, verdict);
@@ -59,6 +66,7 @@ impl Host {
     /// Advances the recovery by one tick, and sends the requests that are due.
     pub(super) fn tick_recovery(&mut self, out: &mut Out) {
         self.tick_listening(out);
+        self.tick_pre_vote(out);
         match self.state() {
             State::Empty | State::Recovering if self.log().is_some_and(|log| log.has_lost_sources()) => {
                 self.recovery.withdraw_recovery(Part::Log, out);
@@ -104,34 +112,34 @@ impl Host {
     /// Records the sender's boot ID, and rejects its message if either node has lost state that the other has seen.
     pub(super) fn check_boot_id(&mut self, sender: &Sender, message: &Message, out: &mut Out) -> Screening {
         let (from, Some(identity)) = (sender.from, &sender.identity) else { return Ok(()) };
-        // Accepts a rollback notice even if its sender has lost state itself. Otherwise two nodes that have both lost
-        // state would exchange rollback notices forever.
         let is_notice = matches!(message, Message::Recovery(message) if message.is_rollback_notice());
-        if from == self.id || is_notice && !self.recovery.counts(from, identity) {
+        let is_pre_vote_response = matches!(message, Message::Recovery(Recovery::Told(it)) if it.is_pre_vote);
+        // A node that has lost all its state cannot trust its records of its peers. The responders check each other.
+        if from == self.id || self.pre_vote() == Some(PreVote::StateLoss) && (is_notice || is_pre_vote_response) {
             return Ok(());
         }
-        if self.defer_wipe(from, identity.life, message) {
-            match message {
-                // The election has no votes, and shows operators that the sender is running.
-                Message::Bully(_) => return Ok(()),
-                Message::Recovery(Recovery::Inquire(inquiry)) if inquiry.part == Part::Log => {
-                    response::abstain(self, from, inquiry, out);
-                }
-                _ => {}
-            }
-            return Err("the sender has lost its state, and too few intact members are known to run to readmit it");
+        if identity.pre_vote == Some(PreVote::StateLoss) && !self.saves(identity) {
+            self.on_unaware_peer(from);
+        }
+        // A notice gets no notice in return, or two nodes that distrust each other would exchange them forever.
+        if is_notice && !self.recovery.is_current(from, identity.life) {
+            return Err(STALE_SENDER);
+        }
+        if !self.saves(identity) {
+            let is_stale = self.recovery.rejects(from, identity.life, out);
+            return if is_stale { Err(STALE_SENDER) } else { self.screen_unsaved(from, identity, message) };
         }
         let mut renewed = Vec::new();
-        let disposition = self.recovery.hear(from, &self.without_relayed_wipes(from, identity), &mut renewed, out);
-        self.void_earlier_incarnations(renewed, disposition);
+        let disposition = self.recovery.hear(from, identity, &mut renewed, out);
+        renewed.into_iter().for_each(|node| self.void_votes(node));
         match disposition {
             Disposition::Counts => {
                 self.admission.on_message(from, self.clock.now_ticks);
-                self.deferred_wipes.on_message(from, identity.life, message);
+                self.end_pre_vote_on_request(message);
                 self.recovery.record_progress(from, identity.progress, out);
                 Ok(())
             }
-            Disposition::Forgotten => Err("the sender was rolled back, or the message is from an earlier boot"),
+            Disposition::Forgotten => Err(STALE_SENDER),
             Disposition::Reminded => {
                 self.on_state_loss(out);
                 Err("this node was rolled back or wiped")
@@ -141,6 +149,7 @@ impl Host {
 
     /// Handles the discovery that this node has lost all its state.
     pub(super) fn on_state_loss(&mut self, out: &mut Out) {
+        self.begin_pre_vote();
         self.update_recovering();
         let losses = self.losses();
         self.registered.each_mut().for_each(|protocol| protocol.on_state_loss(losses, out));
@@ -173,10 +182,20 @@ impl Host {
         }
     }
 
-    fn on_inquiry_response(&mut self, from: NodeId, response: InquiryResponse, out: &mut Out) {
+    fn on_inquiry_response(&mut self, from: NodeId, boot_id: Option<BootId>, response: InquiryResponse, out: &mut Out) {
+        if self.pre_vote().is_some() {
+            self.on_accepted(from);
+            self.advance_pre_vote(out);
+        }
         let learned = response.learned.as_deref();
-        if !self.recovery.expects(from, &response) || learned.is_some_and(|page| self.paxos.is_stale(page)) {
+        if response.is_pre_vote && self.pre_vote() != Some(PreVote::StateLoss)
+            || !self.recovery.expects(from, &response)
+            || learned.is_some_and(|page| self.paxos.is_stale(page))
+        {
             return;
+        }
+        if boot_id.is_some_and(|boot_id| !self.recovery.check_responder(from, boot_id, &response)) {
+            return out.ignore(from, "another responder has seen a later state of the sender");
         }
         response.retired.iter().for_each(|prefix| self.paxos.retire(prefix, out));
         let has_advanced = learned.is_some_and(|page| self.paxos.take_page(from, page, out));
@@ -251,7 +270,12 @@ impl Host {
     fn recover(&mut self, out: &mut Out) {
         let mut lost = self.recovery.durable().forgotten.clone();
         let is_bootstrap = Bootstrap::may_repeat(self);
+        self.advance_pre_vote(out);
+        if self.pre_vote().is_some() && !is_bootstrap {
+            return;
+        }
         if is_bootstrap {
+            self.recovery.set_pre_vote(None);
             self.adopt_contacts(out);
             // A cluster without votes may still have posts.
             self.registered.each_mut().filter(|it| it.part() != Some(Part::Board)).for_each(|it| it.founded());
@@ -331,18 +355,10 @@ impl From<Recovery> for Message {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Host {
-    /// Voids the earlier votes of nodes that have a new incarnation. This must happen even if the reporting message is
-    /// ignored: the incarnation is already saved, so no later message would report it as new.
-    fn void_earlier_incarnations(&mut self, renewed: Vec<NodeId>, disposition: Disposition) {
-        mutant!(LossInIgnoredMessageUntold if disposition != Disposition::Counts => return);
-        renewed.into_iter().for_each(|node| self.void_votes(node));
-    }
-
     /// Crash-consistent quorums: once a node has lost state, its earlier messages no longer count.
     pub(super) fn void_votes(&mut self, node: NodeId) {
         mutant!(EarlierVotesCount => return);
         self.recovery.renewed(node);
-        self.deferred_wipes.on_state_loss(node);
         self.on_verdict(node, Verdict::of_both(true));
         self.paxos.renewed(node);
         self.strong.iter_mut().for_each(|strong| strong.renewed(node));

@@ -340,7 +340,6 @@ mutants! {
     GapEndsOwnEpoch: "resumes voting with only the entries before a gap in its leader's epoch", Scripts;
     FullDiskEndsRepair: "loses its repair target when its disk is full", Scripts;
     EarlierAnswersCount: "recovers from the response of a node that has since lost state", Scripts;
-    LossInIgnoredMessageUntold: "keeps a node's votes when an ignored message reports their loss", Scripts;
     LogUninherited: "votes with an empty log after its peers have reported theirs", Recovery;
     RepairUnproven: "replaces corrupt entries without verifying the replacements", Scripts;
     StaleEpochBelieved: "trusts a stored epoch that is older than its log entries", Scripts;
@@ -410,10 +409,12 @@ mutants! {
     NewcomerIsSource: "board: ends its recovery with the boards of peers that are recovering too", Scripts;
     CoversUnseenPosts: "board: claims all its earlier posts before every peer has returned them", Scripts;
     DhtTrustsFormingRing: "reports a key as missing although the ring omits its owners", Overlays;
-    LossSavedAtOnce: "records a peer's state loss although too few members run to readmit it", Scripts;
-    CrashedPeerReadmits: "expects a member that was last heard before a peer's state loss to readmit that peer", Scripts;
-    RecoveringPeerReadmits: "expects a member that is recovering itself to readmit a peer", Scripts;
-    StaleSenderRelaysWipe: "records a member's wipe that a node on a wrong directory relays", Scripts;
+    LossSavedAtOnce: "saves the boot ID of a peer that has not passed its pre-vote", NodeSeeds;
+    RestartSkipsPreVote: "votes after a restart without asking the members whether it was rolled back", Scripts;
+    CrashedPeerReadmits: "expects a member that has stopped responding to readmit it", Scripts;
+    RecoveringPeerReadmits: "offers to readmit a peer although it is recovering itself", Scripts;
+    PreVoteKeepsRecords: "keeps the boot IDs that it has saved on a wrong directory", Scripts;
+    RecoversFromOldCopy: "recovers from a node that another responder knows to be rolled back", NodeSeeds;
     FastQuorumsShareBallot: "uses one fast ballot for all acceptors and for the fixed quorum", Seeds;
     FixedQuorumFollowsProposer: "sends Offers to another majority than its peers do", Seeds;
     InheritsOutsideFixedQuorum: "copies an acceptance of the fixed quorum although it is outside that quorum", Scripts;

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
+use serde::{Deserialize, Serialize};
+
 use super::state::BootId;
 use crate::cluster::Cluster;
 use crate::types::{Malformed, NodeId, digits};
@@ -26,6 +28,21 @@ pub struct Identity {
     pub progress: Option<u64>,
     /// Whether the sender is a lab node. Earlier releases leave it out.
     pub is_lab: bool,
+    /// Set until the members have accepted the sender's data directory. Earlier releases leave it out.
+    #[doc(hidden)]
+    pub pre_vote: Option<PreVote>,
+}
+
+/// The mark of a process whose data directory the members have not accepted yet: see `host::readmission::pre_vote`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[doc(hidden)]
+#[non_exhaustive]
+pub enum PreVote {
+    /// The directory has state, but may be an old copy.
+    Restart,
+    /// The directory is empty, or has lost all its state. The real directory may only be elsewhere.
+    StateLoss,
 }
 
 impl fmt::Display for Identity {

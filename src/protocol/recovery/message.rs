@@ -13,7 +13,7 @@ use crate::overlay::Item;
 use crate::paxos::learner;
 use crate::paxos::state::InstanceState;
 use crate::register::state::Timestamped;
-use crate::types::{Ballot, Instance};
+use crate::types::{Ballot, Instance, NodeId};
 use crate::wire::encoded;
 
 /// The messages of the recovery; see the table in [`super`].
@@ -228,6 +228,22 @@ pub struct InquiryResponse {
     pub retired: Vec<Instance>,
     /// Whether the requester is no member yet, and the sender's eventual board has none of its operations.
     pub is_new_to_board: bool,
+    /// Whether the requester was in its pre-vote, so that the sender has not saved the requester's incarnation.
+    #[doc(hidden)]
+    pub is_pre_vote: bool,
+    /// The boot IDs that the sender has saved. Releases up to 0.5.0 leave them out.
+    #[doc(hidden)]
+    pub seen: Vec<SeenBoot>,
+}
+
+/// The newest boot ID of a node that a responder has saved, and the number of batches that this boot had synced.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[doc(hidden)]
+pub struct SeenBoot {
+    pub(crate) node: NodeId,
+    pub(crate) life: BootId,
+    #[serde(rename = "batches")]
+    pub(crate) progress: u64,
 }
 
 // Traces contain this `Debug` output, so it prints the type's former name, as earlier releases did.
@@ -395,6 +411,10 @@ struct Members {
     salvaged: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     new_to_board: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pre_vote: bool,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    seen: Vec<SeenBoot>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     retired: Vec<Instance>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -407,6 +427,7 @@ impl From<InquiryResponse> for Members {
         let new_to_board = response.is_new_to_board;
         let (part, incarnation, name, salvaged) = (Some(part), Some(incarnation), after, is_salvaged);
         let mut fields = Self { part, incarnation, name, learned, salvaged, retired, new_to_board, ..Self::default() };
+        (fields.pre_vote, fields.seen) = (response.is_pre_vote, response.seen);
         if let Some(Referral { members, initial, is_unused }) = referral.map(|referral| *referral) {
             (fields.peers, fields.initial, fields.unused) = (members, initial, Some(is_unused));
         }
@@ -445,8 +466,21 @@ impl TryFrom<Members> for InquiryResponse {
             Box::new(Referral { members: members.peers.clone(), initial: members.initial.clone(), is_unused })
         });
         let (retired, is_new_to_board) = (std::mem::take(&mut members.retired), members.new_to_board);
+        let (is_pre_vote, seen) = (members.pre_vote, std::mem::take(&mut members.seen));
         let page = members.flag.map(|more| page(members, more).ok_or(missing)).transpose()?;
-        Ok(Self { part, incarnation, after, page, learned, referral, is_salvaged, retired, is_new_to_board })
+        Ok(Self {
+            part,
+            incarnation,
+            after,
+            page,
+            learned,
+            referral,
+            is_salvaged,
+            retired,
+            is_new_to_board,
+            is_pre_vote,
+            seen,
+        })
     }
 }
 

@@ -229,6 +229,23 @@ pub struct Corruption {
 impl Corruption {
     /// The value of `table` when the data was not found corrupt, but an administrator has given it up.
     pub const BY_HAND: &str = "recover";
+
+    const ROLLBACK: &str = "the directory is an old copy or was rolled back";
+
+    /// The report that a peer has seen a later state of this node. It is filed under the database as a whole.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn rollback(witness: NodeId, at: String) -> Self {
+        let what = format!("{}: node {witness} has seen a later state of this node", Self::ROLLBACK);
+        Self { table: "node.db".to_owned(), what, at }
+    }
+
+    /// Whether a description is that of a [`Corruption::rollback`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_rollback(what: &str) -> bool {
+        what.starts_with(Self::ROLLBACK)
+    }
 }
 
 /// The stored state of another node.
@@ -289,6 +306,12 @@ pub enum Record {
     },
     /// The cluster's identity or acceptors have changed.
     Cluster(Box<Stored>),
+    /// A peer has seen a later state of this node than its directory has.
+    #[doc(hidden)]
+    RolledBack {
+        /// The peer.
+        witness: NodeId,
+    },
 }
 
 /// The durable state of the recovery. The default is that of a member right after the bootstrap.
@@ -343,7 +366,10 @@ impl DurableState {
             Record::Recover { part } => {
                 self.forgotten.remove(part);
                 self.is_founded = true;
+                let is_recovering = !self.forgotten.is_empty();
+                self.damages.retain(|damage| is_recovering || !Corruption::is_rollback(&damage.what));
             }
+            Record::RolledBack { witness } => self.damages.push(Corruption::rollback(*witness, String::new())),
             Record::Mark { what, at } => {
                 let (what, at) = (what.clone(), at.clone());
                 self.damages.push(Corruption { table: Corruption::BY_HAND.to_owned(), what, at });

@@ -50,6 +50,9 @@ impl Record {
             Self::Hear { node, heard } => {
                 Description::named("recovery.hear", format!("{node} has boot ID {}", heard.life))
             }
+            Self::RolledBack { witness } => {
+                Description::named("recovery.rolled_back", format!("{witness} has seen a later state"))
+            }
             Self::Cluster(stored) => Description::named("recovery.cluster", stored.cluster.to_string()),
         }
     }

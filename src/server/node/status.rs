@@ -205,7 +205,10 @@ impl RecoveryStatus {
             return None;
         }
         let names = |nodes: &[NodeId]| nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-        let mut parts: Vec<String> = Vec::new();
+        let rollbacks = self.damage.iter().filter(|damage| Corruption::is_rollback(&damage.what));
+        let mut parts: Vec<String> = rollbacks
+            .map(|damage| format!("does not serve, because {}; check --data and the mounts", damage.what))
+            .collect();
         if !self.blank_until.is_empty() {
             parts.push(format!(
                 "has no state and is waiting for {} to confirm that they have none either and use the same --member \

@@ -253,6 +253,8 @@ fn recovery() -> Vec<Message> {
     let (incarnation, ballot) = (life.incarnation, ballot());
     let response = |part, page| InquiryResponse {
         is_new_to_board: false,
+        is_pre_vote: false,
+        seen: Vec::new(),
         is_salvaged: false,
         retired: Vec::new(),
         part,

@@ -251,7 +251,11 @@ impl PeerConnection {
         let (generation, clock, life) = (*generation, Some(clock.clone()), Some(identity.clone()));
         let (from, to, cluster) = (self.shared.me, self.peer.peer(), wire::cluster_of(identity));
         let (alone, progress, lab) = (identity.lacks_contacts, identity.progress, identity.is_lab);
-        wire::call(&outgoing.message, Envelope { from, to, generation, clock, life, cluster, alone, progress, lab })
+        let pre_vote = outgoing.identity.pre_vote;
+        wire::call(
+            &outgoing.message,
+            Envelope { from, to, generation, clock, life, cluster, alone, progress, lab, pre_vote },
+        )
     }
 
     /// Decodes the peer's messages from the response to `requests`.
@@ -281,7 +285,14 @@ impl PeerConnection {
         if answer.from.is_some_and(|from| from != self.peer.peer()) {
             return None;
         }
-        let identity = wire::identity(answer.life.take(), answer.cluster.take(), false, answer.progress, answer.lab);
+        let identity = wire::identity(
+            answer.life.take(),
+            answer.cluster.take(),
+            false,
+            answer.progress,
+            answer.lab,
+            answer.pre_vote,
+        );
         let late = answer.late_ms.map(|ms| Duration::from_millis(ms.into()));
         self.peer.record_delay(late.unwrap_or_default());
         if let Some(reason) = &answer.ignored {

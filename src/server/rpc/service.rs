@@ -373,7 +373,7 @@ pub(super) fn wire_response(refusal: Refusal, is_peer: bool, response: PeerRespo
         answer.generation = Some(response.generation);
         answer.clock = Some(response.clock);
         (answer.from, answer.cluster) = (Some(response.from), wire::cluster_of(&response.identity));
-        answer.lab = response.identity.is_lab;
+        (answer.lab, answer.pre_vote) = (response.identity.is_lab, response.identity.pre_vote);
         (answer.progress, answer.life) = (response.identity.progress, Some(response.identity));
         answer.ignored = response.ignored.map(str::to_owned);
         match response.link_fault {

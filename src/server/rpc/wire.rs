@@ -13,7 +13,7 @@ pub use synod_protocol::answer::Answer; // public for compatibility: see `compat
 use synod_protocol::clock::Stamp;
 use synod_protocol::cluster::Cluster;
 use synod_protocol::host::Sender;
-use synod_protocol::recovery::Identity;
+use synod_protocol::recovery::{Identity, PreVote};
 use synod_protocol::types::NodeId;
 use synod_protocol::{Members, Message, paxos};
 use synod_xmlrpc as xmlrpc;
@@ -48,6 +48,10 @@ pub struct Envelope {
     /// Whether the sender is a lab node. Earlier releases omit this member.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lab: bool,
+    /// Set until the members have accepted the sender's data directory. Earlier releases omit this member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub pre_vote: Option<PreVote>,
 }
 
 impl Envelope {
@@ -59,8 +63,8 @@ impl Envelope {
 
     /// Like [`Self::sender`], without copying.
     pub(super) fn into_sender(self) -> Sender {
-        let Self { from, generation, life, cluster, alone, progress, lab, .. } = self;
-        Sender { from, generation: Some(generation), identity: identity(life, cluster, alone, progress, lab) }
+        let Self { from, generation, life, cluster, alone, progress, lab, pre_vote, .. } = self;
+        Sender { from, generation: Some(generation), identity: identity(life, cluster, alone, progress, lab, pre_vote) }
     }
 }
 
@@ -71,11 +75,12 @@ pub(super) fn identity(
     alone: bool,
     progress: Option<u64>,
     lab: bool,
+    pre_vote: Option<PreVote>,
 ) -> Option<Arc<Identity>> {
     let mut identity = life?;
     let whole = Arc::make_mut(&mut identity);
     (whole.cluster, whole.lacks_contacts, whole.progress) = (cluster.unwrap_or_default(), alone, progress);
-    whole.is_lab = lab;
+    (whole.is_lab, whole.pre_vote) = (lab, pre_vote);
     Some(identity)
 }
 

@@ -8,20 +8,20 @@ use crate::eventual::Eventual;
 use crate::host::{Host, bootstrap};
 use crate::overlay::Overlay;
 use crate::paxos::learner;
-use crate::recovery::Message as Recovery;
 use crate::recovery::message::{Inquiry, InquiryResponse, Page, Referral};
 use crate::recovery::state::Part;
+use crate::recovery::{Message as Recovery, PreVote};
 use crate::types::{Instance, NodeId};
 
-pub(super) fn respond(host: &Host, from: NodeId, inquiry: Inquiry, out: &mut Out) {
+pub(super) fn respond(host: &Host, from: NodeId, inquiry: Inquiry, is_pre_vote: bool, out: &mut Out) {
     let Inquiry { part, incarnation, after, learn, is_forced } = inquiry;
     let known = host.recovery.durable().heard.get(&from).map(|known| known.life.incarnation);
-    if known != Some(incarnation) {
+    if !is_pre_vote && known != Some(incarnation) {
         return out.ignore(from, "the request is not from the sender's current incarnation");
     }
     let (is_intact, log) = (is_intact(host, part), host.log().filter(|_| part == Part::Log));
     let is_salvaged = is_forced && (!is_intact || log.is_some_and(|log| !log.durable().votes()));
-    let responds = is_intact || is_salvaged;
+    let responds = if is_pre_vote { can_readmit(host) } else { is_intact || is_salvaged };
     let learned = host.paxos.pending_page(learn.as_deref().filter(|_| responds)).map(Box::new);
     let sends_page = responds && may_send_open_instances(learned.as_deref());
     let page = match log {
@@ -33,24 +33,20 @@ pub(super) fn respond(host: &Host, from: NodeId, inquiry: Inquiry, out: &mut Out
     let referral = matches!(part, Part::Log | Part::Single).then(|| referral(host));
     let retired = retired_prefixes_for(host, page.as_ref());
     let is_new_to_board = part == Part::Board && host.protocol::<Eventual>().is_some_and(|it| it.is_new(from));
-    let response =
-        InquiryResponse { part, incarnation, after, page, learned, referral, is_salvaged, retired, is_new_to_board };
-    out.send(from, Recovery::Told(response));
-}
-
-/// Responds without state, to a node whose incarnation is not saved. The referral names the members, and keeps the
-/// node from bootstrapping again if all other members are wiped too.
-pub(super) fn abstain(host: &Host, from: NodeId, inquiry: &Inquiry, out: &mut Out) {
+    // The records of a node that has lost all its state may come from a wrong start.
+    let seen = if host.pre_vote() == Some(PreVote::StateLoss) { Vec::new() } else { host.recovery.seen_boots() };
     let response = InquiryResponse {
-        part: inquiry.part,
-        incarnation: inquiry.incarnation,
-        after: inquiry.after.clone(),
-        page: None,
-        learned: None,
-        referral: Some(referral(host)),
-        is_salvaged: false,
-        retired: Vec::new(),
-        is_new_to_board: false,
+        part,
+        incarnation,
+        after,
+        page,
+        learned,
+        referral,
+        is_salvaged,
+        retired,
+        is_new_to_board,
+        is_pre_vote,
+        seen,
     };
     out.send(from, Recovery::Told(response));
 }
@@ -76,6 +72,13 @@ fn page(host: &Host, to: NodeId, part: Part, after: Option<&str>, omits_learned:
 }
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
+
+/// A page in response to a pre-vote promises every part with votes. A node that lacks one may need the requester's real
+/// directory for its own recovery.
+fn can_readmit(host: &Host) -> bool {
+    mutant!(RecoveringPeerReadmits => return is_intact(host, Part::Log));
+    host.pre_vote().is_none() && is_intact(host, Part::Log) && host.recovery.durable().has_acceptor_state()
+}
 
 /// Whether this part of the state is intact, so that the node may send it to a recovering peer. The eventual board
 /// and the overlays always count as intact: they have no votes, and every copy that a node still has is needed.

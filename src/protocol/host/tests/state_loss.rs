@@ -123,11 +123,15 @@ pub(crate) fn state_loss_reported_by_a_third_node_voids_promises() {
     check_promise_is_voided(&[(4, 0, true)]);
 }
 
-/// The protocols must be notified even though the message is ignored. The new incarnation is saved at once, so no later
-/// message would report it as new.
+/// A rolled-back node may have saved anything, and none of its votes counts.
 #[test]
-pub(crate) fn state_loss_reported_in_an_ignored_message_voids_promises() {
-    check_promise_is_voided(&[(5, LOST, false), (5, 0, true)]);
+fn a_stale_sender_relays_no_state_loss() {
+    let mut host = Host::new(node(1), first_nodes(5), Options::default(), Durable::default(), 7);
+    for sender in [(5, LOST, false), (5, 0, true)] {
+        let sender = sender_in(&host, sender);
+        receive(&mut host, sender, Message::Elsewhere);
+    }
+    assert_eq!(host.identity().incarnations, [(node(5), LOST)].into());
 }
 
 /// The sender of a message, in an incarnation; `knows_loss` is whether it knows that node 2 has lost its state.
@@ -335,6 +339,8 @@ fn first_page(part: Part, page: Option<Page>) -> InquiryResponse {
         is_salvaged: false,
         retired,
         is_new_to_board: false,
+        is_pre_vote: false,
+        seen: Vec::new(),
     }
 }
 

@@ -1,10 +1,11 @@
-//! Members that start on empty directories by mistake lose nothing, unless they are readmitted there.
+//! Members that start on empty directories or old copies by mistake lose nothing, unless they are readmitted there.
 
 use super::adapter::HostCluster;
 use super::lifecycle::has_one_key;
 use super::*;
 use crate::log::members::Change;
-use crate::recovery::Message::{Memory, Remember, Told};
+use crate::recovery::Message::{Remember, Told};
+use crate::recovery::state::{Corruption, Part};
 
 const THREE: [u32; 3] = [1, 2, 3];
 const FIVE: [u32; 5] = [1, 2, 3, 4, 5];
@@ -32,7 +33,7 @@ fn assert_mistake_is_harmless(mut cluster: HostCluster, mistaken: &[u32], member
 
 /// After the short outages, the survivors have not noticed the crashes yet.
 #[test]
-pub(crate) fn a_majority_loses_nothing() {
+fn a_majority_loses_nothing() {
     for (members, mistaken) in [(&THREE[..], &[1, 2][..]), (&THREE, &[2, 3]), (&FIVE, &[1, 2, 3])] {
         for outage_ticks in [200, 20, 0] {
             let mut cluster = cluster_with_data(members);
@@ -43,21 +44,141 @@ pub(crate) fn a_majority_loses_nothing() {
     }
 }
 
-/// Node 2 is running, but cannot readmit node 1: its own recovery needs node 1's real directory.
+/// Node 2 has its log again, but cannot readmit node 1: its recovery of the instances needs node 1's real directory.
 #[test]
 pub(crate) fn a_recovering_peer_cannot_readmit() {
     let mut cluster = cluster_with_data(&THREE);
-    cluster.adapter.is_lost = Some(|message| matches!(message, Message::Recovery(Told(it)) if it.page.is_some()));
+    cluster.adapter.is_lost = Some(|message| matches!(message, Message::Recovery(Told(it)) if it.part == Part::Single));
     cluster.wipe(2);
     cluster.boot(2, &THREE);
-    cluster.until("a saved loss", |cluster| cluster.host(3).identity().incarnations.contains_key(&node(2)));
+    cluster.until("a recovered log", |cluster| cluster.log(2).votes());
     cluster.stop(&[1]);
     cluster.adapter.is_lost = None;
     assert_mistake_is_harmless(cluster, &[1], &THREE);
 }
 
+/// Node 2 offers to readmit node 1, and loses its power. Node 3 starts only later.
 #[test]
-fn a_survivor_that_lags_defers_wipes_too() {
+pub(crate) fn the_offer_of_a_member_that_has_gone_silent_expires() {
+    let mut cluster = cluster_with_data(&THREE);
+    cluster.partition(&[node(1)], &[node(3)]);
+    cluster.wipe(1);
+    cluster.boot(1, &THREE);
+    cluster.run(50);
+    cluster.partition(&[node(2)], &[node(1), node(3)]);
+    cluster.run(100);
+    cluster.cuts.retain(|(from, to)| [from, to].contains(&&node(2)));
+    cluster.run(100);
+    assert!(cluster.host(3).identity().incarnations.is_empty());
+}
+
+/// Returns a cluster of three with copies of the disks of 1 and 2, which node 3 knows to be old. Node 3 has missed the
+/// only write, and the other two are down.
+fn cluster_with_old_copies() -> (HostCluster, [Durable; 2]) {
+    let mut cluster = HostCluster::of(&THREE, 1);
+    cluster.call(1, proposal("early".parse().unwrap(), "value"));
+    cluster.run(50);
+    cluster.stop(&[1, 2]);
+    let copies = [1, 2].map(|id| cluster.disks[&node(id)].clone());
+    [1, 2].into_iter().for_each(|id| cluster.boot(id, &THREE));
+    cluster.run(100);
+    cluster.stop(&[3]);
+    assert!(cluster.put(1, "acknowledged"));
+    cluster.stop(&[1, 2]);
+    cluster.boot(3, &THREE);
+    (cluster, copies)
+}
+
+fn boot_on(cluster: &mut HostCluster, id: u32, disk: &Durable) {
+    cluster.replace_disk(node(id), disk.clone());
+    cluster.boot(id, &THREE);
+}
+
+#[track_caller]
+fn assert_all_have_the_key(cluster: &mut HostCluster) {
+    cluster.until("the key", |cluster| THREE.iter().all(|id| cluster.votes(*id) && has_one_key(cluster, *id)));
+}
+
+#[test]
+pub(crate) fn old_copies_wait_for_a_slow_witness() {
+    let (mut cluster, copies) = cluster_with_old_copies();
+    let real = [1, 2].map(|id| cluster.disks[&node(id)].clone());
+    cluster.adapter.is_lost = Some(|message| matches!(message, Message::Recovery(Remember { .. })));
+    [1, 2].into_iter().zip(&copies).for_each(|(id, copy)| boot_on(&mut cluster, id, copy));
+    let request = cluster.ask(1, proposal(Instance::default(), "lost"));
+    cluster.run(20);
+    cluster.adapter.is_lost = None;
+    cluster.run(300);
+    assert!(!cluster.adapter.results.contains_key(&request));
+    for id in [1, 2] {
+        cluster.stop(&[id]);
+        cluster.boot(id, &THREE);
+        assert!(!cluster.host(id).has_state());
+        assert_eq!(cluster.host(id).recovery().durable().damages, [Corruption::rollback(node(3), String::new())]);
+    }
+    for (id, disk) in [1, 2].into_iter().zip(&real) {
+        boot_on(&mut cluster, id, disk);
+    }
+    assert_all_have_the_key(&mut cluster);
+}
+
+/// The old copies cannot reach the witness, and accept each other. A wiped node reaches both kinds of member.
+#[test]
+fn no_node_recovers_from_an_old_copy_that_another_responder_knows() {
+    let (mut cluster, copies) = cluster_with_old_copies();
+    cluster.partition(&[node(1), node(2)], &[node(3)]);
+    cluster.adapter.is_lost = Some(|message| matches!(message, Message::Log(_)));
+    [1, 2].into_iter().zip(&copies).for_each(|(id, copy)| boot_on(&mut cluster, id, copy));
+    cluster.run(100);
+    assert_eq!(cluster.host(2).identity().pre_vote, None);
+    cluster.step(node(3), |host, _| host.recovery.set_pre_vote(None));
+    cluster.adapter.is_lost = None;
+    cluster.cuts.retain(|(from, to)| ![from, to].contains(&&node(1)));
+    boot_on(&mut cluster, 1, &Durable::empty());
+    cluster.run(300);
+    assert!(cluster.host(1).recovery().is_lost(Part::Log) && cluster.host(3).identity().incarnations.is_empty());
+}
+
+/// Both empty nodes take the cluster for unused, so node 2 saves the wrong start of node 1. Only node 1 is corrected.
+#[test]
+pub(crate) fn a_wiped_node_rejoins_after_it_has_met_a_wrong_start() {
+    let mut cluster = cluster_with_data(&THREE);
+    cluster.stop(&THREE);
+    let real = cluster.disks[&node(1)].clone();
+    for id in [1, 2] {
+        cluster.wipe(id);
+        cluster.boot(id, &[3]);
+        cluster.stop(&[id]);
+        cluster.boot(id, &THREE);
+    }
+    cluster.until("a saved loss", |cluster| cluster.host(2).identity().incarnations.contains_key(&node(1)));
+    cluster.boot(3, &THREE);
+    cluster.run(100);
+    boot_on(&mut cluster, 1, &real);
+    assert_all_have_the_key(&mut cluster);
+    assert_eq!(cluster.host(1).identity().life.incarnation, 0);
+}
+
+/// The bystander has never heard of the members, and so cannot tell an old copy from the real directory.
+#[test]
+fn a_bystander_keeps_nothing_of_an_old_copy() {
+    let (mut cluster, copies) = cluster_with_old_copies();
+    let real = cluster.disks[&node(1)].clone();
+    cluster.stop(&[3]);
+    let mut bystander = cluster.disks[&node(3)].clone();
+    bystander.recovery.heard.clear();
+    boot_on(&mut cluster, 4, &bystander);
+    boot_on(&mut cluster, 1, &copies[0]);
+    cluster.run(300);
+    assert_eq!(cluster.host(4).recovery().durable().heard, BTreeMap::new());
+    boot_on(&mut cluster, 1, &real);
+    [2, 3].into_iter().for_each(|id| cluster.boot(id, &THREE));
+    assert_all_have_the_key(&mut cluster);
+    assert_eq!(cluster.host(1).identity().life.incarnation, 0);
+}
+
+#[test]
+fn a_survivor_that_lags_saves_no_wipe() {
     let mut cluster = cluster_with_data(&FIVE);
     cluster.stop(&[4]);
     assert!(cluster.put(1, "missed"));
@@ -70,7 +191,7 @@ fn a_survivor_that_lags_defers_wipes_too() {
 }
 
 #[test]
-fn a_learner_defers_wipes_too() {
+fn a_learner_saves_no_wipe() {
     for mistaken in [[1, 2], [2, 3]] {
         let mut cluster = cluster_with_data(&THREE);
         cluster.boot(4, &THREE);
@@ -79,21 +200,6 @@ fn a_learner_defers_wipes_too() {
         cluster.stop(&mistaken);
         assert_mistake_is_harmless(cluster, &mistaken, &[1, 2, 3, 4]);
     }
-}
-
-/// Node 1 saves the wipe of node 2 before it learns of its own.
-#[test]
-pub(crate) fn an_empty_node_cannot_relay_a_wipe() {
-    let mut cluster = cluster_with_data(&THREE);
-    cluster.stop(&[1, 2]);
-    [1, 2].into_iter().for_each(|id| cluster.wipe(id));
-    cluster.boot(2, &THREE);
-    cluster.run(50);
-    cluster.adapter.is_lost = Some(|message| matches!(message, Message::Recovery(Memory { .. } | Remember { .. })));
-    cluster.boot(1, &THREE);
-    cluster.run(50);
-    assert!(cluster.host(1).recovery().is_blank() && cluster.host(1).identity().incarnations.contains_key(&node(2)));
-    assert!(cluster.host(3).identity().incarnations.is_empty());
 }
 
 #[test]

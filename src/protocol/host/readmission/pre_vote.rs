@@ -1,0 +1,182 @@
+//! The pre-vote: a process asks the members about its data directory before any peer relies on that directory.
+//!
+//! A node may have started on the wrong directory: an empty mount point, or an old copy. A peer that saved the boot ID
+//! of that start would later report the real directory as rolled back. So the messages of a new process carry a
+//! [`PreVote`] mark, and **a peer saves nothing from a marked message, and counts no vote in it.** The process sends
+//! inquiries about the log, and removes the mark when the responses allow that:
+//!
+//! | mark | the node | the pre-vote ends when |
+//! |---|---|---|
+//! | `StateLoss` | is empty, or has lost all its state | N − m + 1 members that have their state have responded, and none knows that another was rolled back |
+//! | `Restart` | is any other production node | every member has responded or is silent, and N − m + 1 members, including this node, accept its boot ID |
+//!
+//! `synod::guide::state` explains why that protects every other directory.
+//!
+//! # Caveats
+//!
+//! - A forced recovery has the operator's consent, and needs the response of every member. So it has no pre-vote, and
+//!   its inquiries end the pre-vote of the other members.
+//! - A cluster that was never used has no data to protect, and bootstraps again only if every node has saved the new
+//!   incarnations. So its nodes disregard the mark `StateLoss`.
+//! - Releases up to 0.5.0 disregard both marks. Their responses count like any other.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::transitions::{LISTEN_TICKS, has_enough_responses, is_forced};
+use crate::host::{Host, Message, Out, Screening, bootstrap};
+use crate::recovery::message::Inquiry;
+use crate::recovery::state::Part;
+use crate::recovery::{Identity, Message as Recovery, PreVote};
+use crate::types::NodeId;
+use crate::{log, paxos, strong};
+
+/// How often a restarted node repeats its inquiry, in ticks.
+const ASK_TICKS: u64 = 5;
+/// For how many ticks a member's response counts towards the pre-vote of a node that has lost its state.
+const RESPONSE_TICKS: u64 = 50;
+
+/// The progress of this node's pre-vote.
+#[derive(Debug, Clone, Default)]
+pub(in crate::host) struct PreVoteTally {
+    /// The peers that have accepted this node's boot ID, each with the tick of its last response.
+    accepted: BTreeMap<NodeId, u64>,
+    /// The peers that cannot reveal a rollback, because they are down or have lost their own state.
+    unaware: BTreeSet<NodeId>,
+}
+
+impl Host {
+    /// The mark on this node's messages; `None` once its pre-vote has ended.
+    pub(in crate::host) fn pre_vote(&self) -> Option<PreVote> {
+        self.identity().pre_vote
+    }
+
+    /// Begins the pre-vote, at a start or after a state loss.
+    pub(in crate::host) fn begin_pre_vote(&mut self) {
+        let mark = if self.recovery.has_lost_all() { Some(PreVote::StateLoss) } else { self.mark_of_restart() };
+        self.tally = PreVoteTally::default();
+        self.recovery.set_pre_vote(mark.filter(|_| !is_forced(self)));
+    }
+
+    /// Repeats the inquiries of a restarted node. A node that has lost its state sends inquiries anyway.
+    pub(super) fn tick_pre_vote(&mut self, out: &mut Out) {
+        match self.pre_vote() {
+            Some(PreVote::Restart) if self.clock.now_ticks % self.clock.timeout(ASK_TICKS) == 1 => {
+                let incarnation = self.identity().life.incarnation;
+                let inquiry = Inquiry { part: Part::Log, incarnation, after: None, learn: None, is_forced: false };
+                let missing = self.current_members().others(self.id).filter(|it| !self.tally.accepted.contains_key(it));
+                missing.for_each(|member| out.send(member, Recovery::Inquire(inquiry.clone())));
+            }
+            Some(PreVote::StateLoss) => self.expire_responses(),
+            Some(PreVote::Restart) | None => {}
+        }
+        self.advance_pre_vote(out);
+    }
+
+    /// Records that a peer has responded to an inquiry, which shows that the peer accepts this node's boot ID.
+    pub(super) fn on_accepted(&mut self, peer: NodeId) {
+        self.tally.accepted.insert(peer, self.clock.now_ticks);
+    }
+
+    /// Records that a peer is down or has lost its state. An earlier response of that peer no longer counts.
+    pub(in crate::host) fn on_unaware_peer(&mut self, peer: NodeId) {
+        self.tally.unaware.insert(peer);
+        if self.pre_vote().is_some() && self.tally.accepted.remove(&peer).is_some() {
+            self.recovery.discard_responses_of(peer);
+        }
+    }
+
+    /// Ends the pre-vote if the responses allow that.
+    pub(super) fn advance_pre_vote(&mut self, out: &mut Out) {
+        match self.pre_vote() {
+            Some(PreVote::StateLoss) if has_enough_responses(self, Part::Log) => {
+                self.recovery.adopt_peer_states(out);
+                self.end_pre_vote();
+            }
+            Some(PreVote::Restart) if !self.awaits_witness() && self.is_accepted() => self.end_pre_vote(),
+            _ => {}
+        }
+    }
+
+    /// Ends the pre-vote if a peer that has passed its own needs this node's vote. A restarted node may not know the
+    /// current members, and so may have asked the wrong ones.
+    pub(super) fn end_pre_vote_on_request(&mut self, message: &Message) {
+        let is_needed = match self.pre_vote() {
+            Some(PreVote::Restart) => self.is_about_votes(message) && !self.awaits_witness(),
+            Some(PreVote::StateLoss) => matches!(message, Message::Recovery(Recovery::Inquire(it)) if it.is_forced),
+            None => false,
+        };
+        if is_needed {
+            self.end_pre_vote();
+        }
+    }
+
+    /// The peers have responded without saving this node's incarnation, so their responses cannot readmit it.
+    fn end_pre_vote(&mut self) {
+        self.recovery.set_pre_vote(None);
+        self.recovery.discard_responses();
+    }
+
+    /// Whether a member may still report that this node was rolled back.
+    fn awaits_witness(&self) -> bool {
+        let PreVoteTally { accepted, unaware } = &self.tally;
+        self.clock.now_ticks < self.clock.timeout(LISTEN_TICKS)
+            && self.current_members().others(self.id).any(|it| !accepted.contains_key(&it) && !unaware.contains(&it))
+    }
+
+    fn is_accepted(&self) -> bool {
+        let members = self.current_members();
+        let accepting = members.iter().filter(|it| *it == self.id || self.tally.accepted.contains_key(it));
+        accepting.count() >= members.blocking() || bootstrap::is_unused(self)
+    }
+
+    /// Rejects a message whose sender is not saved, unless no quorum can come to depend on that message.
+    pub(super) fn screen_unsaved(&self, from: NodeId, sender: &Identity, message: &Message) -> Screening {
+        let is_harmless = match message {
+            // The election has no votes, and shows operators that the sender is running.
+            Message::Bully(_) | Message::Recovery(Recovery::Blank) => true,
+            Message::Recovery(Recovery::Inquire(inquiry)) => inquiry.part == Part::Log,
+            _ if sender.pre_vote == Some(PreVote::StateLoss) => false,
+            // The eventual board must learn of a state loss before it handles the sender's messages.
+            Message::Registered(_) if sender.life.incarnation != self.recovery.peer(from).life.incarnation => false,
+            _ => !self.is_about_votes(message),
+        };
+        is_harmless.then_some(()).ok_or("the members have not accepted the sender's data directory yet")
+    }
+
+    /// Whether a message requests a vote, casts one, or copies votes to another node.
+    fn is_about_votes(&self, message: &Message) -> bool {
+        match message {
+            Message::Paxos(message) => !matches!(message, paxos::Message::Learn(_) | paxos::Message::Learned(_)),
+            Message::Log(message) => !matches!(message, log::Message::Fetch { .. } | log::Message::Fetched { .. }),
+            Message::Registered(message) => self.registered.part_of(message).is_some_and(Part::is_founders),
+            Message::Recovery(Recovery::Told(response)) => !response.is_pre_vote,
+            Message::Recovery(Recovery::Inquire(_)) | Message::Strong(strong::Message::Copied { .. }) => true,
+            Message::Recovery(_) | Message::Strong(_) | Message::Bully(_) | Message::Elsewhere => false,
+        }
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
+
+impl Host {
+    /// Whether this node saves the identity of a sender, and counts its votes.
+    pub(super) fn saves(&self, sender: &Identity) -> bool {
+        mutant!(LossSavedAtOnce => return true);
+        sender.pre_vote.is_none_or(|mark| mark == PreVote::StateLoss && bootstrap::is_unused(self))
+    }
+
+    /// A directory that looks intact may be an old copy. A lab node skips the check, so that it votes at once.
+    fn mark_of_restart(&self) -> Option<PreVote> {
+        mutant!(RestartSkipsPreVote => return None);
+        (!self.is_lab() && self.strong.is_some() && self.identity().life.start > 0).then_some(PreVote::Restart)
+    }
+
+    /// A member that has stopped responding could not complete the readmission that would follow.
+    fn expire_responses(&mut self) {
+        mutant!(CrashedPeerReadmits => return);
+        let oldest = self.clock.now_ticks.saturating_sub(self.clock.timeout(RESPONSE_TICKS));
+        for (peer, _) in self.tally.accepted.extract_if(.., |_, responded| *responded < oldest) {
+            self.recovery.discard_responses_of(peer);
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! The responders of a recovery check each other.
+//!
+//! An old copy of a directory looks intact, and a node that has lost its state cannot tell the difference. So each
+//! response lists the boot IDs that its sender has saved. A response does not count if another responder's list shows
+//! that its sender was rolled back.
+
+use std::collections::BTreeMap;
+
+use super::message::{InquiryResponse, SeenBoot};
+use super::state::{BootId, PeerState, Record};
+use super::{PendingInquiry, Recovery, is_newer};
+use crate::Out;
+use crate::types::NodeId;
+
+/// A responder's boot ID, and the states of its peers that it has saved.
+#[derive(Debug, Clone)]
+pub(super) struct Witness {
+    life: BootId,
+    seen: BTreeMap<NodeId, PeerState>,
+}
+
+impl Recovery {
+    /// The boot IDs that this node has saved, for a response.
+    pub(crate) fn seen_boots(&self) -> Vec<SeenBoot> {
+        let boot = |(&node, &PeerState { life, progress })| SeenBoot { node, life, progress };
+        self.durable.heard.iter().map(boot).collect()
+    }
+
+    /// Records what a responder has seen, and discards the responses of every responder that is now known to be rolled
+    /// back. Returns whether this response counts.
+    pub(crate) fn check_responder(&mut self, from: NodeId, life: BootId, response: &InquiryResponse) -> bool {
+        let state = |&SeenBoot { node, life, progress }| (node, PeerState { life, progress });
+        self.witnesses.insert(from, Witness { life, seen: response.seen.iter().map(state).collect() });
+        let rolled_back: Vec<NodeId> = self.witnesses.keys().copied().filter(|it| self.is_rolled_back(*it)).collect();
+        rolled_back.iter().for_each(|node| self.discard_responses_of(*node));
+        !rolled_back.contains(&from)
+    }
+
+    /// Discards a peer's responses. The next inquiry to that peer requests the first page again.
+    pub(crate) fn discard_responses_of(&mut self, peer: NodeId) {
+        for PendingInquiry { done, pending, logs, salvaged, .. } in self.inquiries.values_mut() {
+            done.remove(&peer);
+            logs.remove(&peer);
+            salvaged.remove(&peer);
+            pending.entry(peer).and_modify(|(after, _)| *after = None);
+        }
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
+
+impl Recovery {
+    /// Whether some responder has seen a state of this responder that its present directory lacks.
+    fn is_rolled_back(&self, responder: NodeId) -> bool {
+        mutant!(RecoversFromOldCopy => return false);
+        let life = self.witnesses[&responder].life;
+        let mut seen = self.witnesses.values().filter_map(|witness| witness.seen.get(&responder));
+        seen.any(|seen| life != seen.life && !is_newer(life, seen.life, seen.progress))
+    }
+
+    /// Replaces this node's records of its peers with the newest ones of the members that have passed its pre-vote. A
+    /// node on an empty directory takes the cluster for unused at first, and may have saved another node's wrong start.
+    pub(crate) fn adopt_peer_states(&mut self, out: &mut Out) {
+        mutant!(PreVoteKeepsRecords | RecoversFromOldCopy => return);
+        let mut states: BTreeMap<_, _> = self.durable.heard.keys().map(|node| (*node, PeerState::default())).collect();
+        let age = |state: &PeerState| (state.life.incarnation, state.life.start, state.progress);
+        let members = self.witnesses.iter().filter(|(node, _)| self.has_responded(super::Part::Log, **node));
+        for (node, seen) in members.flat_map(|(_, witness)| &witness.seen).filter(|(node, _)| **node != self.id) {
+            let newest = states.entry(*node).or_default();
+            *newest = std::cmp::max_by_key(*newest, *seen, age);
+        }
+        states.retain(|node, state| *state != self.peer(*node));
+        states.into_iter().for_each(|(node, heard)| self.save(Record::Hear { node, heard }, out));
+    }
+}
