@@ -8,6 +8,7 @@
 //! | [`transfer`] | state transfer and timeouts | progress |
 //! | [`forced`] | forced recovery | agreement per cluster ID, survival of committed entries |
 //! | [`duplicate`] | two processes with one node ID | the member keeps its state, never exits, and is readmitted |
+//! | [`directories`] | starts on empty directories and old copies | no directory is invalidated, none recovers from an old copy |
 //!
 //! The models share no code with the library: they check the design, and the simulator checks the code. Each model
 //! has an enum `Defect` of rules that are known to be wrong, and a test for each that expects a counterexample.
@@ -15,6 +16,7 @@
 //! `cargo test -p synod-model-tests -- --nocapture` prints the state counts and the counterexamples; `--ignored` runs the
 //! larger bounds, as `tests/slow --full` does.
 
+mod directories;
 mod duplicate;
 mod fast_ballot;
 mod forced;
