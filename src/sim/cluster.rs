@@ -7,7 +7,7 @@
 //! | `world`, `machine` | the event loop; starting, stepping and killing processes |
 //! | `network`, `echo`, `disk`, `corruption` | the simulated I/O and its faults |
 //! | `nemesis`, `operator` | choose faults and operator actions, at random or aimed at a state |
-//! | `stray`, `forced` | a second process with one node ID; forced recovery |
+//! | `stray`, `forced`, `directories` | a second process with one node ID; forced recovery; starts on wrong directories |
 //! | `clients` | make XML-RPC calls and check the responses |
 //! | `oracle` | checks the safety invariants after each turn of a driver |
 //! | `liveness` | heals a majority and requires progress |
@@ -24,6 +24,7 @@
 //! - **A drill** may follow the liveness check: a firewall in front of one node, or the replacement of every disk.
 //! - **A disaster** ends the run: several disks lose state at once, recoverably or not, and only safety is checked. In one
 //!   run of four a forced recovery replaces it, after which the cluster must work again with what the survivor had.
+//!   In another, members start on empty directories and old copies, and must serve as before once that is corrected.
 //!
 //! # Caveats
 //!
@@ -40,6 +41,7 @@ pub mod campaign;
 mod clients;
 mod corruption;
 pub mod coverage;
+mod directories;
 mod disk;
 mod drills;
 mod echo;

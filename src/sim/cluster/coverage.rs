@@ -57,6 +57,7 @@ conditions! {
     Reconfigured: "a node restarts with other contacts",
     Restored: "a cluster is restored from a backup",
     Forced: "a cluster works again after a forced recovery",
+    DirectoriesCorrected: "a cluster serves as before after starts on wrong directories",
     StrayExits: "a second process with a member's ID exits",
     AimedFault: "a fault is aimed at a state",
     LateReplay: "a message is replayed after more than 30 s",

@@ -29,7 +29,7 @@ impl World {
     }
 
     /// Runs until a condition holds, and returns whether that took no longer than `limit`.
-    fn run_until_true(&mut self, limit: u64, holds: impl Fn(&Self) -> bool) -> Result<bool, Stop> {
+    pub(super) fn run_until_true(&mut self, limit: u64, holds: impl Fn(&Self) -> bool) -> Result<bool, Stop> {
         let deadline = self.now + limit;
         while !holds(self) && self.now < deadline {
             self.run_until(self.now + POLL)?;
@@ -38,7 +38,7 @@ impl World {
     }
 
     /// Makes these calls at each node, and returns whether `needed` nodes have completed them in time.
-    fn serves(&mut self, nodes: &[usize], needed: usize, tasks: &[Task], limit: u64) -> Result<bool, Stop> {
+    pub(super) fn serves(&mut self, nodes: &[usize], needed: usize, tasks: &[Task], limit: u64) -> Result<bool, Stop> {
         let probes: Vec<usize> = nodes.iter().map(|at| self.probe(*at, tasks)).collect();
         let done = |world: &Self| probes.iter().filter(|probe| world.clients.next_task(**probe).is_none()).count();
         let serves = self.run_until_true(limit, |world| done(world) >= needed)?;

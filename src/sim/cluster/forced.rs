@@ -91,12 +91,18 @@ impl World {
         self.require_recovery(&order, former, committed, patience)
     }
 
-    fn lose_majority(&mut self, members: &[usize], lost: &[usize]) -> Step {
+    /// Dismisses the clients, and replaces the oracle with the check for one log per cluster ID.
+    pub(super) fn replace_oracle(&mut self) -> Step {
         self.check_history()?;
         self.clients.reset_for_new_cluster();
         let mut histories = Histories::default();
         self.machines.iter().filter_map(|machine| machine.host()).try_for_each(|host| histories.observe(host))?;
         (self.histories, self.faults) = (Some(histories), FaultMix::default());
+        Ok(())
+    }
+
+    fn lose_majority(&mut self, members: &[usize], lost: &[usize]) -> Step {
+        self.replace_oracle()?;
         self.in_use().into_iter().try_for_each(|at| self.crash(at, Crash::Process))?;
 
         for &at in lost {

@@ -176,11 +176,18 @@ impl World {
             })
         };
         let members = self.memberships(up);
+        // A member that has lost all its state is readmitted only by members that have both their logs and their acceptors.
+        let is_whole = |at: &usize| up.contains(at) && intactness[*at] == [true; 2];
+        let can_readmit = |set: &Members| set.iter().map(index).filter(is_whole).count() >= set.blocking();
+        let has_lost_all = |at: &usize| intactness[*at] == [false; 2];
+        let is_stuck =
+            members.iter().flat_map(Members::iter).map(index).filter(|at| up.contains(at)).any(|at| has_lost_all(&at))
+                && !members.iter().all(can_readmit);
         let is_unharmed =
             self.oracle.nodes.iter().all(|node| node.last_fault.is_none()) && members == [self.oracle.initial.clone()];
         if (is_unharmed || self.is_bootstrapping()) && up == self.in_use() {
             Promise::LogAndAcceptors
-        } else if !suffice(&members, 0) {
+        } else if is_stuck || !suffice(&members, 0) {
             Promise::Nothing
         } else if suffice(&[members, self.oracle.acceptors()].concat(), 1) {
             Promise::LogAndAcceptors

@@ -259,7 +259,9 @@ impl World {
         if let Some(host) = self.machines[at].host() {
             self.strays.check(host)?;
             if let Some(histories) = &mut self.histories {
-                histories.observe(host)?;
+                if self.mistakes.as_mut().map_or(Ok(true), |it| it.observe(host, &received, self.now))? {
+                    histories.observe(host)?;
+                }
                 received.iter().for_each(|(sender, message)| self.log_message(sender, at, message));
                 self.send_requests(at);
                 return result.map_err(|error| store_failure(at, error));

@@ -13,6 +13,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::clients::{ClientEvent, Clients};
 use super::coverage::{Coverage, Sometimes};
+use super::directories::Mistakes;
 use super::disk::Image;
 use super::echo::Echoes;
 use super::forced::Histories;
@@ -77,6 +78,8 @@ pub(super) struct World {
     pub(super) strays: Strays,
     /// The checker that replaces the oracle once a majority is lost.
     pub(super) histories: Option<Histories>,
+    /// The checker of the starts on wrong directories, which runs beside `histories`.
+    pub(super) mistakes: Option<Mistakes>,
     pub(super) coverage: Coverage,
     queue: Queue<Event>,
     hash: u64,
@@ -127,6 +130,7 @@ impl World {
             oracle,
             strays: Strays::default(),
             histories: None,
+            mistakes: None,
             coverage: Coverage::default(),
             queue,
             hash: 0,
@@ -154,7 +158,11 @@ impl World {
         self.check_liveness()?;
         self.check_transfers()?;
         self.play_drill()?;
-        if self.is_settled() && self.dice.one_in(4) { self.play_forced_recovery() } else { self.play_disaster() }
+        match self.dice.between(0, 3) {
+            0 if self.is_settled() => self.play_forced_recovery(),
+            1 if self.is_settled() => self.play_wrong_directories(),
+            _ => self.play_disaster(),
+        }
     }
 
     pub(super) const fn is_fault_phase(&self) -> bool {

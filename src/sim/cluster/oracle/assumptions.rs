@@ -36,7 +36,8 @@ impl World {
             message,
             Message::Recovery(Recovery::Probe { .. } | Recovery::Present { .. } | Recovery::Refused { .. })
         );
-        if !is_stale || is_admission || is_behind(life, seen.life, seen.progress) {
+        // A node saves nothing from a sender in its pre-vote, and counts no vote of that sender.
+        if !is_stale || is_admission || identity.pre_vote.is_some() || is_behind(life, seen.life, seen.progress) {
             return Ok(());
         }
         self.oracle.nodes[at].misled_by.insert(index(sender.from));
