@@ -1,0 +1,272 @@
+//! Starts on empty directories and old copies invalidate nothing, in whichever order they are corrected.
+//!
+//! `SYNOD_TEST_OPERATOR_SEEDS=0..100` selects the sequences of the campaign.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::time::Duration;
+use std::{env, fs, thread};
+
+use rand::seq::{IndexedRandom, SliceRandom};
+use rand::{RngExt, SeedableRng};
+use rand_pcg::Pcg64Mcg;
+use serde_json::{Value as Json, json};
+use synod::rpc::client::Client;
+use synod_testkit::sample_or_full;
+
+use super::writes::{JOURNAL, Kind};
+use crate::support::cluster::{Cluster, THREE};
+use crate::support::load::StopOnDrop;
+use crate::support::nodes::fault;
+use crate::support::wait_for;
+
+const SEAL: [&str; 2] = ["--seal", "seals"];
+/// How long a test checks that no read is served. This is longer than a readmission and an election take on loopback.
+const WINDOW: Duration = Duration::from_secs(1);
+
+impl Cluster {
+    fn has_state(&self, node: u32) -> bool {
+        self.status(node)["memory"]["has_state"] == true
+    }
+
+    fn incarnation(&self, node: u32) -> Json {
+        self.status(node)["memory"]["incarnation"].take()
+    }
+
+    fn hears(&self, node: u32, peer: u32) -> bool {
+        self.log_status(node).hears.iter().any(|heard| heard.number() == peer)
+    }
+
+    /// Copies the directory of each of these nodes to `old-N`, and restarts the node. `witness` then knows a later state.
+    fn make_old_copies(&mut self, nodes: &[u32], members: &[u32], witness: u32, flags: &[&str]) {
+        for &node in nodes {
+            self.kill(&[node]);
+            self.run(&format!("cp -R {node} old-{node}"));
+            self.start(&[node], members, flags);
+            let start = self.status(node)["memory"]["start"].to_string();
+            let query = "SELECT life FROM heard WHERE node = ?1";
+            wait_for("the witness to save the start", || {
+                let life = self.database(witness).query_row(query, [node], |row| row.get::<_, String>(0));
+                life.is_ok_and(|life| life.split('.').nth(1) == Some(&start))
+            });
+        }
+    }
+
+    /// Restarts a node on an empty directory or on its old copy, and keeps its own as `real-N`.
+    fn start_by_mistake(&mut self, node: u32, is_empty: bool, flags: &[&str]) {
+        self.stop(node);
+        self.run(&format!("mv {node} real-{node}"));
+        if !is_empty {
+            self.copy(&format!("old-{node}"), node);
+        }
+        self.start(&[node], &THREE, flags);
+        wait_for("the node to assume a loss", || self.incarnation(node) != 0);
+    }
+
+    fn correct(&mut self, node: u32, flags: &[&str]) {
+        self.kill(&[node]);
+        self.run(&format!("rm -r {node} && mv real-{node} {node}"));
+        self.start(&[node], &THREE, flags);
+    }
+
+    #[track_caller]
+    fn assert_nothing_was_invalidated(&self) {
+        self.assert_intact(&THREE);
+        assert_eq!(THREE.map(|node| self.incarnation(node)), [0; 3]);
+    }
+}
+
+#[test]
+fn old_copies_name_their_witness_and_lose_no_write_that_it_has_missed() {
+    let mut cluster = Cluster::with_data(3, &[]);
+    cluster.make_old_copies(&[1, 2], &THREE, 3, &[]);
+    cluster.kill(&[3]);
+    let names = Kind::ALL.map(|kind| cluster.write_many(1, kind, 20));
+    cluster.kill(&[1, 2]);
+    cluster.start(&[3], &THREE, &[]);
+    [1, 2].into_iter().for_each(|node| cluster.start_by_mistake(node, false, &[]));
+    cluster.assert_no_read(1, "k", WINDOW);
+
+    cluster.kill(&THREE);
+    cluster.start(&[1, 2], &THREE, &[]);
+    cluster.assert_no_read(1, "k", WINDOW);
+    let witness = "node 3 has seen a later state";
+    let refused = fault(cluster.call::<Json>(1, "kv.get", &("k", json!({ "deadline_ms": 200 }))));
+    assert!(refused.string.contains(witness), "{refused}");
+    assert!(cluster.doctor(&[1, 2]).to_string().contains(witness));
+
+    cluster.start(&[3], &THREE, &[]);
+    [2, 1].into_iter().for_each(|node| cluster.correct(node, &[]));
+    Kind::ALL.into_iter().zip(&names).for_each(|(kind, names)| cluster.assert_kept(3, kind, names));
+    cluster.assert_nothing_was_invalidated();
+}
+
+#[test]
+fn wrong_directories_can_be_corrected_in_turn_beside_a_joiner() {
+    for (is_empty, flags) in [(true, &[][..]), (true, &SEAL), (false, &[]), (false, &SEAL)] {
+        let mut cluster = Cluster::with_data(4, flags);
+        cluster.make_old_copies(&[1, 2], &THREE, 3, flags);
+        cluster.kill(&[1, 2]);
+        cluster.start(&[4], &THREE, &["--join"]);
+        [1, 2].into_iter().for_each(|node| cluster.start_by_mistake(node, is_empty, flags));
+        cluster.assert_no_read(3, "k", WINDOW);
+        cluster.correct(1, flags);
+        assert_eq!(cluster.get(1, "k").as_deref(), Some("kept"));
+        // Nodes 1 and 3 now readmit node 2 where it is, so node 2 must recover once more.
+        cluster.correct(2, flags);
+        cluster.assert_intact(&THREE);
+        assert_eq!(cluster.incarnation(1), 0, "{is_empty} {flags:?}");
+    }
+}
+
+#[test]
+fn one_start_on_an_old_copy_is_harmless_while_a_peer_is_down() {
+    for flags in [&[][..], &SEAL] {
+        let mut cluster = Cluster::with_data(3, flags);
+        cluster.make_old_copies(&[1], &THREE, 3, flags);
+        cluster.kill(&[2]);
+        cluster.start_by_mistake(1, false, flags);
+        cluster.assert_no_read(3, "k", WINDOW);
+        cluster.correct(1, flags);
+        assert_eq!(cluster.get(1, "k").as_deref(), Some("kept"));
+        cluster.start(&[2], &THREE, flags);
+        cluster.assert_nothing_was_invalidated();
+    }
+}
+
+/// The number of each member's real directory.
+const REAL: usize = 0;
+
+/// An operator who starts members on wrong directories. The last member, the witness, stays on its real one.
+struct Operator<'a> {
+    cluster: Cluster,
+    members: Vec<u32>,
+    flags: &'a [&'a str],
+    /// For each running member, the number of its directory.
+    mounted: BTreeMap<u32, usize>,
+    /// For each member, the directory on which it was last readmitted.
+    valid: BTreeMap<u32, usize>,
+    readmitted: BTreeSet<u32>,
+}
+
+impl Operator<'_> {
+    fn witness(&self) -> u32 {
+        self.members.len() as u32
+    }
+
+    /// The number of members that a readmission needs.
+    fn needed(&self) -> usize {
+        self.members.len().div_ceil(2)
+    }
+
+    fn stop(&mut self, node: u32) {
+        if let Some(directory) = self.mounted.remove(&node) {
+            self.cluster.kill(&[node]);
+            self.cluster.run(&format!("mv {node} {node}-{directory}"));
+        }
+    }
+
+    /// Restarts a member, and waits for every readmission that has become possible.
+    fn start(&mut self, node: u32, directory: usize) {
+        eprintln!("node {node} starts on directory {directory}");
+        self.stop(node);
+        self.cluster.run(&format!("mkdir -p {node}-{directory} && mv {node}-{directory} {node}"));
+        self.cluster.start(&[node], &self.members, self.flags);
+        self.mounted.insert(node, directory);
+        let (whole, lost): (Vec<_>, Vec<_>) = self.mounted.iter().partition(|(node, it)| self.valid[node] == **it);
+        if whole.len() < self.needed() {
+            let is_refused = || self.valid[&node] == directory || !self.cluster.has_state(node);
+            return wait_for("a wrong directory to be refused", is_refused);
+        }
+        for (&node, &directory) in lost {
+            // An old copy has its state until it meets a witness, which only hears the node from then on.
+            let is_readmitted = || self.cluster.hears(self.witness(), node) && self.cluster.has_state(node);
+            wait_for("a readmission", is_readmitted);
+            self.valid.insert(node, directory);
+            self.readmitted.insert(node);
+        }
+    }
+}
+
+/// Writes at all members in turn until `stop` is set, and returns the acknowledged names.
+fn write_until(stop: &AtomicBool, kind: Kind, clients: &[Client]) -> Vec<String> {
+    let attempts = clients.iter().cycle().zip(0..).take_while(|_| !stop.load(SeqCst));
+    let write = |(client, number): (&Client, u32)| {
+        let name = format!("w{number}");
+        let result = client.call::<Json>(kind.write_method(), &(&name, &name, json!({ "deadline_ms": 100 })));
+        // Limits the rate.
+        thread::sleep(Duration::from_millis(5));
+        result.is_ok().then_some(name)
+    };
+    attempts.filter_map(write).collect()
+}
+
+fn run_seed(seed: u64) {
+    let members: Vec<u32> = (1..=if seed.is_multiple_of(2) { 3 } else { 5 }).collect();
+    let flags = [&[JOURNAL][..], if seed % 4 < 2 { &[] } else { &SEAL }].concat();
+    let (&witness, others) = members.split_last().unwrap();
+    let (mut cluster, mut rng) = (Cluster::new(witness as u16 + 1), Pcg64Mcg::seed_from_u64(seed));
+    eprintln!("seed {seed}");
+    cluster.start(&members, &members, &[&flags[..], &["--new"]].concat());
+    cluster.fill();
+    cluster.make_old_copies(others, &members, witness, &flags);
+    let clients: Vec<Client> = members.iter().map(|node| cluster.client(*node)).collect();
+    let real: BTreeMap<u32, usize> = members.iter().map(|node| (*node, REAL)).collect();
+    let mut operator = Operator {
+        cluster,
+        members: members.clone(),
+        flags: &flags,
+        mounted: real.clone(),
+        valid: real,
+        readmitted: BTreeSet::new(),
+    };
+    let stop = AtomicBool::new(false);
+    let written = thread::scope(|scope| {
+        let guard = StopOnDrop(&stop);
+        let (stop, clients) = (&stop, &clients);
+        let writers = Kind::ALL.map(|kind| scope.spawn(move || write_until(stop, kind, clients)));
+        let joins_at = rng.random_range(1..=8);
+        for step in 1..=8 {
+            if step == joins_at {
+                operator.cluster.start(&[witness + 1], &members, &["--join"]);
+            }
+            let node = *others.choose(&mut rng).unwrap();
+            // An outage stops several members at once.
+            others.iter().filter(|other| **other == node || rng.random_bool(0.3)).for_each(|it| operator.stop(*it));
+            wait_for("the witness to notice", || !operator.cluster.hears(witness, node));
+            match rng.random_range(0..5) {
+                0 => operator.start(node, rng.random_range(0..step)),
+                1 | 2 => operator.start(node, step),
+                _ => {
+                    operator.cluster.run(&format!("cp -R old-{node} {node}-{step}"));
+                    operator.start(node, step);
+                }
+            }
+        }
+        let mut order = others.to_vec();
+        order.shuffle(&mut rng);
+        for node in order {
+            // If too many members were readmitted elsewhere, their data now lives there.
+            let are_enough_real = operator.valid.values().filter(|it| **it == REAL).count() >= operator.needed();
+            operator.stop(node);
+            wait_for("the witness to notice", || !operator.cluster.hears(witness, node));
+            operator.start(node, if are_enough_real { REAL } else { operator.valid[&node] });
+        }
+        operator.cluster.wait_until_voting(&members);
+        drop(guard);
+        writers.map(|writer| writer.join().unwrap())
+    });
+    let Operator { cluster, readmitted, .. } = operator;
+    cluster.assert_intact(&members);
+    Kind::ALL.into_iter().zip(&written).for_each(|(kind, names)| cluster.assert_kept(1, kind, names));
+    for node in members.iter().filter(|node| !readmitted.contains(node)) {
+        assert_eq!(cluster.incarnation(*node), 0, "seed {seed}: the real directory of {node} was invalidated");
+    }
+}
+
+#[test]
+fn random_wrong_starts_lose_nothing_and_need_no_forced_recovery() {
+    let Ok(seeds) = env::var("SYNOD_TEST_OPERATOR_SEEDS") else { return (0..sample_or_full(4, 16)).for_each(run_seed) };
+    let (first, end) = seeds.split_once("..").expect("FIRST..END");
+    (first.parse().unwrap()..end.parse().unwrap()).for_each(run_seed);
+}
