@@ -98,6 +98,7 @@ chapters! {
         code: "a proposal, an election and a post, through the source",
         architecture: "crates, threads, invariants and dependencies",
         protocols: "the protocol interface, peer messages, adding a protocol",
+        state: "boot IDs and other counters; starts on a wrong directory",
         simulation: "deterministic simulation testing",
         histories: "check recorded histories for linearizability",
         contributing: "layout, tests, CI, and how to add a method",
