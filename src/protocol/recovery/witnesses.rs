@@ -60,8 +60,9 @@ impl Recovery {
 
     /// Replaces this node's records of its peers with the newest ones of the members that have passed its pre-vote. A
     /// node on an empty directory takes the cluster for unused at first, and may have saved another node's wrong start.
-    pub(crate) fn adopt_peer_states(&mut self, out: &mut Out) {
-        mutant!(PreVoteKeepsRecords | RecoversFromOldCopy => return);
+    /// Returns the peers that have a newer incarnation than known before.
+    pub(crate) fn adopt_peer_states(&mut self, out: &mut Out) -> Vec<NodeId> {
+        mutant!(PreVoteKeepsRecords | RecoversFromOldCopy => return Vec::new());
         let mut states: BTreeMap<_, _> = self.durable.heard.keys().map(|node| (*node, PeerState::default())).collect();
         let age = |state: &PeerState| (state.life.incarnation, state.life.start, state.progress);
         let members = self.witnesses.iter().filter(|(node, _)| self.has_responded(super::Part::Log, **node));
@@ -70,6 +71,9 @@ impl Recovery {
             *newest = std::cmp::max_by_key(*newest, *seen, age);
         }
         states.retain(|node, state| *state != self.peer(*node));
+        let renewed = states.iter().filter(|(node, state)| self.is_new_incarnation(**node, state.life.incarnation));
+        let renewed = renewed.map(|(node, _)| *node).collect();
         states.into_iter().for_each(|(node, heard)| self.save(Record::Hear { node, heard }, out));
+        renewed
     }
 }

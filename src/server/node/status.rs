@@ -143,7 +143,7 @@ pub struct DamageRow {
     pub table: String,
     /// A description of the affected records.
     pub what: String,
-    /// The local time of detection.
+    /// The local time of detection. It is empty for a rollback that a peer has reported since the node started.
     pub at: String,
 }
 

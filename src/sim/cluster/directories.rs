@@ -143,7 +143,7 @@ impl World {
             self.start(witness)?;
         }
         self.make_mistakes(witness, others, &copies)?;
-        self.network.heal();
+        self.network.filters.clear();
         self.correct_mistakes(witness, others)?;
 
         let serves = |host: &Host| {

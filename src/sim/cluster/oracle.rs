@@ -15,7 +15,7 @@ use synod_protocol::host::{Host, Sender};
 use synod_protocol::log::entries::Command;
 use synod_protocol::log::state::Record as LogRecord;
 use synod_protocol::quorum::Members;
-use synod_protocol::recovery::state::{BootId, Part};
+use synod_protocol::recovery::state::{BootId, Part, Record as RecoveryRecord};
 use synod_protocol::service::command::V7;
 use synod_protocol::service::reply::Position;
 use synod_protocol::types::{Ballot, Instance};
@@ -348,6 +348,10 @@ impl World {
             node.is_rolled_back = false;
             self.reach(Sometimes::RollbackDetected);
         }
+        let is_accused = records.iter().any(|it| matches!(it, Record::Recovery(RecoveryRecord::RolledBack { .. })));
+        ensure(!is_accused || self.oracle.nodes[at].last_fault.is_some(), rule::TRUE_ROLLBACK, || {
+            format!("node {} gives up its state, although its disk has never failed", node_id(at))
+        })?;
         self.reach_if(has_reloaded, Sometimes::SaveFailed);
         self.stop_if_recovered_from_stale_peer(at)?;
         self.stop_at_undetectable_state_loss(at, &view)?;

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::Duration;
-use std::{env, fs, thread};
+use std::{env, thread};
 
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{RngExt, SeedableRng};
@@ -193,7 +193,7 @@ fn write_until(stop: &AtomicBool, kind: Kind, clients: &[Client]) -> Vec<String>
     let attempts = clients.iter().cycle().zip(0..).take_while(|_| !stop.load(SeqCst));
     let write = |(client, number): (&Client, u32)| {
         let name = format!("w{number}");
-        let result = client.call::<Json>(kind.write_method(), &(&name, &name, json!({ "deadline_ms": 100 })));
+        let result = client.call::<_, Json>(kind.write_method(), &(&name, &name, json!({ "deadline_ms": 100 })));
         // Limits the rate.
         thread::sleep(Duration::from_millis(5));
         result.is_ok().then_some(name)

@@ -16,8 +16,8 @@
 //!
 //! - A forced recovery has the operator's consent, and needs the response of every member. So it has no pre-vote, and
 //!   its inquiries end the pre-vote of the other members.
-//! - A cluster that was never used has no data to protect, and bootstraps again only if every node has saved the new
-//!   incarnations. So its nodes disregard the mark `StateLoss`.
+//! - A cluster that was never used bootstraps again only if every node has saved the new incarnations. So a node that
+//!   knows of no client data disregards the mark `StateLoss`.
 //! - Releases up to 0.5.0 disregard both marks. Their responses count like any other.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -89,7 +89,7 @@ impl Host {
     pub(super) fn advance_pre_vote(&mut self, out: &mut Out) {
         match self.pre_vote() {
             Some(PreVote::StateLoss) if has_enough_responses(self, Part::Log) => {
-                self.recovery.adopt_peer_states(out);
+                self.recovery.adopt_peer_states(out).into_iter().for_each(|renewed| self.void_votes(renewed));
                 self.end_pre_vote();
             }
             Some(PreVote::Restart) if !self.awaits_witness() && self.is_accepted() => self.end_pre_vote(),
@@ -97,15 +97,16 @@ impl Host {
         }
     }
 
-    /// Ends the pre-vote if a peer that has passed its own needs this node's vote. A restarted node may not know the
-    /// current members, and so may have asked the wrong ones.
+    /// Ends the pre-vote if a peer that has passed its own needs this node. A restarted node may not know the current
+    /// members, or may reach only the leader. A request about the log shows that its sender reaches a majority. A removed
+    /// acceptor gets no such request, so any other counts too.
     pub(super) fn end_pre_vote_on_request(&mut self, message: &Message) {
-        let is_needed = match self.pre_vote() {
-            Some(PreVote::Restart) => self.is_about_votes(message) && !self.awaits_witness(),
-            Some(PreVote::StateLoss) => matches!(message, Message::Recovery(Recovery::Inquire(it)) if it.is_forced),
-            None => false,
-        };
-        if is_needed {
+        let Some(mark) = self.pre_vote() else { return };
+        let is_forced = matches!(message, Message::Recovery(Recovery::Inquire(inquiry)) if inquiry.is_forced);
+        let is_conclusive = matches!(message, Message::Log(_)) || !self.current_members().contains(self.id);
+        if is_forced
+            || mark == PreVote::Restart && is_conclusive && self.is_about_votes(message) && !self.awaits_witness()
+        {
             self.end_pre_vote();
         }
     }
@@ -126,7 +127,7 @@ impl Host {
     fn is_accepted(&self) -> bool {
         let members = self.current_members();
         let accepting = members.iter().filter(|it| *it == self.id || self.tally.accepted.contains_key(it));
-        accepting.count() >= members.blocking() || bootstrap::is_unused(self)
+        accepting.count() >= members.blocking()
     }
 
     /// Rejects a message whose sender is not saved, unless no quorum can come to depend on that message.
@@ -136,6 +137,8 @@ impl Host {
             Message::Bully(_) | Message::Recovery(Recovery::Blank) => true,
             Message::Recovery(Recovery::Inquire(inquiry)) => inquiry.part == Part::Log,
             _ if sender.pre_vote == Some(PreVote::StateLoss) => false,
+            Message::Recovery(Recovery::Told(response)) => response.is_pre_vote,
+            Message::Recovery(message) => matches!(message, Recovery::Memory { .. } | Recovery::Remember { .. }),
             // The eventual board must learn of a state loss before it handles the sender's messages.
             Message::Registered(_) if sender.life.incarnation != self.recovery.peer(from).life.incarnation => false,
             _ => !self.is_about_votes(message),
@@ -143,13 +146,12 @@ impl Host {
         is_harmless.then_some(()).ok_or("the members have not accepted the sender's data directory yet")
     }
 
-    /// Whether a message requests a vote, casts one, or copies votes to another node.
+    /// Whether a message requests a vote, casts one, or serves to copy votes to another node.
     fn is_about_votes(&self, message: &Message) -> bool {
         match message {
             Message::Paxos(message) => !matches!(message, paxos::Message::Learn(_) | paxos::Message::Learned(_)),
             Message::Log(message) => !matches!(message, log::Message::Fetch { .. } | log::Message::Fetched { .. }),
             Message::Registered(message) => self.registered.part_of(message).is_some_and(Part::is_founders),
-            Message::Recovery(Recovery::Told(response)) => !response.is_pre_vote,
             Message::Recovery(Recovery::Inquire(_)) | Message::Strong(strong::Message::Copied { .. }) => true,
             Message::Recovery(_) | Message::Strong(_) | Message::Bully(_) | Message::Elsewhere => false,
         }

@@ -83,6 +83,7 @@ fn cluster_with_old_copies() -> (HostCluster, [Durable; 2]) {
     [1, 2].into_iter().for_each(|id| cluster.boot(id, &THREE));
     cluster.run(100);
     cluster.stop(&[3]);
+    cluster.run(200);
     assert!(cluster.put(1, "acknowledged"));
     cluster.stop(&[1, 2]);
     cluster.boot(3, &THREE);
@@ -157,6 +158,42 @@ pub(crate) fn a_wiped_node_rejoins_after_it_has_met_a_wrong_start() {
     boot_on(&mut cluster, 1, &real);
     assert_all_have_the_key(&mut cluster);
     assert_eq!(cluster.host(1).identity().life.incarnation, 0);
+}
+
+/// Two of five nodes stay in their pre-votes, and write meanwhile. Their new batch counts do not belong to the boot IDs
+/// that their peers have saved.
+#[test]
+fn a_minority_that_starts_early_keeps_its_state() {
+    let mut cluster = cluster_with_data(&FIVE);
+    cluster.stop(&FIVE);
+    [1, 2].into_iter().for_each(|id| cluster.boot(id, &FIVE));
+    cluster.step(node(1), |host, _| host.set_progress(10));
+    cluster.run(1000);
+    [3, 4, 5].into_iter().for_each(|id| cluster.boot(id, &FIVE));
+    assert!(cluster.put(1, "later"));
+    assert!(FIVE.iter().all(|id| cluster.host(*id).identity().life.incarnation == 0));
+}
+
+/// Node 2 has passed its pre-vote, but then has no majority. Its request does not admit node 1.
+#[test]
+fn a_proposer_in_a_minority_ends_no_pre_vote() {
+    let mut cluster = cluster_with_data(&FIVE);
+    cluster.stop(&[1, 3, 4, 5]);
+    cluster.run(200);
+    cluster.boot(1, &FIVE);
+    cluster.ask(2, proposal(Instance::default(), "value"));
+    cluster.run(300);
+    assert_ne!(cluster.host(2).recovery().peer(node(1)).life, cluster.host(1).identity().life);
+}
+
+#[test]
+fn a_restarted_member_that_reaches_only_the_leader_votes() {
+    let mut cluster = cluster_with_data(&FIVE);
+    cluster.stop(&[1, 2, 3, 4]);
+    cluster.partition(&[node(1)], &[node(2)]);
+    [1, 2].into_iter().for_each(|id| cluster.boot(id, &FIVE));
+    cluster.run(300);
+    assert!(cluster.put(5, "later"));
 }
 
 /// The bystander has never heard of the members, and so cannot tell an old copy from the real directory.
