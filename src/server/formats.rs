@@ -22,7 +22,7 @@ pub fn all() -> BTreeMap<String, Versions> {
         ("backup", 1, store::backup::VERSION.into()),
         ("cluster", 1, store::cluster_file::VERSION),
         ("commands", 1, command::VERSION.into()),
-        ("database", store::OLDEST_FORMAT as u32, store::FORMAT as u32),
+        ("database", store::OLDEST_FORMAT as u32, store::FORMAT_WITH_VOTES as u32),
         ("explorer_run", 1, 1),
         ("export", 1, 2),
         ("history", 1, history::VERSION as u32),

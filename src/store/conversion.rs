@@ -49,9 +49,8 @@ pub(super) fn convert(old: &Connection, new: &Connection, found: i64) -> rusqlit
         2 => None,
         _ => old.query_row("SELECT single FROM batches", [], |row| row.get(0)).optional()?,
     };
-    let counts =
-        Counts { single: single.unwrap_or(0).cast_unsigned(), noted: 0, generation, followed, digests: writer.digests };
-    counts.write(new)
+    let single = single.unwrap_or(0).cast_unsigned();
+    Counts { single, generation, followed, digests: writer.digests, ..Counts::default() }.write(new)
 }
 
 /// The node that owns the database.

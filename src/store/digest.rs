@@ -15,7 +15,8 @@ use synod_protocol::registry::state::Field;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::schema::{
-    Cell, FORMAT, Table, as_bits, as_blob, as_flag, as_int, bits, checksum, hash_row, insert_until_conflict,
+    Cell, FORMAT, FORMAT_WITH_VOTES, Table, as_bits, as_blob, as_flag, as_int, bits, checksum, hash_row,
+    insert_until_conflict,
 };
 
 /// One digest per table.
@@ -277,19 +278,26 @@ pub(super) struct Counts {
     pub(super) generation: u64,
     /// A copy of the `followed` flag of the `node` row, in case that row is corrupt.
     pub(super) followed: bool,
+    /// Whether the vote file is part of the state. The row has no column for it, but its checksum covers the format.
+    pub(super) has_vote_file: bool,
     pub(super) digests: Digests,
 }
 
 impl Default for Counts {
     fn default() -> Self {
-        Self { single: 0, noted: 0, generation: 1, followed: false, digests: Digests::default() }
+        Self { single: 0, noted: 0, generation: 1, followed: false, has_vote_file: false, digests: Digests::default() }
     }
 }
 
 impl Counts {
     /// Reads the row; `None` if it is missing or corrupt.
     pub(super) fn read(connection: &Connection) -> rusqlite::Result<Option<Self>> {
-        Self::read_of(connection, FORMAT)
+        Self::read_of(connection, FORMAT)?
+            .map_or_else(|| Self::read_of(connection, FORMAT_WITH_VOTES), |row| Ok(Some(row)))
+    }
+
+    pub(super) const fn format(&self) -> i64 {
+        if self.has_vote_file { FORMAT_WITH_VOTES } else { FORMAT }
     }
 
     /// Reads the row of a database of this format, 5 or later.
@@ -306,6 +314,7 @@ impl Counts {
                 noted: as_bits(fields[1])?,
                 generation: as_bits(fields[2])?,
                 followed: as_flag(fields[3])?,
+                has_vote_file: format == FORMAT_WITH_VOTES,
                 digests: Digests::decode(as_blob(fields[4])?)?,
             })
         };
@@ -317,7 +326,7 @@ impl Counts {
         let followed = ValueRef::Integer(i64::from(self.followed));
         let digests = ValueRef::Blob(&digests);
         let row = [bits(self.single), bits(self.noted), bits(self.generation), followed, digests];
-        let crc = ValueRef::Integer(i64::from(Self::checksum(FORMAT, &row)));
+        let crc = ValueRef::Integer(i64::from(Self::checksum(self.format(), &row)));
         connection
             .prepare_cached("INSERT OR REPLACE INTO batches VALUES (1, ?1, ?2, ?3, ?4, ?5, ?6)")?
             .execute(params_from_iter(row.iter().chain([&crc]).map(|value| binding(*value))))?;

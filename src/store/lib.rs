@@ -11,7 +11,8 @@
 //! **Detection.** A modified row fails its checksum, which also covers table and key. A missing or stale row fails its
 //! table's digest, which is updated in the same transaction. Modified, missing or stale log entries break the hash
 //! chain. A page that SQLite cannot read is found on opening, which reads all pages. A database, write-ahead log or
-//! vote file older than the last synced state contradicts the seal.
+//! vote file older than the last synced state contradicts the seal. Because a power failure may leave the seal out of
+//! date, the database also records that it has a vote file, and the header of that file counts the database's batches.
 //!
 //! **Handling.** Intact data is loaded and stays on disk. Corrupt data is left out of the loaded state, and listed in
 //! [`DurableState::damages`](synod_protocol::recovery::state::DurableState::damages) and in the table `damage` until it
@@ -81,7 +82,7 @@ pub use overlay_keys::overlay_keys;
 #[doc(hidden)]
 pub use reserve::BYTES as RESERVE_BYTES;
 #[doc(hidden)]
-pub use schema::{FORMAT, OLDEST_FORMAT};
+pub use schema::{FORMAT, FORMAT_WITH_VOTES, OLDEST_FORMAT};
 #[doc(hidden)]
 pub use seal::check_location as check_seal_location;
 use synod_base::clock;
@@ -116,7 +117,7 @@ pub trait Store: Send {
     fn write(&mut self, records: &[Record], at: &str, sync: bool) -> Result<(), StoreError>;
 
     /// A tick has passed. Once this allows it, the store may keep records in its vote file, and the archive's reader sees
-    /// them some ticks later. Releases up to 0.4.0 cannot read that file.
+    /// them some ticks later. Releases up to 0.5.0 refuse the database while it has that file.
     ///
     /// # Errors
     /// As for [`Store::write`]; but a full disk is no error.

@@ -26,10 +26,12 @@ use super::digest::{Counts, Digests, Scan, Writer, scan};
 use super::log_scan::{self, Evidence};
 use super::log_tables::{self, Epochs, NewRow, gap_report, parse_gap_report};
 use super::recovery_tables::{self, DATABASE};
-use super::schema::{Cell, INHERITED, Table, as_bits, as_blob, as_fields, as_flag, as_int, as_text, int, shown, text};
+use super::schema::{
+    Cell, FORMAT_WITH_VOTES, INHERITED, Table, as_bits, as_blob, as_fields, as_flag, as_int, as_text, int, shown, text,
+};
 use super::seal::SealRecord;
 use super::snapshot_files::Location;
-use super::vote_file::{self, Frame, Synced};
+use super::vote_file::{Found, Frame, Synced, VoteContent};
 use super::{restarts, retirements};
 
 /// One detected corruption.
@@ -96,6 +98,8 @@ pub(super) struct Inspection {
     pub(super) frames: Vec<Frame<'static>>,
     /// Those entries. A repair writes them.
     pub(super) new_row: Option<NewRow>,
+    /// Whether the vote file has synced batches that are not in `frames`, and that the database may lack.
+    pub(super) has_stranded_votes: bool,
 }
 
 /// The expected state, combined from the seal and the `batches` row.
@@ -181,7 +185,7 @@ impl Inspection {
         dir: &Path,
         id: NodeId,
         line: Option<&SealRecord>,
-        votes: Option<vote_file::Found>,
+        votes: VoteContent,
     ) -> rusqlite::Result<Self> {
         let mut durable = Durable::empty();
         let row = Counts::read(connection)?;
@@ -238,8 +242,7 @@ impl Inspection {
         };
         let line = line.filter(|line| !is_restored || is_own(line));
         // If the seal counts batches of the vote file, the database is compared with the base of that file.
-        let base = votes.as_ref().map(|votes| votes.base);
-        let base = base.filter(|base| line.is_some_and(|line| line.is_of_lap(*base)));
+        let base = votes.base().filter(|base| line.is_some_and(|line| line.is_of_lap(*base)));
         let sealed_batches = line.map_or((0, 0), |line| (line.log, line.single));
         let (of_lap, line) = (base.and(line), base.as_ref().or(line));
         let sealed = line.and_then(|line| line.origin).map_or(0, |(_, incarnation)| incarnation);
@@ -257,9 +260,12 @@ impl Inspection {
         let counts = row.unwrap_or_default();
         let noted = line.and_then(|line| line.state).map_or(0, |state| state.noted);
         (durable.generation, durable.followed) = own;
+        // The header has the format of the `batches` row, unless that row is corrupt.
+        let format: i64 = connection.pragma_query_value(None, "user_version", |row| row.get(0))?;
         let counts = Counts {
             generation: own.0,
             followed: own.1,
+            has_vote_file: format == FORMAT_WITH_VOTES,
             single: counts.single.max(line.map_or(0, |line| line.single)),
             noted: counts.noted.max(noted),
             digests: found,
@@ -282,16 +288,17 @@ impl Inspection {
             catalog,
             frames: Vec::new(),
             new_row: None,
+            has_stranded_votes: false,
         };
         inspection.check_tables();
         inspection.check_counts(&expected);
-        inspection.check_votes(votes, &expected, sealed_batches);
+        let base_end = inspection.check_votes(votes, &expected, sealed_batches);
         // The log only grows within an epoch, so even an outdated seal of that epoch is a lower bound.
         let end_in_epoch = |line: Option<&SealRecord>| {
             let line = line.filter(|line| line.origin.is_some_and(|(generation, _)| generation == own.0))?;
             line.state.filter(|_| (inspection.epochs.since..=log_batches).contains(&line.log)).map(|state| state.end)
         };
-        let sealed_end = end_in_epoch(of_lap).or(expected.log_end).or_else(|| end_in_epoch(line));
+        let sealed_end = end_in_epoch(of_lap).or(base_end).or(expected.log_end).or_else(|| end_in_epoch(line));
         inspection.check_log(connection, snapshot, sealed_end)?;
         inspection.mark_lost();
         Ok(inspection)
@@ -342,16 +349,32 @@ impl Inspection {
         }
     }
 
-    /// Takes the frames of a lap that continues the database, and checks that no synced one is missing.
-    fn check_votes(&mut self, votes: Option<vote_file::Found>, expected: &Expected, (mut log, mut single): (u64, u64)) {
-        if let Some(vote_file::Found { base, frames, synced }) = votes
-            && let Some(state) = base.state.filter(|_| is_base(&base, self.batches, &self.counts, &expected.digests))
-        {
-            log = log.max(base.log.saturating_add(synced.log));
-            single = single.max(base.single.saturating_add(synced.single));
-            let batch = base.log.saturating_add(Synced::after(&frames).log);
-            frames.iter().for_each(|frame| NewRow::extend(&mut self.new_row, state.end, &frame.records, batch));
-            (self.frames, self.batches) = (frames, self.batches.max(batch));
+    /// Takes the frames of a lap that continues the database, and checks that no synced batch is missing. Returns the end
+    /// of the log before that lap.
+    fn check_votes(
+        &mut self,
+        votes: VoteContent,
+        expected: &Expected,
+        (mut log, mut single): (u64, u64),
+    ) -> Option<(u64, u64)> {
+        let base = votes.base().filter(|base| is_base(base, self.batches, &self.counts, &expected.digests));
+        let base_end = base.and_then(|base| base.state).map(|state| state.end);
+        if let Some(what) = self.loss_of_votes(&votes, base.is_some()) {
+            self.notes.push(Finding::unrepaired(DATABASE, format!("its vote file {what}")));
+            self.parts.extend(Part::ALL);
+        }
+        if let VoteContent::Valid(found) = votes {
+            if base.is_some() || bounds_any_database() {
+                log = log.max(found.base.log.saturating_add(found.synced.log));
+                single = single.max(found.base.single.saturating_add(found.synced.single));
+            }
+            if let Some(end) = base_end {
+                let batch = found.base.log.saturating_add(Synced::after(&found.frames).log);
+                found.frames.iter().for_each(|frame| NewRow::extend(&mut self.new_row, end, &frame.records, batch));
+                (self.frames, self.batches) = (found.frames, self.batches.max(batch));
+            } else {
+                self.has_stranded_votes = may_lack_lap(&self.counts, &found);
+            }
         }
         let missing = single.saturating_sub(self.counts.single).saturating_sub(Synced::after(&self.frames).single);
         if missing > 0 {
@@ -364,6 +387,7 @@ impl Inspection {
             self.parts.insert(Part::Log);
             self.batches = log;
         }
+        base_end
     }
 
     fn check_log(
@@ -722,4 +746,34 @@ fn is_base(base: &SealRecord, log_batches: u64, counts: &Counts, digests: &Diges
     log_batches <= base.log
         && base.single == counts.single
         && base.state.is_some_and(|state| (state.noted, state.digest) == (counts.noted, digests.combined()))
+}
+
+impl Inspection {
+    /// What shows that batches of the vote file are lost, even if the seal does not count them.
+    fn loss_of_votes(&self, votes: &VoteContent, is_continued: bool) -> Option<&'static str> {
+        mutant!(VoteFileLossIgnored => return None);
+        match votes {
+            VoteContent::Blank => self.counts.has_vote_file.then_some("is missing or empty"),
+            VoteContent::Unreadable => Some("has a corrupt header"),
+            VoteContent::Valid(found) if is_continued => found.is_truncated.then_some("is truncated"),
+            VoteContent::Valid(found) => {
+                // The boot ID has the number of synced batches that the last start found.
+                let since_base = self.durable.recovery.life.progress.checked_sub(found.base.log + found.base.single)?;
+                let is_skipped = !self.counts.has_vote_file && since_base < found.synced.log + found.synced.single;
+                is_skipped.then_some("was ignored by an earlier release")
+            }
+        }
+    }
+}
+
+/// The batch counts of the vote file are a lower bound like those of the seal, also for a database that is not its base.
+fn bounds_any_database() -> bool {
+    mutant!(VoteFileBoundsNothing => return false);
+    true
+}
+
+/// Whether a database that a lap does not continue may lack it. A marked database changes only together with its lap.
+fn may_lack_lap(counts: &Counts, found: &Found) -> bool {
+    mutant!(VoteFileDeletedUnread => return false);
+    !counts.has_vote_file && found.synced != Synced::default()
 }

@@ -7,13 +7,16 @@
 //!
 //! SQLite reports the same error for a failed read and for a corrupt page. So before treating the database as corrupt,
 //! the store reads its files directly and checks it again. On a read error it refuses to open and changes nothing.
+//!
+//! SQLite silently discards a write-ahead log that it cannot use. The store quarantines such a file first, and reports the loss.
 
 use std::fs::{self, File};
-use std::io::{self, BufReader};
+use std::io::{self, BufReader, Read as _};
 use std::path::Path;
 
 use rusqlite::{Connection, ErrorCode};
 use synod_base::warn;
+use synod_protocol::mutant;
 use synod_protocol::types::NodeId;
 
 use super::digest::Counts;
@@ -21,9 +24,9 @@ use super::files::{build_database, io_error, open_database, remove, sync_directo
 use super::loading::{self, Finding};
 use super::migration::{self, IfCorrupt, Migration};
 use super::recovery_tables::DATABASE;
-use super::schema::{self, FORMAT, OLDEST_FORMAT};
+use super::schema::{self, FORMAT, FORMAT_WITH_VOTES, OLDEST_FORMAT};
 use super::seal::SealRecord;
-use super::{StoreError, conversion, salvage, seal};
+use super::{StoreError, conversion, quarantine, salvage, seal};
 
 /// An opened database.
 pub(super) struct Opening {
@@ -53,6 +56,8 @@ pub(super) enum Kind {
 /// that commit.
 const CACHE_KIB: i64 = 4 << 10;
 
+const WAL: &str = "node.db-wal";
+
 /// The maximum number of attempts to open a database: enough to check it twice, salvage it, and then migrate it.
 const ATTEMPTS: usize = 5;
 
@@ -75,6 +80,10 @@ impl Opening {
         // that file.
         _ = read_all_files(dir);
         let (mut notes, mut was_old, mut is_new, mut is_readable) = (Vec::new(), false, false, false);
+        if let Some(finding) = unusable_wal(dir)? {
+            quarantine::move_file(dir, WAL, "wal")?;
+            notes.push(finding);
+        }
         for _ in 0..ATTEMPTS {
             let connection = open_database(&file).map_err(failed)?;
             let kind = examine(&connection).map_err(|source| refusal(&file, source))?;
@@ -101,7 +110,7 @@ impl Opening {
                     Migration { dir, id, found, seal, if_corrupt }.run(connection)?;
                 }
                 Kind::Old(found) => {
-                    return Err(StoreError::Format { file: file.clone(), found, expected: FORMAT });
+                    return Err(StoreError::Format { file: file.clone(), found, expected: FORMAT_WITH_VOTES });
                 }
                 Kind::Corrupt(_) if !is_readable => {
                     // SQLite also reports a failed read as corruption, so read the files directly to tell the two
@@ -144,7 +153,7 @@ impl PartialPage {
 /// Reads all files of the database, to detect I/O errors. An I/O error is not treated as corruption, because the page
 /// may be intact and readable later.
 fn read_all_files(dir: &Path) -> Result<(), StoreError> {
-    for name in ["node.db", "node.db-wal"] {
+    for name in ["node.db", WAL] {
         let file = dir.join(name);
         let read = File::open(&file)
             .and_then(|bytes| io::copy(&mut BufReader::with_capacity(1 << 20, bytes), &mut io::sink()));
@@ -249,19 +258,20 @@ fn classify(connection: &Connection) -> rusqlite::Result<Kind> {
     let is_expected = tables == schema::expected()?;
     // Trust the `batches` row over the format number in the header: the row's checksum covers the format, while the
     // header has no checksum.
-    if is_expected && Counts::read(connection)?.is_some() {
-        if found != FORMAT {
-            connection.pragma_update(None, "user_version", FORMAT)?;
+    if is_expected && let Some(counts) = Counts::read(connection)? {
+        if found != counts.format() {
+            connection.pragma_update(None, "user_version", counts.format())?;
         }
         return Ok(Kind::Current);
     }
+    let is_current = matches!(found, FORMAT | FORMAT_WITH_VOTES);
     Ok(if let Some(format) = conversion::format_from_counts(connection) {
         Kind::Old(format)
-    } else if is_expected && found == FORMAT {
+    } else if is_expected && is_current {
         Kind::Current
     } else if is_expected {
         Kind::Old(found)
-    } else if found == FORMAT || found == 0 {
+    } else if is_current || found == 0 {
         Kind::Corrupt("unexpected schema".to_owned())
     } else {
         Kind::Old(found)
@@ -319,4 +329,41 @@ fn finish_replacement(dir: &Path) -> Result<(), StoreError> {
 pub(super) fn owner(dir: &Path, connection: &Connection) -> rusqlite::Result<Option<u32>> {
     let of_seal = || seal::owner(&dir.join("seal")).map(NodeId::number);
     Ok(loading::owner(connection)?.or_else(of_seal))
+}
+
+/// Checks the magic number and the checksum, as SQLite's file format defines them.
+fn is_wal_header(header: &[u8]) -> bool {
+    let (words, _) = header.as_chunks::<4>();
+    let [magic, .., first, second] = *words else { return false };
+    let number = match u32::from_be_bytes(magic) {
+        0x377f_0682 => u32::from_le_bytes,
+        0x377f_0683 => u32::from_be_bytes,
+        _ => return false,
+    };
+    let add = |[older, newer]: [u32; 2], word| [newer, older.wrapping_add(newer).wrapping_add(number(word))];
+    words.iter().copied().take(6).fold([0, 0], add) == [first, second].map(u32::from_be_bytes)
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
+
+/// Reports a write-ahead log that has data, but no database or no valid header. No power failure leaves such a file:
+/// the header lies in one sector, and SQLite syncs it before the first frame.
+pub(super) fn unusable_wal(dir: &Path) -> Result<Option<Finding>, StoreError> {
+    const HEADER_BYTES: u64 = 32;
+    mutant!(WalLossIgnored => return Ok(None));
+    let read = || -> io::Result<bool> {
+        let (mut wal, mut bytes) = (File::open(dir.join(WAL))?, Vec::new());
+        wal.by_ref().take(HEADER_BYTES).read_to_end(&mut bytes)?;
+        let has_database = dir.join("node.db").try_exists()? && fs::metadata(dir.join("node.db"))?.len() > 0;
+        if has_database && is_wal_header(&bytes) {
+            return Ok(false);
+        }
+        wal.read_to_end(&mut bytes)?;
+        Ok(bytes.iter().any(|byte| *byte != 0))
+    };
+    let what = "its WAL has a corrupt header, or belongs to a database that is missing";
+    match read() {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        read => Ok(read.map_err(io_error(&dir.join(WAL)))?.then(|| Finding::unrepaired(DATABASE, what.to_owned()))),
+    }
 }

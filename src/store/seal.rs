@@ -285,7 +285,7 @@ fn needs_seal(dir: &Path) -> bool {
     const USER_VERSION_OFFSET: u64 = 60;
     let mut format = [0; 4];
     let read = File::open(dir.join("node.db")).and_then(|file| file.read_exact_at(&mut format, USER_VERSION_OFFSET));
-    read.is_ok() && i64::from(i32::from_be_bytes(format)) == schema::FORMAT
+    read.is_ok() && matches!(i32::from_be_bytes(format).into(), schema::FORMAT | schema::FORMAT_WITH_VOTES)
 }
 
 fn usual_path(dir: &Path, id: NodeId, elsewhere: Option<&Path>) -> PathBuf {

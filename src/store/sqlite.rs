@@ -57,9 +57,9 @@ use super::migration::{self, IfCorrupt};
 use super::opening::Opening;
 use super::reserve::{Reserve, is_out_of_space};
 use super::schema::{INHERITED, Table, text};
-use super::seal::{Seal, SealRecord, SealState};
+use super::seal::{Seal, SealContent, SealRecord, SealState};
 use super::snapshot_files::{Location, SnapshotFiles};
-use super::vote_file::{self, Lap};
+use super::vote_file::{self, Lap, VoteContent};
 use super::{Decision, StateWriter, Store, StoreError, cluster_file, log_tables, quarantine, recovery_tables};
 use super::{restarts, retirements};
 
@@ -162,7 +162,7 @@ impl Sqlite {
         // its own files.
         let reserve = Reserve::open(dir);
         // Refuse another node's or a later release's vote file before anything changes.
-        vote_file::Found::read(dir, id)?;
+        VoteContent::read(dir, id)?;
         let (seal, found) = Seal::open(dir, id, seal_dir)?;
         let sealed = found.record();
         let Opening { connection, mut notes, was_old, is_new } = Opening::of(dir, id, sealed.as_ref(), if_corrupt)?;
@@ -177,6 +177,8 @@ impl Sqlite {
                 notes.push(Finding::unrepaired(recovery_tables::DATABASE, DATABASE_MISSING.to_owned()));
             }
             Some(_) => {}
+            // The seal is first written after the database, so that database is lost.
+            None if is_new => notes.extend(found.finding(found == SealContent::Unreadable)),
             None => notes.extend(found.finding(!was_old && loading::has_synced_batches(&connection).map_err(failed)?)),
         }
         let identify = |path: &Path| FileId::of(path).map_err(io_error(path));
@@ -488,7 +490,7 @@ impl Sqlite {
         // If a reload fails halfway, closing the store must write nothing of it.
         self.is_loaded = false;
         vote_file::sync(self.dir())?;
-        let votes = vote_file::Found::read(self.dir(), self.id)?;
+        let votes = VoteContent::read(self.dir(), self.id)?;
         let inspected = Inspection::of(&self.connection, self.dir(), self.id, self.sealed.as_ref(), votes);
         let mut inspection = inspected.map_err(|source| self.store_error(source))?;
         let is_lost = cluster_file::is_lost(self.dir(), &inspection.durable);
@@ -504,7 +506,7 @@ impl Sqlite {
         if let Some(slot) = inspection.lowered_commit_index {
             self.with_reserve(|store| log_tables::write_committed(&store.connection, slot))?;
         }
-        let mut archived = None;
+        let (mut archived, has_stranded_votes) = (None, inspection.has_stranded_votes && inspection.is_intact());
         if !inspection.is_intact() {
             for Finding { table, what, .. } in &inspection.notes {
                 warn!("{}: corruption in {table}: {what}", self.file.display());
@@ -523,8 +525,10 @@ impl Sqlite {
             // corruption, and the peers can supply the content.
             None => {
                 let file = self.dir().join(cluster_file::FILE);
-                if !is_lost {
-                    fs::rename(&file, file.with_extension("corrupt")).map_err(io_error(&file))?;
+                match (is_lost, file.with_extension("corrupt")) {
+                    (true, _) => {}
+                    (false, kept) if kept.exists() => quarantine::move_file(self.dir(), cluster_file::FILE, "cluster")?,
+                    (false, kept) => fs::rename(&file, kept).map_err(io_error(&file))?,
                 }
                 cluster_file::write(self.dir(), &inspection.durable.recovery.cluster)?;
             }
@@ -550,6 +554,10 @@ impl Sqlite {
             && !durable.recovery.is_forced()
             && durable.recovery.damages.iter().any(|damage| damage.what == DATABASE_MISSING);
         let sealed = self.sealed;
+        // A repair has quarantined the vote file already.
+        if has_stranded_votes && !self.keeps_seal {
+            quarantine::move_file(self.dir(), vote_file::FILE, vote_file::FILE)?;
+        }
         self.close_votes()?;
         if sealed != Some(self.seal_record()) {
             self.write_seal()?;
@@ -563,7 +571,9 @@ impl Sqlite {
     /// because the repaired database is no longer its base. Returns the catalog without the lap, and the lap's changes.
     fn repair(&self, inspection: &Inspection, at: &str) -> rusqlite::Result<(Counts, Catalog, Option<Changes>)> {
         let (counts, mut catalog) = inspection.repair(&self.connection, at)?;
-        let file = match quarantine::save_removed(self.dir(), &self.connection, inspection.is_snapshot_bad) {
+        // The next snapshots delete the state files, which may be those of a lost snapshot.
+        let with_states = inspection.durable.log.snapshot.is_none();
+        let file = match quarantine::save_removed(self.dir(), &self.connection, with_states) {
             Ok(file) => file,
             // Returns SQLite's own error, so that the caller recognizes a full disk.
             Err(StoreError::Sqlite { source, .. }) => return Err(source),

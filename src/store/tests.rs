@@ -28,6 +28,7 @@ use super::*;
 mod archive;
 mod cluster;
 mod damage;
+mod evidence;
 mod formats;
 mod histories;
 mod matrix;

@@ -11,8 +11,8 @@ use synod_protocol::types::NodeId;
 
 use super::files::{io_error, lock};
 use super::loading::{self, Inspection};
-use super::opening::{Kind, PartialPage, examine, owner};
-use super::schema::{FORMAT, OLDEST_FORMAT, shown};
+use super::opening::{Kind, PartialPage, examine, owner, unusable_wal};
+use super::schema::{FORMAT, FORMAT_WITH_VOTES, OLDEST_FORMAT, shown};
 use super::seal::{self, SealContent};
 use super::{StoreError, conversion, vote_file};
 
@@ -135,7 +135,7 @@ pub fn verify(dir: &Path, seal_dir: Option<&Path>) -> Result<Report, VerifyError
             conversion::convert(&connection, &new, found).map_err(failed)?;
             connection = new;
         }
-        Kind::Old(found) => return Err(StoreError::Format { file, found, expected: FORMAT }.into()),
+        Kind::Old(found) => return Err(StoreError::Format { file, found, expected: FORMAT_WITH_VOTES }.into()),
     }
     if !report.damages.is_empty() {
         report.seal = seal_in_words(&seal_of(&report, dir, seal_dir)?);
@@ -148,9 +148,9 @@ pub fn verify(dir: &Path, seal_dir: Option<&Path>) -> Result<Report, VerifyError
     let needs_seal = report.older_format.is_none() && loading::has_synced_batches(&connection).map_err(failed)?;
     // If the owner is unknown, inspect with a placeholder ID. The report then shows the `node` row as not matching.
     let id = report.id.or_else(|| NodeId::new(1)).ok_or_else(|| VerifyError::NotANode(dir.to_owned()))?;
-    let votes = vote_file::Found::read(dir, id)?;
+    let votes = vote_file::VoteContent::read(dir, id)?;
     let mut inspection = Inspection::of(&connection, dir, id, found.record().as_ref(), votes).map_err(failed)?;
-    inspection.add(Vec::from_iter(found.finding(needs_seal)));
+    inspection.add(unusable_wal(dir)?.into_iter().chain(found.finding(needs_seal)).collect());
     fill_report(&mut report, &inspection);
     if super::cluster_file::is_lost(dir, &inspection.durable) {
         report.damages.push("cluster: the file is missing".to_owned());

@@ -12,12 +12,24 @@
 //!   transaction that ends a lap is synced if any of the lap's batches was.
 //! - A lap continues one state of one database, its *base*. The checksums depend on the base, so that no frame of an
 //!   earlier lap, another history or another node is valid.
+//! - While the file has batches that the database lacks, the database is *marked*: it has the
+//!   [format](super::schema::FORMAT_WITH_VOTES) that earlier releases refuse. The mark is set once the file is durable
+//!   with its full length and a header, and is cleared before the file is deleted.
 //!
 //! # Corruption
 //!
 //! A lap ends at its first invalid frame. That is a torn tail, unless the [seal](super::seal) counts more synced batches,
 //! or a later frame does. Then the node recovers from its peers, as after the loss of the end of SQLite's own log. The
-//! seal also reveals a file that is missing, truncated or rolled back.
+//! seal also reveals a file that is rolled back.
+//!
+//! A power failure may leave the seal out of date, so these checks do without it:
+//!
+//! - A marked database needs its file. Any file needs its full length and a valid header, unless it has only zeros. A
+//!   power failure cannot tear the header, which lies in one sector.
+//! - The header and the frames count synced batches as the seal does, and the database must have at least as many.
+//!
+//! 0.5.0 sets no mark, so 0.4.0 may have changed an unmarked database without reading the file. If that file has synced
+//! batches and does not continue the database, it is quarantined instead of deleted.
 //!
 //! # Format 1
 //!
@@ -86,7 +98,7 @@ impl Append {
         base: impl FnOnce() -> String,
     ) -> Option<Self> {
         let offset = lap.bytes;
-        let mut bytes = if offset == 0 { (first_line(VERSION) + &base()).into_bytes() } else { Vec::new() };
+        let mut bytes = if offset == 0 { header(&base()) } else { Vec::new() };
         let key = if offset == 0 { key_of(&bytes) } else { file?.key };
         frame.encode(key, offset, BYTES.checked_sub(offset)?, &mut bytes)?;
         Some(Self { bytes, offset, key, sync: frame.is_synced })
@@ -94,11 +106,9 @@ impl Append {
 }
 
 impl VoteFile {
-    /// Creates the file, in place of one whose lap has ended; `None` if there is no space or no file descriptor for it.
-    pub(super) fn create(dir: &Path) -> Result<Option<Self>, StoreError> {
+    /// Creates the file with an empty lap; `None` if there is no space or no file descriptor for it.
+    pub(super) fn create(dir: &Path, base: &str) -> Result<Option<Self>, StoreError> {
         let path = dir.join(FILE);
-        // The old file may have a second name in the quarantine.
-        _ = fs::remove_file(&path);
         let Ok(mut file) = File::create_new(&path) else { return Ok(None) };
         // The blocks must be written, not only allocated, or each sync would also commit the file system's journal. Larger
         // writes may get larger pages of the cache, all of which each sync would write.
@@ -108,7 +118,9 @@ impl VoteFile {
             return Ok(None);
         };
         file.sync_all().and_then(|()| dir.sync_all()).map_err(io_error(&path))?;
-        Ok(Some(Self { file, path, opened, key: 0 }))
+        // The header comes last, so that an interrupted creation leaves only zeros.
+        let mut created = Self { file, path, opened, key: 0 };
+        Ok(created.append(&Append { bytes: header(base), offset: 0, key: 0, sync: true })?.map(|_| created))
     }
 
     pub(super) fn is_missing(&self) -> bool {
@@ -132,24 +144,37 @@ impl VoteFile {
 
 /// The content of a file that a process has left.
 #[derive(Debug)]
+pub(super) enum VoteContent {
+    /// The file is missing, or has only zeros.
+    Blank,
+    /// The header is corrupt.
+    Unreadable,
+    Valid(Found),
+}
+
+/// The lap in a file.
+#[derive(Debug)]
 pub(super) struct Found {
     pub(super) base: SealRecord,
     /// The valid frames, in order.
     pub(super) frames: Vec<Frame<'static>>,
     /// The batches that are known to have been synced, corrupt ones included.
     pub(super) synced: Synced,
+    pub(super) is_truncated: bool,
 }
 
-impl Found {
-    /// Reads the file of this node; `None` if it is missing or has no valid header.
-    pub(super) fn read(dir: &Path, id: NodeId) -> Result<Option<Self>, StoreError> {
+impl VoteContent {
+    /// Reads the file of this node.
+    pub(super) fn read(dir: &Path, id: NodeId) -> Result<Self, StoreError> {
         let file = dir.join(FILE);
         let mut bytes = Vec::new();
         let read = File::open(&file).and_then(|file| io::copy(&mut io::Read::take(file, BYTES as u64), &mut bytes));
         if let Err(error) = read {
-            return if error.kind() == ErrorKind::NotFound { Ok(None) } else { Err(io_error(&file)(error)) };
+            return if error.kind() == ErrorKind::NotFound { Ok(Self::Blank) } else { Err(io_error(&file)(error)) };
         }
-        let Some((header, version, owner, base)) = parse_header(&bytes) else { return Ok(None) };
+        let Some((header, version, owner, base)) = parse_header(&bytes) else {
+            return Ok(if bytes.iter().all(|byte| *byte == 0) { Self::Blank } else { Self::Unreadable });
+        };
         if owner != id {
             return Err(StoreError::Foreign { dir: dir.to_owned(), owner: owner.number(), id: id.number() });
         }
@@ -162,8 +187,16 @@ impl Found {
             offset = end;
         }
         let synced = Synced::after(&frames).max(synced_before_later_frames(&bytes, key, offset));
-        Ok(Some(Self { base, frames, synced }))
+        Ok(Self::Valid(Found { base, frames, synced, is_truncated: bytes.len() < BYTES }))
     }
+
+    pub(super) const fn base(&self) -> Option<SealRecord> {
+        if let Self::Valid(found) = self { Some(found.base) } else { None }
+    }
+}
+
+fn header(base: &str) -> Vec<u8> {
+    (first_line(VERSION) + base).into_bytes()
 }
 
 pub(super) fn first_line(version: u32) -> String {

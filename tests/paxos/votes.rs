@@ -126,6 +126,72 @@ fn killed_nodes_can_be_downgraded_until_the_cluster_version_is_raised() {
     choose_in_fixed_quorum(&cluster, 3, &mut names);
 }
 
+/// Kills all nodes at a time when node 3 has synced votes only in its vote file. Returns that file.
+fn kill_with_synced_votes(cluster: &mut Cluster, names: &mut Vec<String>) -> Vec<u8> {
+    until("a kill during a lap with synced batches", || {
+        (0..3).for_each(|_| choose_in_fixed_quorum(cluster, 3, names));
+        cluster.kill(&[3, 2, 1]);
+        let seal = fs::read_to_string(cluster.data(3).join("seal")).unwrap();
+        let stored: u32 = cluster.database(3).query_row("SELECT single FROM batches", [], |row| row.get(0)).unwrap();
+        if seal.split(' ').nth(2).unwrap().parse::<u32>().unwrap() > stored {
+            return Some(fs::read(cluster.data(3).join("votes")).unwrap());
+        }
+        cluster.start(&THREE, &THREE, &[]);
+        None
+    })
+}
+
+#[test]
+fn earlier_releases_refuse_a_killed_node_until_it_has_stopped_cleanly() {
+    let (mut cluster, mut names) = (Cluster::bootstrap(3, &THREE), Vec::new());
+    cluster.put(1, "key", "acknowledged");
+    kill_with_synced_votes(&mut cluster, &mut names);
+    // Closing a connection moves the WAL into the database, whichever program does it.
+    let files = |cluster: &Cluster, node| {
+        assert_eq!(
+            cluster.database(node).pragma_query_value(None, "quick_check", |row| row.get(0)),
+            Ok("ok".to_owned())
+        );
+        ["node.db", "votes", "seal", "cluster"].map(|name| fs::read(cluster.data(node).join(name)).ok())
+    };
+    for release in ["5aef14b", "57fec12"] {
+        cluster.program = binary_of(release);
+        // Node 1 is outside the fixed quorum, and may not have used its vote file yet.
+        for node in [2, 3] {
+            let (before, logged) = (files(&cluster, node), cluster.read_log(node).len());
+            cluster.spawn(node, &THREE, &[]);
+            assert_eq!(cluster.exit_code(node), Some(3), "{release}");
+            let log = cluster.read_log(node);
+            assert!(log[logged..].contains("has format 9, and this program reads format 8"), "{release}: {log}");
+            assert!(files(&cluster, node) == before, "{release} has changed node {node}");
+        }
+    }
+    for program in [SYNOD.into(), binary_of("57fec12")] {
+        cluster.program = program;
+        cluster.start(&THREE, &THREE, &[]);
+        assert!(THREE.iter().all(|node| cluster.status(*node)["memory"]["whole"] == true));
+        assert_knows(&cluster, 3, &names);
+        assert_eq!(cluster.get(3, "key").as_deref(), Some("acknowledged"));
+        choose_in_fixed_quorum(&cluster, 3, &mut names);
+        THREE.into_iter().for_each(|node| cluster.terminate(node));
+    }
+}
+
+#[test]
+fn the_vote_file_of_57fec12_is_quarantined_after_a_start_of_5aef14b() {
+    let mut cluster = Cluster::new(3);
+    cluster.program = binary_of("57fec12");
+    cluster.start(&THREE, &THREE, &["--new"]);
+    let votes = kill_with_synced_votes(&mut cluster, &mut Vec::new());
+    for program in [binary_of("5aef14b"), SYNOD.into()] {
+        cluster.program = program;
+        cluster.start(&[3], &THREE, &[]);
+        assert_eq!(cluster.status(3)["memory"]["whole"], false);
+        cluster.terminate(3);
+    }
+    assert!(fs::read(cluster.data(3).join("quarantine-2.votes")).unwrap() == votes);
+}
+
 /// The number of proposals in a run, unless the node ends earlier.
 const PROPOSALS: usize = 100;
 

@@ -428,4 +428,9 @@ mutants! {
     VoteFileOfAnyDatabase: "replays a vote file that continues another state of the database", Store;
     VoteFileAcceptsStaleLap: "replays the records that an earlier lap has left in the vote file", Store;
     VoteFileEndsAtCorruption: "takes a corrupt record in the middle of the vote file for a torn tail", Store;
+    VoteFileUnmarked: "uses the vote file without recording that in the database", Store;
+    VoteFileLossIgnored: "takes a missing, truncated or unreadable vote file for one without further batches", Store;
+    VoteFileBoundsNothing: "ignores the batch counts of a vote file that does not continue the database", Store;
+    VoteFileDeletedUnread: "deletes a vote file whose batches the database may lack", Store;
+    WalLossIgnored: "lets SQLite discard a write-ahead log whose header is corrupt", Store;
 }

@@ -10,6 +10,7 @@ use synod_protocol::service::reply::Position;
 use super::Migration;
 use crate::loading::Inspection;
 use crate::snapshot_files::Location;
+use crate::vote_file::VoteContent;
 use crate::{log_tables, schema};
 
 /// The last format of the first release.
@@ -53,7 +54,7 @@ fn has_equal_rows(source: &Connection, copy: &Connection, table: &str) -> rusqli
 
 /// The reason why a node that loads the copy would not have the source's state, if any.
 pub(super) fn mismatch(source: &Connection, copy: &Connection, of: &Migration<'_>) -> rusqlite::Result<Option<String>> {
-    let loaded = Inspection::of(copy, of.dir, of.id, of.seal, None)?;
+    let loaded = Inspection::of(copy, of.dir, of.id, of.seal, VoteContent::Blank)?;
     if let Some(what) = loss(source, copy, &loaded)? {
         return Ok(Some(super::corruption_message(&what)));
     }

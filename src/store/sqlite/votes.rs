@@ -6,6 +6,7 @@ use synod_protocol::{Record, mutant};
 
 use super::{Sqlite, batch_kinds, weight};
 use crate::StoreError;
+use crate::digest::Counts;
 use crate::files::remove;
 use crate::loading::Inspection;
 use crate::log_tables::{self, NewRow};
@@ -45,8 +46,7 @@ impl Sqlite {
         let base = || self.base_seal().format_line(self.id);
         let Some(append) = Append::of(&frame, lap, file.as_ref(), base) else { return Ok(false) };
         if lap.is_empty() && file.as_ref().is_none_or(VoteFile::is_missing) {
-            // Without its database, the directory may be another node's.
-            self.votes.file = if crate::Store::is_missing(self) { None } else { VoteFile::create(self.dir())? };
+            self.votes.file = self.create_votes()?;
         }
         let Some(bytes) = self.votes.file.as_mut().map(|file| file.append(&append)).transpose()?.flatten() else {
             // The next tick tries again.
@@ -58,6 +58,21 @@ impl Sqlite {
         self.votes.lap.add(&frame, bytes, |instance| self.archive.contains(instance));
         self.archive.set_buffered(self.votes.lap.value_count());
         Ok(true)
+    }
+
+    /// Creates the vote file and marks the database; `None` if either is impossible now.
+    fn create_votes(&mut self) -> Result<Option<VoteFile>, StoreError> {
+        // Without its database, the directory may be another node's.
+        if crate::Store::is_missing(self) {
+            return Ok(None);
+        }
+        // A marked database needs its file at all times, so the mark of a former file goes first.
+        self.close_votes()?;
+        if self.counts.has_vote_file {
+            return Ok(None);
+        }
+        let Some(file) = VoteFile::create(self.dir(), &self.base_seal().format_line(self.id))? else { return Ok(None) };
+        Ok(self.set_mark(true)?.then_some(file))
     }
 
     pub(super) fn tick_votes(&mut self, is_allowed: bool) -> Result<(), StoreError> {
@@ -94,11 +109,11 @@ impl Sqlite {
         self.archive.set_buffered(self.votes.lap.value_count());
     }
 
-    /// Ends the lap and deletes the file, unless the disk is full. Like the seal, the file stays while its database may
-    /// only be elsewhere.
+    /// Ends the lap, clears the mark and deletes the file, unless the disk is full. Like the seal, the file stays while
+    /// its database may only be elsewhere.
     pub(super) fn close_votes(&mut self) -> Result<(), StoreError> {
         self.end_lap()?;
-        if !self.votes.lap.is_empty() || self.keeps_seal {
+        if !self.votes.lap.is_empty() || self.keeps_seal || !self.set_mark(false)? {
             return Ok(());
         }
         self.votes.file = None;
@@ -122,6 +137,20 @@ impl Sqlite {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Sqlite {
+    /// Records durably whether the vote file is part of the state, between two laps. Returns `false` if the disk is full.
+    fn set_mark(&mut self, has_vote_file: bool) -> Result<bool, StoreError> {
+        mutant!(VoteFileUnmarked => return Ok(true));
+        let counts = Counts { has_vote_file, ..self.counts };
+        let write = |store: &Self| {
+            counts.write(&store.connection)?;
+            store.connection.pragma_update(None, "user_version", counts.format())
+        };
+        if self.counts != counts {
+            self.checkpoint_with(|store| store.transact(write).map(|()| store.counts = counts))?;
+        }
+        Ok(self.counts == counts)
+    }
+
     /// A sync makes all earlier batches durable, so it must be the database's if that has unsynced ones.
     fn may_sync_votes(&self) -> bool {
         mutant!(VoteFileOvertakesDatabase => return true);

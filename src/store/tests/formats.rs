@@ -202,9 +202,13 @@ fn newer_database_format_is_refused() {
     let dir = TempDir::new().unwrap();
     drop(Sqlite::open(dir.path(), id(8000)).unwrap());
     let connection = Connection::open(dir.path().join("node.db")).unwrap();
-    connection.execute_batch(&format!("CREATE TABLE more (it TEXT); PRAGMA user_version = {}", FORMAT + 1)).unwrap();
+    connection
+        .execute_batch(&format!("CREATE TABLE more (it TEXT); PRAGMA user_version = {}", FORMAT_WITH_VOTES + 1))
+        .unwrap();
     drop(connection);
-    assert!(matches!(Sqlite::open(dir.path(), id(8000)), Err(StoreError::Format { found, .. }) if found == FORMAT + 1));
+    assert!(
+        matches!(Sqlite::open(dir.path(), id(8000)), Err(StoreError::Format { found, .. }) if found == FORMAT_WITH_VOTES + 1)
+    );
 }
 
 #[test]

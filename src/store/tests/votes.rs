@@ -5,9 +5,9 @@ use std::fs;
 use super::*;
 use crate::verify::verify;
 
-const VOTES: &str = vote_file::FILE;
+pub(super) const VOTES: &str = vote_file::FILE;
 
-fn accept(name: &str) -> Record {
+pub(super) fn accept(name: &str) -> Record {
     let (instance, ballot) = (name.parse().unwrap(), "0.1".parse().unwrap());
     Record::Accept { instance, ballot, value: Value::new(&format!("<string>{name:>3000}</string>")) }
 }
@@ -18,7 +18,7 @@ fn learn(name: &str) -> Record {
 }
 
 /// A store that may use its vote file.
-fn start(dir: &Path) -> Sqlite {
+pub(super) fn start(dir: &Path) -> Sqlite {
     let mut store = Sqlite::open(dir, id(8000)).unwrap();
     store.write(&[Record::Recovery(Recovery::Found)], "", true).unwrap();
     store.tick(true).unwrap();
@@ -26,7 +26,7 @@ fn start(dir: &Path) -> Sqlite {
 }
 
 /// A store whose vote file has a decision and an open vote.
-fn with_lap(dir: &Path) -> Sqlite {
+pub(super) fn with_lap(dir: &Path) -> Sqlite {
     let mut store = start(dir);
     store.write(&[accept("learned"), accept("open")], "", true).unwrap();
     store.write(&[learn("learned")], "2026-11-20 09:44:00", false).unwrap();
@@ -35,7 +35,7 @@ fn with_lap(dir: &Path) -> Sqlite {
 }
 
 #[track_caller]
-fn assert_has_lap(durable: &Durable) {
+pub(super) fn assert_has_lap(durable: &Durable) {
     let mut expected = Durable::empty();
     [accept("open"), learn("learned")].iter().for_each(|record| expected.apply(record));
     assert_eq!(durable.instances, expected.instances);
@@ -46,7 +46,7 @@ fn count(dir: &Path, table: &str) -> u32 {
     database.query_row(&format!("SELECT count(*) FROM {table}"), [], |row| row.get(0)).unwrap()
 }
 
-fn killed(dir: &Path) -> TempDir {
+pub(super) fn killed(dir: &Path) -> TempDir {
     let copy = crash_copy(dir);
     if dir.join(VOTES).exists() {
         fs::copy(dir.join(VOTES), copy.path().join(VOTES)).unwrap();
@@ -266,7 +266,7 @@ fn entries_in_the_vote_file_survive_a_corrupt_last_row() {
     }
     assert_eq!(count(dir.path(), "log"), 1);
     assert_eq!(load_dir(killed(dir.path()).path()).log.length(), 3);
-    assert_eq!(load_dir(crash_copy(dir.path()).path()).recovery.forgotten, [Part::Log].into());
+    assert_eq!(load_dir(crash_copy(dir.path()).path()).recovery.forgotten, Part::ALL.into());
 
     for damage in ["UPDATE log SET entries = x'00'", "DELETE FROM log"] {
         let copy = killed(dir.path());

@@ -52,6 +52,8 @@ struct Run {
     /// The steps at which SQLite and the vote file last synced.
     database_synced: usize,
     votes_synced: usize,
+    /// The progress when the vote file last synced.
+    votes_progress: u64,
     /// The last byte of the lap's first synced frame, and whether a frame follows it.
     first_synced: Option<(usize, bool)>,
     next_instance: u64,
@@ -65,8 +67,13 @@ impl Run {
         let mut store = Sqlite::open(dir.path(), node(1)).unwrap();
         let sync = Log::Sync { epoch: epoch(), after: 0, entries: Vec::new() };
         store.write(&[Record::Recovery(Recovery::Found), Record::Log(sync)], "", true).unwrap();
-        let (states, images) = (vec![(store.load().unwrap(), store.progress())], vec![Image::of(dir.path()).unwrap()]);
-        let mut run = Self {
+        // The first lap creates the vote file and marks the database, which syncs both.
+        store.tick(true).unwrap();
+        store.write(&[Record::Recovery(Recovery::Hear { node: node(3), heard: <_>::default() })], "", true).unwrap();
+        (0..7).for_each(|_| store.tick(true).unwrap());
+        let images = vec![Image::of(dir.path()).unwrap()];
+        let states = vec![start(&images[0])];
+        Self {
             dice: Dice::new(seed),
             store,
             dir,
@@ -75,13 +82,11 @@ impl Run {
             images,
             database_synced: 0,
             votes_synced: 0,
+            votes_progress: 0,
             first_synced: None,
             next_instance: 0,
             frames: 0,
-        };
-        run.states[0].0.load_archive();
-        run.store.tick(true).unwrap();
-        run
+        }
     }
 
     fn record(&mut self) -> Record {
@@ -150,6 +155,7 @@ impl Run {
                 let differs = |(at, byte): (usize, &u8)| *byte != before.map_or(0, |before| before[at]);
                 let last = self.images[now].0[VOTES].iter().enumerate().rposition(differs).unwrap();
                 (self.votes_synced, self.first_synced) = (now, self.first_synced.or(Some((last, false))));
+                self.votes_progress = self.store.progress();
             }
         }
         if sync && !is_tick {
@@ -159,6 +165,9 @@ impl Run {
         assert_eq!(&start(&self.images[now]), self.states.last().unwrap(), "after a kill");
         self.fail_power(now);
         self.corrupt();
+        if now.is_multiple_of(8) {
+            self.corrupt_after_power_failure();
+        }
     }
 
     fn image_since(&mut self, first: usize, last: usize) -> &Image {
@@ -170,14 +179,9 @@ impl Run {
         let now = self.images.len() - 1;
         let mut image = self.image_since(self.database_synced, now).clone();
         image.0.insert(SEAL.to_owned(), self.image_since(0, sealed).0[SEAL].clone());
-        if let Some(mut votes) = self.images[now].0.get(VOTES).cloned() {
-            for (number, sector) in votes.chunks_mut(SECTOR_BYTES).enumerate() {
-                match self.image_since(self.votes_synced, now).0.get(VOTES) {
-                    Some(kept) => sector.copy_from_slice(&kept[number * SECTOR_BYTES..][..SECTOR_BYTES]),
-                    None => sector.fill(0),
-                }
-            }
-            image.0.insert(VOTES.to_owned(), votes);
+        for (number, sector) in image.0.get_mut(VOTES).unwrap().chunks_mut(SECTOR_BYTES).enumerate() {
+            let kept = &self.image_since(self.votes_synced, now).0[VOTES];
+            sector.copy_from_slice(&kept[number * SECTOR_BYTES..][..SECTOR_BYTES]);
         }
         let found = start(&image);
         assert!(self.states.contains(&found), "a power failure loses a synced batch: {:?}", found.0.recovery);
@@ -186,7 +190,7 @@ impl Run {
     fn corrupt(&mut self) {
         let now = self.images.len() - 1;
         let mut image = self.images[now].clone();
-        let Some(mut votes) = image.0.remove(VOTES) else { return };
+        let mut votes = image.0.remove(VOTES).unwrap();
         // A node that has lost only log entries keeps its instances.
         let owed = self.owed_instances.clone();
         let keeps_instances = |durable: &Durable| owed.contains(&durable.instances);
@@ -215,6 +219,38 @@ impl Run {
         assert!(self.states.contains(&found) || is_lost(&found.0), "the loss of a synced batch is not detected");
         assert!(found.1 >= self.states[0].1, "the progress falls");
     }
+
+    /// The seal is the oldest one, so only the other files can reveal a loss.
+    fn corrupt_after_power_failure(&self) {
+        let (first, last) = (&self.images[0], self.images.last().unwrap());
+        let start_after = |base: &Image, name: &str, change: &dyn Fn(&mut Vec<u8>)| {
+            let mut image = base.clone();
+            image.0.insert(SEAL.to_owned(), first.0[SEAL].clone());
+            change(image.0.get_mut(name).unwrap());
+            start(&image)
+        };
+        let flip = |bytes: &mut Vec<u8>| bytes[self.images.len() % 32] ^= 1;
+        for (what, (found, _)) in [
+            ("an empty vote file", start_after(last, VOTES, &Vec::clear)),
+            ("a corrupt header of the vote file", start_after(last, VOTES, &flip)),
+            ("a corrupt header of the WAL", start_after(last, WAL, &flip)),
+        ] {
+            assert_eq!(found.recovery.forgotten, Part::ALL.into(), "{what}");
+        }
+        // The header of a later lap counts the batches of all earlier ones.
+        let (_, progress) = start_after(first, VOTES, &|votes| votes.clone_from(&last.0[VOTES]));
+        assert!(progress >= self.votes_progress, "the rollback of the database is not detected");
+    }
+
+    /// An unmarked database may have been changed by a release that ignores the vote file.
+    fn leave_lap_beside_unmarked_database(mut self) {
+        [7, 0, 0].into_iter().for_each(|ticks| self.step(ticks, true, true, 0));
+        let (dir, votes) = (self.dir.path(), &self.images.last().unwrap().0[VOTES]);
+        drop(self.store);
+        fs::write(dir.join(VOTES), votes).unwrap();
+        Sqlite::open(dir, node(1)).unwrap().load().unwrap();
+        assert!(fs::read(dir.join("quarantine-1.votes")).is_ok_and(|kept| kept == *votes), "the vote file is deleted");
+    }
 }
 
 fn run_seeds(count: u64) {
@@ -225,6 +261,7 @@ fn run_seeds(count: u64) {
         [0, 0, 7, 0].into_iter().for_each(|ticks| run.step(ticks, false, true, 0));
         (0..50).for_each(|_| run.random_step());
         assert!(run.frames > 10, "seed {seed} hardly uses the vote file");
+        run.leave_lap_beside_unmarked_database();
     }
 }
 
