@@ -33,7 +33,7 @@ pub(super) struct Network {
     pub(super) cuts: network::Network,
     /// Until when each machine's connections fail often.
     pub(super) flaky_until: Vec<u64>,
-    filters: Vec<Filter>,
+    pub(super) filters: Vec<Filter>,
     pub(super) firewalls: Vec<Firewall>,
     /// Late responses to calls that have already failed. Each is stored with the earliest time at which it may be
     /// misdelivered to another call.
@@ -50,7 +50,7 @@ pub(super) struct Network {
 
 /// Blocks selected RPC methods between one machine and some peers. This stalls a protocol in the middle of a step as a
 /// partition would, but heartbeats still pass, so the nodes do not suspect each other.
-struct Filter {
+pub(super) struct Filter {
     at: usize,
     peers: Vec<usize>,
     /// Matchers for the method names in the XML body.
