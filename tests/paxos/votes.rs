@@ -4,6 +4,7 @@ use std::fs;
 use std::process::Command;
 use std::time::Duration;
 
+use flate2::read::GzDecoder;
 use synod::api::{Decided, Proposed};
 use synod::protocol::values::shown;
 use synod::rpc::client::Client;
@@ -126,14 +127,22 @@ fn killed_nodes_can_be_downgraded_until_the_cluster_version_is_raised() {
     choose_in_fixed_quorum(&cluster, 3, &mut names);
 }
 
-/// Kills all nodes at a time when node 3 has synced votes only in its vote file. Returns that file.
+/// Kills all nodes at a time when nodes 2 and 3 have synced batches only in their vote files. Returns the file of node 3.
 fn kill_with_synced_votes(cluster: &mut Cluster, names: &mut Vec<String>) -> Vec<u8> {
     until("a kill during a lap with synced batches", || {
+        until("the fixed quorum to use its vote files", || {
+            choose_in_fixed_quorum(cluster, 3, names);
+            [2, 3].iter().all(|node| cluster.data(*node).join("votes").exists()).then_some(())
+        });
         (0..3).for_each(|_| choose_in_fixed_quorum(cluster, 3, names));
         cluster.kill(&[3, 2, 1]);
-        let seal = fs::read_to_string(cluster.data(3).join("seal")).unwrap();
-        let stored: u32 = cluster.database(3).query_row("SELECT single FROM batches", [], |row| row.get(0)).unwrap();
-        if seal.split(' ').nth(2).unwrap().parse::<u32>().unwrap() > stored {
+        let is_seal_ahead = |node| {
+            let (seal, query) =
+                (fs::read_to_string(cluster.data(node).join("seal")).unwrap(), "SELECT single FROM batches");
+            let stored: u32 = cluster.database(node).query_row(query, [], |row| row.get(0)).unwrap();
+            seal.split(' ').nth(2).unwrap().parse::<u32>().unwrap() > stored
+        };
+        if is_seal_ahead(2) && is_seal_ahead(3) {
             return Some(fs::read(cluster.data(3).join("votes")).unwrap());
         }
         cluster.start(&THREE, &THREE, &[]);
@@ -190,6 +199,21 @@ fn the_vote_file_of_57fec12_is_quarantined_after_a_start_of_5aef14b() {
         cluster.terminate(3);
     }
     assert!(fs::read(cluster.data(3).join("quarantine-2.votes")).unwrap() == votes);
+}
+
+/// No release writes format 9 of the database yet.
+#[test]
+fn recorded_directories_of_format_9_are_intact_only_with_their_vote_files() {
+    let cluster = Cluster::new(1);
+    let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/upgrade/bf8ef0b/snapshot-killed.tar.gz");
+    tar::Archive::new(GzDecoder::new(fs::File::open(archive).unwrap())).unpack(cluster.root()).unwrap();
+    for data in ["data/1", "data/2", "data/4"] {
+        let report = synod(&["verify", data], &cluster);
+        assert!(report.success().last() == Some(&"intact") && report.stdout.contains("votes: "), "{}", report.stdout);
+        fs::remove_file(cluster.root().join(data).join("votes")).unwrap();
+        let report = synod(&["verify", data], &cluster).stdout;
+        assert!(report.contains("its vote file is missing"), "{report}");
+    }
 }
 
 /// The number of proposals in a run, unless the node ends earlier.

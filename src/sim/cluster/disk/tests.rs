@@ -70,7 +70,7 @@ impl Run {
         // The first lap creates the vote file and marks the database, which syncs both.
         store.tick(true).unwrap();
         store.write(&[Record::Recovery(Recovery::Hear { node: node(3), heard: <_>::default() })], "", true).unwrap();
-        (0..7).for_each(|_| store.tick(true).unwrap());
+        store.idle().unwrap();
         let images = vec![Image::of(dir.path()).unwrap()];
         let states = vec![start(&images[0])];
         Self {
