@@ -83,6 +83,12 @@ fn decisions_that_57fec12_left_in_a_vote_file_are_kept() {
     assert!(is_archived());
 }
 
+/// No release writes format 9 of `node.db`, which marks a database that has a vote file.
+#[test]
+fn a_crashed_directory_of_bf8ef0b_opens_intact() {
+    fixture_opens_intact("bf8ef0b", "snapshot-killed", 9);
+}
+
 fn directories_open_intact(release: &str, format: i64) {
     for name in ["lab", "killed", "snapshot", "snapshot-killed"] {
         fixture_opens_intact(release, name, format);

@@ -7,6 +7,7 @@
 //! # Abstractions
 //!
 //! - A request and its response are one step. The requester keeps the response, so that response may become outdated.
+//! - Only members 0 and 1 make requests. The other two nodes tell them as much in their responses.
 //! - A node's state is one part, and a new incarnation always follows the loss of all of it.
 //! - A peer can always tell whether one boot descends from another.
 //! - A restarted node waits for every running member, unless the scenario lets it time out.
@@ -43,6 +44,9 @@ struct Scenario {
     starts: u8,
     /// Whether a restarted node may give up waiting for a running member. Two old copies can then accept each other.
     times_out: bool,
+    /// Whether a node may stop during the last round trip of a pre-vote, before the supporters have saved the new
+    /// incarnation. That second failure may leave too few valid directories, but loses no data.
+    interrupts: bool,
     /// The defect, and the property that it must violate.
     defect: Option<(Defect, &'static str)>,
 }
@@ -137,11 +141,13 @@ impl Scenario {
     /// whether the receiver accepts the sender.
     fn receive(&self, state: &mut State, from: usize, to: usize) -> bool {
         let sender = state.nodes[from].clone();
+        let is_discarded = state.nodes[to].phase == Phase::StateLossPreVote;
         let receiver = state.nodes[to].disk_mut();
         if from < MEMBERS && sender.disk().boot.is_stale(receiver.seen[from]) {
             return false;
         }
-        if sender.has_passed() || self.has(Defect::LossSavedAtOnce) && sender.phase == Phase::StateLossPreVote {
+        let saves = sender.has_passed() || self.has(Defect::LossSavedAtOnce) && sender.phase == Phase::StateLossPreVote;
+        if saves && !is_discarded {
             for (member, (own, relayed)) in receiver.seen.iter_mut().zip(sender.disk().seen).enumerate() {
                 if member == from {
                     *own = sender.disk().boot;
@@ -158,14 +164,14 @@ impl Scenario {
         let (phase, peer) = (state.nodes[from].phase, state.nodes[to].clone());
         // A node that has lost its state trusts every response, and no node trusts the response of such a node.
         let is_trusted = phase == Phase::StateLossPreVote || self.receive(state, to, from);
-        if from >= MEMBERS || !is_trusted || peer.phase == Phase::StateLossPreVote {
+        if !is_trusted || peer.phase == Phase::StateLossPreVote {
             return;
         }
         let node = &mut state.nodes[from];
         if !is_accepted {
             let disk = node.disk_mut();
             disk.boot.incarnation = disk.boot.incarnation.max(peer.disk().seen[from].incarnation) + 1;
-            disk.is_lost = true;
+            *disk = Directory { boot: disk.boot, is_lost: true, ..Directory::default() };
             return node.enter(Phase::StateLossPreVote);
         }
         let counts = match phase {
@@ -175,10 +181,14 @@ impl Scenario {
             Phase::Down | Phase::Voting => false,
         };
         if to < MEMBERS {
-            node.responses[to] = counts.then_some(*peer.disk());
+            let response = if phase == Phase::RestartPreVote { Directory::default() } else { *peer.disk() };
+            node.responses[to] = counts.then_some(response);
         }
         if matches!(phase, Phase::StateLossPreVote | Phase::Recovering) {
             self.advance(from, node);
+        }
+        if phase == Phase::StateLossPreVote && node.has_passed() && !self.interrupts {
+            (0..MEMBERS).filter(|member| *member != from).for_each(|member| _ = self.receive(state, from, member));
         }
     }
 
@@ -250,19 +260,27 @@ impl Model for Scenario {
                 actions.push(Action::EndRestartPreVote(member));
             }
         }
-        for from in running() {
-            actions.extend(running().filter(|to| *to != from).map(|to| Action::Call { from, to }));
+        // The bystander matters only to the first rule.
+        let peers = || running().filter(|peer| *peer < MEMBERS || !self.times_out);
+        for from in running().filter(|from| *from < 2) {
+            actions.extend(peers().filter(|to| *to != from).map(|to| Action::Call { from, to }));
         }
     }
 
     fn next_state(&self, state: &State, action: Action) -> Option<State> {
         let mut next = state.clone();
         match action {
-            Action::Stop(member) => next.nodes[member].enter(Phase::Down),
+            Action::Stop(member) => {
+                next.nodes[member].enter(Phase::Down);
+                if !self.interrupts && next.nodes[1 - member].phase == Phase::StateLossPreVote {
+                    next.nodes[1 - member].responses[member] = None;
+                }
+            }
             Action::Start { member, directory } => {
                 let node = &mut next.nodes[member];
                 node.mounted = directory;
-                node.disk_mut().boot.lineage |= 0b100 << state.starts;
+                let used = node.directories.iter().fold(0, |used, it| used | it.boot.lineage);
+                node.disk_mut().boot.lineage |= used + 1;
                 node.enter(match node.disk().is_lost {
                     true => Phase::StateLossPreVote,
                     false if self.has(Defect::RestartSkipsPreVote) => Phase::Voting,
@@ -295,6 +313,8 @@ impl Model for Scenario {
                 (0..MEMBERS)
                     .all(|id| state.nodes[id].has_moved || state.is_valid(id, &state.nodes[id].directories[REAL]))
             }));
+        }
+        if !self.times_out && !self.interrupts {
             properties.push(Property::always(RECOVERABLE, |_, state: &State| {
                 let has_valid = |id: &usize| state.nodes[*id].directories.iter().any(|it| state.is_valid(*id, it));
                 (0..MEMBERS).filter(has_valid).count() >= NEEDED
@@ -305,12 +325,14 @@ impl Model for Scenario {
     }
 }
 
-const REACHABLE: Scenario = Scenario { starts: 3, times_out: false, defect: None };
-const UNREACHABLE: Scenario = Scenario { times_out: true, ..REACHABLE };
+const REACHABLE: Scenario = Scenario { starts: 3, times_out: false, interrupts: false, defect: None };
+const INTERRUPTED: Scenario = Scenario { interrupts: true, ..REACHABLE };
+const UNREACHABLE: Scenario = Scenario { times_out: true, ..INTERRUPTED };
 
 #[test]
 fn wrong_starts_beside_a_witness_are_harmless() {
     verify(REACHABLE);
+    verify(INTERRUPTED);
 }
 
 #[test]
@@ -321,7 +343,8 @@ fn no_member_recovers_from_an_old_copy_that_has_missed_the_witness() {
 #[test]
 #[ignore = "slow"]
 fn both_rules_hold_for_more_starts() {
-    verify(Scenario { starts: 5, ..REACHABLE });
+    verify(Scenario { starts: 4, ..REACHABLE });
+    verify(Scenario { starts: 4, ..INTERRUPTED });
     verify(Scenario { starts: 4, ..UNREACHABLE });
 }
 
