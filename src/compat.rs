@@ -3,7 +3,8 @@
 //! Results and messages may gain fields and variants in any release, so match them with `..` and `_`. 0.5.0 extended
 //! `api::Restarted`, `api::TracePage`, `lab::explain::story::Ballot`, `node::status::Snapshot`,
 //! `protocol::eventual::message::Tell`, `protocol::recovery::message::Page`, `protocol::strong::Failure` and
-//! `sim::manual::FlightView`.
+//! `sim::manual::FlightView`. 0.6.0 extended `protocol::recovery::Identity`, `protocol::recovery::message::InquiryResponse`,
+//! `protocol::recovery::state::Record`, `rpc::wire::Answer` and `rpc::wire::Envelope`.
 //!
 //! # Porting from late 0.1.0
 //!

@@ -240,10 +240,10 @@ pub struct InquiryResponse {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[doc(hidden)]
 pub struct SeenBoot {
-    pub(crate) node: NodeId,
-    pub(crate) life: BootId,
+    pub node: NodeId,
+    pub life: BootId,
     #[serde(rename = "batches")]
-    pub(crate) progress: u64,
+    pub progress: u64,
 }
 
 // Traces contain this `Debug` output, so it prints the type's former name, as earlier releases did.

@@ -276,6 +276,7 @@ fn recovery() -> Vec<Message> {
     let last = Page::Single { rows: vec![], more: false };
     let last = InquiryResponse { after: Some("x".into()), ..response(Part::Single, Some(last)) };
     let referral = Some(Box::new(message::Referral { members: members(), initial: members(), is_unused: false }));
+    let seen = vec![message::SeenBoot { node: node(), life, progress: 1000 }];
     let messages = [
         Recovery::Blank,
         Recovery::Memory { blank: true, life: Some(life), initial: members() },
@@ -311,6 +312,7 @@ fn recovery() -> Vec<Message> {
             learn: Some(Box::default()),
             is_forced: true,
         }),
+        Recovery::Told(InquiryResponse { is_pre_vote: true, seen, ..response(Part::Log, None) }),
         Recovery::Told(InquiryResponse { learned: Some(Box::default()), ..response(Part::Single, None) }),
     ];
     messages.map(Message::from).into()
