@@ -342,6 +342,7 @@ fn completion_offers_commands_keywords_ports_and_names() {
         "seeing",
         "scripts",
         "storage",
+        "state",
         "simulation",
     ];
     check_completion("help s|", 5, &topics);

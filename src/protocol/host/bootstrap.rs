@@ -131,6 +131,12 @@ pub(super) fn is_unused(host: &Host) -> bool {
         && !host.has_accepted()
 }
 
+/// Whether a repeated bootstrap may need this node to save a peer that has lost its state. Any other node stays out of
+/// it: a node that waits to join never learns that the cluster has since been used.
+pub(super) fn is_unused_initial_member(host: &Host) -> bool {
+    host.members().contains(host.id) && is_unused(host)
+}
+
 impl Host {
     /// Carries out the transition that a message from this sender has caused.
     pub(super) fn advance_bootstrap(&mut self, from: NodeId, transition: Transition, out: &mut Out) {
@@ -175,7 +181,11 @@ impl Host {
     pub(super) fn record_caller(&mut self, sender: &Sender, message: &Message, out: &mut Out) {
         let (from, Some(identity)) = (sender.from, &sender.identity) else { return };
         let is_outsider = from != self.id && !self.members().contains(from);
-        if is_outsider && sender.generation == Some(self.generation()) && self.strong.is_some() && is_unused(self) {
+        if is_outsider
+            && sender.generation == Some(self.generation())
+            && self.strong.is_some()
+            && is_unused_initial_member(self)
+        {
             if self.recovery.record_caller(from, identity.life, out) {
                 self.void_votes(from);
             }

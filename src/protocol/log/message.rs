@@ -185,6 +185,11 @@ impl Encoded for Option<Arc<Membership>> {
 }
 
 impl Message {
+    /// Whether this message requests or carries a part of the log outside of any vote.
+    pub(crate) const fn is_transfer(&self) -> bool {
+        matches!(self, Self::Fetch { .. } | Self::Fetched { .. })
+    }
+
     /// The approximate size of its entries or its snapshot chunk, in bytes.
     pub(crate) fn weight(&self) -> usize {
         match self {

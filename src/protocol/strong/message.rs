@@ -94,6 +94,11 @@ pub enum Message {
 }
 
 impl Message {
+    /// Whether this message reports that its sender has copied the votes of the previous acceptors.
+    pub(crate) const fn reports_copy(&self) -> bool {
+        matches!(self, Self::Copied { .. })
+    }
+
     /// Whether the transport must not resend this message when delivery is uncertain. A duplicate membership change
     /// would be refused, because the original is in progress or complete. A duplicate refusal could fail a later
     /// attempt, because nodes of an earlier version ignore the refusal's epoch. A forwarded command may safely arrive

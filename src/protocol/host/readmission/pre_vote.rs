@@ -16,8 +16,8 @@
 //!
 //! - A forced recovery has the operator's consent, and needs the response of every member. So it has no pre-vote, and
 //!   its inquiries end the pre-vote of the other members.
-//! - A cluster that was never used bootstraps again only if every node has saved the new incarnations. So a node that
-//!   knows of no client data disregards the mark `StateLoss`.
+//! - A cluster that was never used bootstraps again only if every node has saved the new incarnations. So an initial
+//!   member that knows of no client data disregards the mark `StateLoss`.
 //! - Releases up to 0.5.0 disregard both marks. Their responses count like any other.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +28,6 @@ use crate::recovery::message::Inquiry;
 use crate::recovery::state::Part;
 use crate::recovery::{Identity, Message as Recovery, PreVote};
 use crate::types::NodeId;
-use crate::{log, paxos, strong};
 
 /// How often a restarted node repeats its inquiry, in ticks.
 const ASK_TICKS: u64 = 5;
@@ -149,11 +148,13 @@ impl Host {
     /// Whether a message requests a vote, casts one, or serves to copy votes to another node.
     fn is_about_votes(&self, message: &Message) -> bool {
         match message {
-            Message::Paxos(message) => !matches!(message, paxos::Message::Learn(_) | paxos::Message::Learned(_)),
-            Message::Log(message) => !matches!(message, log::Message::Fetch { .. } | log::Message::Fetched { .. }),
+            // The periodic messages of Paxos copy learned values.
+            Message::Paxos(message) => !message.is_periodic(),
+            Message::Log(message) => !message.is_transfer(),
             Message::Registered(message) => self.registered.part_of(message).is_some_and(Part::is_founders),
-            Message::Recovery(Recovery::Inquire(_)) | Message::Strong(strong::Message::Copied { .. }) => true,
-            Message::Recovery(_) | Message::Strong(_) | Message::Bully(_) | Message::Elsewhere => false,
+            Message::Strong(message) => message.reports_copy(),
+            Message::Recovery(message) => matches!(message, Recovery::Inquire(_)),
+            Message::Bully(_) | Message::Elsewhere => false,
         }
     }
 }
@@ -164,7 +165,7 @@ impl Host {
     /// Whether this node saves the identity of a sender, and counts its votes.
     pub(super) fn saves(&self, sender: &Identity) -> bool {
         mutant!(LossSavedAtOnce => return true);
-        sender.pre_vote.is_none_or(|mark| mark == PreVote::StateLoss && bootstrap::is_unused(self))
+        sender.pre_vote.is_none_or(|mark| mark == PreVote::StateLoss && bootstrap::is_unused_initial_member(self))
     }
 
     /// A directory that looks intact may be an old copy. A lab node skips the check, so that it votes at once.

@@ -227,6 +227,21 @@ fn a_survivor_that_lags_saves_no_wipe() {
     assert_mistake_is_harmless(cluster, &[1, 2, 3], &FIVE);
 }
 
+/// The joiner starts before the first write, and takes the cluster for unused from then on.
+#[test]
+fn an_early_joiner_saves_no_wipe() {
+    let mut cluster = HostCluster::of(&THREE, 1);
+    cluster.boot(4, &THREE);
+    cluster.until("a recovered joiner", |cluster| cluster.log(4).votes());
+    assert!(cluster.put(1, "acknowledged"));
+    cluster.run(50);
+    cluster.stop(&[1, 2]);
+    cluster.wipe(1);
+    cluster.boot(1, &[1, 2, 3, 4]);
+    cluster.run(300);
+    assert!(!cluster.host(4).identity().incarnations.contains_key(&node(1)));
+}
+
 #[test]
 fn a_learner_saves_no_wipe() {
     for mistaken in [[1, 2], [2, 3]] {
