@@ -274,6 +274,12 @@ impl Disk {
         harmed || is_unaware || !recovery.is_founded || !recovery.forgotten.is_empty() || !log.proven
     }
 
+    /// Whether the node has recovered its log, but still lacks its Paxos instances or registers.
+    pub(super) fn has_only_log(&self) -> bool {
+        let lost = &self.durable.recovery.forgotten;
+        !lost.contains(&Part::Log) && lost.iter().any(|part| part.is_founders())
+    }
+
     /// Whether its log has corrupt entries that are not repaired.
     pub(super) fn lacks_entries(&self) -> bool {
         !self.durable.log.gaps.is_empty() || matches!(self.disk_fault, Some(DiskFault::Entries(..)))

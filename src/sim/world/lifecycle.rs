@@ -154,7 +154,8 @@ impl World {
         let can_recover = self.subjects.iter().all(|subject| subject.may_lose_state(id));
         // With membership changes, the checker decides which nodes must be intact. It learns of a disk fault only at
         // the node's restart, so inject no fault while another is still pending.
-        let can_recover = can_recover && !(self.changes && others().any(Disk::is_corrupt));
+        // The checker also sees only the logs, whereas a node is intact only if it has all its state.
+        let can_recover = can_recover && !(self.changes && others().any(|it| it.is_corrupt() || it.has_only_log()));
         let is_unsaid = self.fault_rates.rate(Fault::Unsaid) > 0;
         // With an even number of members, log recovery needs one more response. Compute that here instead of calling
         // the protocol, so that a mutant in the protocol cannot change which faults are injected.
