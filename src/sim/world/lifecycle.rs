@@ -12,7 +12,7 @@ use synod_protocol::strong::Replica;
 
 use super::{Event, Input, MAX_LATE_TICKS, World};
 use crate::check::{NodeIdentity, Verdict};
-use crate::disk::{Disk, DiskFault, Recovered};
+use crate::disk::{DiskFault, Recovered};
 use crate::faults::{Fault, FaultRng};
 use crate::trace::{About, Kind};
 
