@@ -506,6 +506,10 @@ impl Inspection {
         self.parts.contains(&Part::Single) || self.is_corrupt(Table::Cursors)
     }
 
+    pub(super) fn has_lost_only_log(&self) -> bool {
+        self.parts.iter().eq(&[Part::Log])
+    }
+
     /// Adds the corruption that was found while opening.
     pub(super) fn add(&mut self, notes: Vec<Finding>) {
         if notes.iter().any(|note| note.needs_peer) {

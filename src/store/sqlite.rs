@@ -260,7 +260,7 @@ impl Sqlite {
             mode(&self.connection, "NORMAL").map_err(|source| self.store_error(source))?;
         }
         self.votes.lap.drop_decided_votes();
-        let (was_disk_low, before) = (self.is_disk_low, (self.log, self.counts));
+        let (was_disk_low, kept_seal, before) = (self.is_disk_low, self.keeps_seal, (self.log, self.counts));
         let written = self.write_cluster_file(records).and_then(|()| self.write_state(records)).and_then(|location| {
             let state = location.map_or_else(Vec::new, Location::encode);
             self.with_reserve(|store| store.commit(records, at, sync, &state))?;
@@ -284,6 +284,10 @@ impl Sqlite {
         self.archive.set_buffered(0);
         if is_durable {
             self.write_seal()?;
+        }
+        if kept_seal && !self.keeps_seal {
+            // The vote file and its mark were kept with the seal.
+            self.close_votes()?;
         }
         if self.is_disk_low && !was_disk_low {
             // Space is low, so force a checkpoint. SQLite then overwrites the WAL from its beginning, and needs no new
@@ -485,14 +489,23 @@ impl Sqlite {
         }
     }
 
+    fn inspect(&self, seal: Option<&SealRecord>) -> Result<Inspection, StoreError> {
+        let votes = VoteContent::read(self.dir(), self.id)?;
+        Inspection::of(&self.connection, self.dir(), self.id, seal, votes).map_err(|source| self.store_error(source))
+    }
+
     /// Loads everything, and records the corruption found for the next start.
     fn load_and_repair(&mut self) -> Result<Durable, StoreError> {
         // If a reload fails halfway, closing the store must write nothing of it.
         self.is_loaded = false;
         vote_file::sync(self.dir())?;
-        let votes = VoteContent::read(self.dir(), self.id)?;
-        let inspected = Inspection::of(&self.connection, self.dir(), self.id, self.sealed.as_ref(), votes);
-        let mut inspection = inspected.map_err(|source| self.store_error(source))?;
+        let mut inspection = self.inspect(self.sealed.as_ref())?;
+        // A directory that is intact by itself, and contradicts only the seal on another disk, was rolled back as a whole.
+        // It may lack only log entries, but a partial recovery would invalidate the real directory at once.
+        if self.seal.is_external() && inspection.has_lost_only_log() && self.inspect(None)?.is_intact() {
+            let what = "the directory is older than its seal".to_owned();
+            self.notes.push(Finding::unrepaired(recovery_tables::DATABASE, what));
+        }
         let is_lost = cluster_file::is_lost(self.dir(), &inspection.durable);
         let cluster = cluster_file::read(self.dir())?.filter(|_| !is_lost);
         if cluster.is_none() {

@@ -250,6 +250,52 @@ fn a_start_without_the_database_keeps_the_vote_file_with_an_external_seal() {
     assert!(durable.recovery.forgotten.is_empty(), "{:?}", durable.recovery);
 }
 
+/// A snapshot of a running node may lack nothing but log batches.
+#[test]
+fn a_copy_that_lacks_only_log_batches_leaves_the_external_seal() {
+    let (real, seals) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+    let open = |dir: &TempDir| Sqlite::open_with(dir.path(), id(8000), Some(seals.path())).unwrap();
+    let epoch = Ballot { round: 1, node: id(8000) };
+    let mut log = log::entries::Entries::default();
+    (0..2).for_each(|_| log.append(epoch, Command::Noop));
+    let page = |after| log.page(after, 1, usize::MAX);
+    let mut store = open(&real);
+    store.write(&[Record::Recovery(Recovery::Found), log_promise(1)], "", true).unwrap();
+    store.write(&[Record::Log(log::state::Record::Sync { epoch, after: 0, entries: page(0) })], "", true).unwrap();
+    let copy = TempDir::new().unwrap();
+    for file in fs::read_dir(real.path()).unwrap().map(Result::unwrap) {
+        fs::copy(file.path(), copy.path().join(file.file_name())).unwrap();
+    }
+    store.write(&[Record::Log(log::state::Record::Append { after: 1, entries: page(1) })], "", true).unwrap();
+    drop(store);
+
+    let mut store = open(&copy);
+    assert_eq!(store.load().unwrap().recovery.forgotten, Part::ALL.into());
+    store.write(&[Record::Recovery(Recovery::Renew { incarnation: 1 << 32 })], "", true).unwrap();
+    drop(store);
+    let durable = open(&real).load().unwrap();
+    assert_eq!((durable.recovery.forgotten.len(), durable.log.length()), (0, 2));
+}
+
+#[test]
+fn a_lost_vote_file_is_not_missed_again_after_the_recovery() {
+    let (dir, seals) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+    let open = || Sqlite::open_with(dir.path(), id(8000), Some(seals.path())).unwrap();
+    let mut store = open();
+    store.write(&[Record::Recovery(Recovery::Found)], "", true).unwrap();
+    store.tick(true).unwrap();
+    store.write(&[accept("lost")], "", true).unwrap();
+    store.abandon_votes();
+    drop(store);
+    fs::remove_file(dir.path().join(VOTES)).unwrap();
+    let mut store = open();
+    assert_eq!(store.load().unwrap().recovery.forgotten, Part::ALL.into());
+    store.write(&Part::ALL.map(|part| Record::Recovery(Recovery::Recover { part })), "", true).unwrap();
+    store.abandon_votes();
+    drop(store);
+    assert!(open().load().unwrap().recovery.forgotten.is_empty());
+}
+
 /// The entries in the vote file confirm the end of the rows, so the corrupt entry is a gap that any peer can fill.
 #[test]
 fn entries_in_the_vote_file_survive_a_corrupt_last_row() {
