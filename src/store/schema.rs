@@ -17,7 +17,7 @@ use synod_protocol::registry::state::Field;
 /// The current database format. Format 8 added the archive; 7 moved the snapshot's state to its own file; 6 added a
 /// table; 5 added digests and a checksum per row; 4 the eventual board and the registers; 3 the log's batch count.
 pub const FORMAT: i64 = 8;
-/// The format of the same tables while a [vote file](super::vote_file) is part of the state. Earlier releases refuse it.
+/// The format of the same tables while a vote file is part of the state. Earlier releases refuse it.
 pub const FORMAT_WITH_VOTES: i64 = 9;
 /// The oldest format that can be migrated.
 pub const OLDEST_FORMAT: i64 = 2;
