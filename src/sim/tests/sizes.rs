@@ -33,6 +33,6 @@ fn few_runs_from_one_node_end_at_an_undetectable_bootstrap() {
         result.unwrap_or_else(|violation| panic!("{violation}"));
         trace.events.iter().any(|event| event.text.starts_with("ended early"))
     };
-    let early: Vec<u64> = (28..328).into_par_iter().filter(ends_early).collect();
+    let early: Vec<u64> = (400..700).into_par_iter().filter(ends_early).collect();
     assert!((1..15).contains(&early.len()), "{early:?}");
 }
