@@ -270,9 +270,9 @@ impl Host {
     fn recover(&mut self, out: &mut Out) {
         let mut lost = self.recovery.durable().forgotten.clone();
         let is_bootstrap = Bootstrap::may_repeat(self);
-        self.advance_pre_vote(out);
-        if self.pre_vote().is_some() && !is_bootstrap {
-            return;
+        // The end of a pre-vote discards the responses, which a repeated bootstrap still needs.
+        if !is_bootstrap && self.pre_vote().is_some() {
+            return self.advance_pre_vote(out);
         }
         if is_bootstrap {
             self.recovery.set_pre_vote(None);

@@ -321,6 +321,22 @@ fn bootstrap_waits_for_a_caller_even_if_its_message_was_ignored() {
     }
 }
 
+/// The last response completes both the pre-vote and the conditions for a repeated bootstrap.
+#[test]
+fn a_repeated_bootstrap_inherits_the_log_in_the_responses() {
+    let (mut host, _) = inquiring_host(2, &Part::ALL);
+    let epoch = Ballot { round: 3, node: node(2) };
+    for part in Part::ALL.into_iter().filter(|part| *part != Part::Log).chain([Part::Log]) {
+        let initial = Some(Arc::new(host.members().clone().into()));
+        let referral = Some(Box::new(Referral { members: None, initial, is_unused: true }));
+        let page = (part == Part::Log).then(|| log_page(Some(epoch), 1, 7));
+        let sender = sender_in(&host, (2, 0, false));
+        receive(&mut host, sender, Recovery::Told(InquiryResponse { referral, ..first_page(part, page) }));
+    }
+    let log = host.strong().unwrap().log();
+    assert_eq!((log.votes(), log.durable().promised), (false, Some(epoch)));
+}
+
 fn log_page(epoch: Option<Ballot>, length: u64, hash: u64) -> Page {
     let holds = LogSummary { accepted: epoch, length, committed: 0 };
     Page::Log(Box::new(Log { promised: epoch, holds, hash, members: None, previous: None }))
