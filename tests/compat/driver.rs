@@ -19,12 +19,13 @@
 //! | `write FILE TEXT`, `exists FILE` | writes a file, with `\n` for a line feed; checks for one |
 //! | `python` | lists the public names of the Python client |
 
+use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Write};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::LazyLock;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
-use std::{env, fs, thread};
+use std::{env, fs, iter, thread};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -55,6 +56,13 @@ const RELAXED: [(&str, &str); 2] = [
 
 static NUMBER: LazyLock<Regex> = LazyLock::new(|| Regex::new("[0-9]+").unwrap());
 static VARIABLE: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"\$([a-z_]+)").unwrap());
+/// Every number in a script or a recording that could be mistaken for a port.
+static RECORDED_NUMBERS: LazyLock<BTreeSet<u16>> = LazyLock::new(|| {
+    let entries = |dir: PathBuf| fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    let dirs = entries(super::root().join("recordings")).chain([super::root().join("scripts")]);
+    let text = String::from_iter(dirs.flat_map(entries).map(|file| fs::read_to_string(file).unwrap()));
+    NUMBER.find_iter(&text).filter_map(|number| number.as_str().parse().ok()).collect()
+});
 
 /// The version under test.
 pub(super) struct Subject {
@@ -85,7 +93,10 @@ impl Drop for Driver<'_> {
 
 impl<'a> Driver<'a> {
     pub(super) fn new(subject: &'a Subject) -> Self {
-        let (ports, dir) = (Ports::take(PORT_COUNT), TempDir::new().unwrap());
+        // `renumber` cannot tell a port from another number, such as the 32600 of a fault code.
+        let is_unambiguous = |ports: &Ports| ports.all().iter().all(|port| !RECORDED_NUMBERS.contains(port));
+        let ports = iter::repeat_with(|| Ports::take(PORT_COUNT)).find(is_unambiguous).unwrap();
+        let dir = TempDir::new().unwrap();
         Self { subject, variables: Variables::new(), servers: Vec::new(), shell: None, ports, dir }
     }
 
@@ -314,4 +325,10 @@ fn renumber(text: &str, from: u16, to: u16) -> String {
 
 fn first_word(text: &str) -> (&str, &str) {
     text.split_once(' ').unwrap_or((text, ""))
+}
+
+#[test]
+fn fault_codes_are_never_used_as_ports() {
+    assert!([32600, 32601, 32602].iter().all(|code| RECORDED_NUMBERS.contains(code)));
+    assert_eq!(renumber("-32600", 32600, FIRST_PORT), "-8000", "the reason for excluding them");
 }
