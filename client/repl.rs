@@ -19,7 +19,6 @@ use std::io::{self, IsTerminal, Write as _};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Instant;
 
 use command::table::Subcommand;
 use command::{Command, UsageError, Work, table};
@@ -184,7 +183,6 @@ impl Executor for Lab {
         }
         self.console.yields_stdout = command.runs_program;
         for port in self.cluster.reap() {
-            self.record_crash(port, Instant::now());
             self.console.error(&format!("node {port} exited unexpectedly; 'start {port}' starts it again"));
         }
         if command.needs_nodes

@@ -96,6 +96,7 @@ mod teaching {
     pub(crate) mod histories;
     mod lessons;
     mod pictures;
+    mod record;
     pub(crate) mod scenarios;
     mod screen;
     mod simulate;

@@ -22,7 +22,9 @@ use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use synod::api::Version;
 use synod::lab::links;
 use synod::lab::parent::{self, Request};
+use synod::lab::trace::record::Files;
 use synod::rpc::client::Client;
+use synod_base::clock::unix_us;
 
 use super::error::ClusterError;
 use crate::data_dir;
@@ -54,13 +56,16 @@ struct State {
     child: Option<Child>,
     /// Whether the child is suspended by SIGSTOP.
     paused: bool,
+    /// How many children have been started.
+    starts: u64,
 }
 
 impl Processes {
     /// Registers a node that is not running yet, with its directory and a client for it.
     pub(super) fn add(&self, port: Port, dir: PathBuf, client: Client) -> Arc<Process> {
-        // The link faults of an earlier lab have ended with it.
+        // The link faults and the record of an earlier lab have ended with it.
         if !super::is_listening(port) {
+            Files::shared(&dir, port.node()).remove();
             _ = std::fs::remove_file(links::file_of(&dir, port.node()));
         }
         let process = Arc::new(Process { port, dir, client, all: self.clone(), state: Mutex::default() });
@@ -123,17 +128,28 @@ impl Process {
         // A separate process group, because Ctrl-C at the terminal is meant for the shell. However the shell exits, the
         // stdin pipe closes, which stops the node.
         command.process_group(0).stdin(Stdio::piped()).stderr(log);
-        let child = self.serve().and_then(|socket| command.stdout(socket).spawn());
+        let child = self.serve(state.starts + 1).and_then(|socket| command.stdout(socket).spawn());
         let child = child.map_err(io(format!("cannot start node {port}")))?;
         info!("node {port} is process {}", child.id());
-        (state.child, state.paused) = (Some(child), false);
+        (state.child, state.paused, state.starts) = (Some(child), false, state.starts + 1);
         Ok(())
     }
 
-    /// Starts the thread that serves the node's requests, and returns the node's end of its socket.
-    fn serve(&self) -> io::Result<OwnedFd> {
-        let ((ours, theirs), all) = (UnixStream::pair()?, self.all.clone());
-        let serve = move || parent::serve(ours, |request| all.perform(request).map_err(|error| error.to_string()));
+    /// Starts the thread that serves the node's requests, and returns the node's end of its socket. `start` is the value
+    /// of [`State::starts`] for this child.
+    fn serve(&self, start: u64) -> io::Result<OwnedFd> {
+        let ((ours, theirs), all, port) = (UnixStream::pair()?, self.all.clone(), self.port);
+        let serve = move || {
+            parent::serve(ours, |request| all.perform(request).map_err(|error| error.to_string()));
+            // The socket closes when the node exits, whoever has killed it.
+            let (exited_us, process) = (unix_us(), all.0.lock().get(&port).and_then(Weak::upgrade));
+            if let Some(process) = process
+                && let state = process.state.lock()
+                && state.starts == start
+            {
+                process.record_crash(exited_us);
+            }
+        };
         thread::Builder::new().name(format!("parent of {}", self.port)).spawn(serve)?;
         Ok(theirs.into())
     }
@@ -171,8 +187,15 @@ impl Process {
             return Err(ClusterError::NotOurs(format!("node {port} is already down; start it with 'start {port}'")));
         };
         state.paused = false;
-        let killed = child.kill().and_then(|()| child.wait());
+        // Take the time before the kill. The other nodes notice the crash first, and must come after it in a diagram.
+        let killed_us = unix_us();
+        let killed = child.kill().and_then(|()| child.wait()).inspect(|_| self.record_crash(killed_us));
         killed.map(|_| ()).map_err(|source| ClusterError::Io { doing: format!("cannot kill node {port}"), source })
+    }
+
+    /// Adds a crash to the lab's record, because the node cannot. The caller must hold the state's lock.
+    fn record_crash(&self, unix_us: u64) {
+        Files::shared(&self.dir, self.port.node()).add_crash(unix_us);
     }
 
     pub(super) fn signal(&self, signal: Signal) -> Result<(), ClusterError> {

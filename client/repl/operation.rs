@@ -7,6 +7,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
+use synod::control::race;
 use synod::lab::explain::call::Response;
 use synod::lab::explain::operation::{self, Subject};
 use synod::lab::explain::{self, leader};
@@ -17,12 +18,14 @@ use crate::repl::command::Command;
 use crate::repl::command::lab::status::progress;
 use crate::repl::command::usage::shown;
 use crate::repl::lab::Lab;
-use crate::repl::trace_cache::{LOOKBACK, non_empty};
+use crate::repl::trace_cache::{Span, non_empty};
 use crate::status::Status;
 
 /// How long to wait for an election, and how often to poll.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(100);
+/// How long after a proposal to wait for its messages to the acceptors that it did not need.
+const DELIVERY_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long to wait for an election that is running, and that a majority can complete.
 const SLOW_ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -34,7 +37,7 @@ pub(crate) struct Origin {
     subject: Subject,
     /// When the command began, and then when it ended. A fault is certain to be in effect only from then on.
     since: Instant,
-    /// Whether the position of each node's trace was recorded when the command began.
+    /// Whether each node's time was recorded when the command began.
     is_marked: bool,
     /// The command's own explanation, if it knows more than the nodes record.
     report: Option<Vec<String>>,
@@ -75,8 +78,10 @@ fn subject(command: &Command) -> Option<Subject> {
     Some(match Vec::from_iter(spelling.splitn(4, ' '))[..] {
         ["members" | "leader" | "accounts", "on", ..] | ["members"] | ["dht", "ring" | "fingers", ..] => return None,
         ["set", "value", ..] | ["race" | "A_wins" | "B_wins" | "BB_wins" | "livelock", ..] => Subject::Paxos,
-        ["crash" | "start" | "pause" | "partition" | "cut" | "elect" | "leader", _, ..] => Subject::Election,
-        ["heal" | "resume", ..] | ["drop", "100%", ..] => Subject::Election,
+        ["crash" | "pause" | "partition" | "cut" | "elect" | "leader", _, ..] | ["drop", "100%", ..] => {
+            Subject::Election
+        }
+        ["start", _, ..] | ["heal" | "resume", ..] => Subject::Repair,
         ["prepare" | "accept" | "commit", ..] => Subject::Manual,
         ["lock" | "unlock", ..] | ["session", "lock", ..] => Subject::Lock,
         ["get" | "read", ..] => Subject::Read,
@@ -102,7 +107,7 @@ impl Lab {
         if last == Some(Subject::Board) && command.to_string() == "heal" {
             return;
         }
-        // Recording the trace positions requires a call to every node. Skip that for a read of a remote cluster, so
+        // Recording the nodes' times requires a call to every node. Skip that for a read of a remote cluster, so
         // that the read does not wait for the slowest node.
         let is_marked = subject != Subject::Read || self.cluster.is_own();
         if is_marked {
@@ -139,7 +144,7 @@ impl Lab {
         loop {
             // Reading takes time, so the last read must begin after the timeout.
             let waited = began.elapsed();
-            let (mut operation, is_open) = self.read_operation()?;
+            let (mut operation, is_open) = self.read_operation(waited)?;
             if !is_open || waited > ELECTION_TIMEOUT && progress(self, &self.statuses()).able.is_empty() {
                 return Ok(operation);
             }
@@ -152,32 +157,36 @@ impl Lab {
         }
     }
 
-    /// The last operation so far, and whether an election may still become part of it.
-    fn read_operation(&self) -> Result<(Operation, bool), Failed> {
-        let (now, parts) = (Instant::now(), self.fetch_all(LOOKBACK));
-        let own = self.trace_cache.origin.as_ref().filter(|_| self.foreign_subject(&parts).is_none());
+    /// The last operation so far, and whether more of it is expected, such as an election.
+    /// `waited` is the time since the first attempt to read it.
+    fn read_operation(&self, waited: Duration) -> Result<(Operation, bool), Failed> {
+        let now = Instant::now();
+        self.read_record();
+        let own = self.trace_cache.origin.as_ref().filter(|_| self.foreign_subject().is_none());
         let name = own.map_or_else(|| "the last operation".to_owned(), |own| own.name.clone());
-        let shown = |explanation, trace| Operation { name, trace, explanation };
+        let shown = |explanation, mut trace| {
+            race::arrange_in(&mut trace);
+            Operation { name, trace, explanation }
+        };
         if let Some(own) = own.filter(|own| !own.is_marked) {
             return Ok((shown(own.failure().map(|failure| vec![failure]), self.empty_trace()), false));
         }
-        if let Some(trace) = self.replay(&parts) {
+        if let Some(trace) = self.replay() {
             return Ok((shown(explain::paragraphs(&trace), trace), false));
         }
         let Some(own) = own else {
-            let whole = non_empty(self.merged(&parts, |_, _| 0..u64::MAX))?;
+            let whole = non_empty(self.merged(Span::Whole))?;
             // Before any operation, the nodes have elected their first leader.
             let first = || operation::Operation::of_command(&whole, 0, Subject::Election);
             let last = operation::Operation::last(&whole).unwrap_or_else(first);
             let explanation = last.explain(&whole).map(|own| [own, last.explain_later_election(&whole)].concat());
-            return Ok((
-                shown(explanation, last.select(&whole)),
-                last.subject.concerns_leader() && leader::is_open(&whole),
-            ));
+            let is_open = is_settling(&last, &whole, waited)
+                .unwrap_or_else(|| last.subject.is_fault() && leader::is_open(&whole));
+            return Ok((shown(explanation, last.select(&whole)), is_open));
         };
-        let mut whole = self.merged(&parts, |_, marks| 0..marks.begin);
+        let mut whole = self.merged(Span::Before);
         let start = whole.events.len();
-        whole.events.extend(self.merged(&parts, |_, marks| marks.begin..u64::MAX).events);
+        whole.events.extend(self.merged(Span::Run).events);
         let whole = non_empty(whole)?;
         let operation = operation::Operation::of_command(&whole, start, own.subject);
         let selected = operation.select(&whole);
@@ -191,16 +200,24 @@ impl Lab {
             return Ok((shown(Some(vec![format!("{failure} {why}")]), self.empty_trace()), false));
         }
         let mut explanation = own.report.clone().or_else(|| operation.explain(&whole));
-        let has_election = leader::has_election(&operation.run(&whole));
+        let (has_election, history) = (leader::has_election(&operation.run(&whole)), operation.history(&whole));
         if own.subject.concerns_leader() {
             explanation = explanation.map(|paragraphs| own.failure().into_iter().chain(paragraphs).collect());
-        } else if let Some(paragraphs) = explanation.as_mut().filter(|_| has_election) {
+        } else if let Some(paragraphs) = explanation.as_mut().filter(|_| has_election && history.is_none()) {
             paragraphs.push("There has also been an election, which 'diagram all' draws.".to_owned());
         }
-        let may_follow = !has_election && now.duration_since(own.since) < ELECTION_TIMEOUT;
-        let is_open = own.subject.concerns_leader() && (may_follow || leader::is_open(&whole));
+        let age = now.duration_since(own.since);
+        let may_elect = !has_election && age < ELECTION_TIMEOUT || leader::is_open(&whole);
+        let is_open = is_settling(&operation, &whole, age).filter(|_| own.subject != Subject::Election);
+        let is_open = is_open.unwrap_or(own.subject.is_fault() && may_elect);
         Ok((shown(explanation, selected), is_open))
     }
+}
+
+/// Whether more is expected of an operation of this age; `None` unless it belongs to a Paxos instance.
+fn is_settling(operation: &operation::Operation, whole: &Trace, age: Duration) -> Option<bool> {
+    let timeout = if operation.subject == Subject::Repair { ELECTION_TIMEOUT } else { DELIVERY_TIMEOUT };
+    operation.history(whole).map(|history| age < timeout && operation.is_settling(&history))
 }
 
 #[cfg(test)]

@@ -34,6 +34,13 @@ pub fn wall() -> SystemTime {
     VIRTUAL.get().map_or_else(SystemTime::now, |time| SystemTime::UNIX_EPOCH + VIRTUAL_EPOCH + time)
 }
 
+/// The wall clock as a Unix time, in microseconds.
+#[must_use]
+pub fn unix_us() -> u64 {
+    let since_epoch = wall().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since_epoch.as_micros()).unwrap_or(u64::MAX)
+}
+
 /// The Unix time of an earlier instant, in microseconds, by the system's present wall clock. Processes on one machine
 /// agree on it within a few microseconds.
 #[must_use]

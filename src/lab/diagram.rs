@@ -5,7 +5,7 @@
 //! broadcast shares one row, as do the responses to it, unless an intervening event prevents that. The rows preserve
 //! causal order. No timestamps are drawn, so the same events always produce the same diagram.
 //!
-//! A client that acts as the proposer gets the first lane. Its calls to different nodes have no causal order, so they
+//! Clients that act as proposers get the first lanes, one each. Their calls to different nodes have no causal order, so they
 //! keep their order in time, and no row moves past them.
 //!
 //! [`Picture`] holds this layout, and [`terminal`], [`svg`] and [`html`] render it; [`mermaid`] and [`shiviz`] export
@@ -24,9 +24,13 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use super::names::Names;
-use super::trace::{CLIENT, Event, Trace};
+use super::names::{Names, client_lanes, is_client};
+use super::rules::{self, Violation};
+use super::trace::Trace;
 pub use crate::compat::in_diagram::*;
+
+/// Precedes the words in a row's label that name a broken rule.
+const BROKEN: char = '⚠';
 
 /// The part of a trace to draw.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -41,7 +45,8 @@ pub enum Scope {
 /// The layout of a trace, which all formats render.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Picture {
-    /// The nodes, one lane each. The first is 0 if a client acts as the proposer.
+    /// The nodes, one lane each. The first is 0 if a client acts as the proposer. Several such clients have lanes of
+    /// their own, whose numbers are no node's; [`Names::node`] names them.
     pub nodes: Vec<u32>,
     /// The rows from top to bottom.
     pub rows: Vec<Row>,
@@ -55,6 +60,8 @@ pub struct Picture {
     pub(super) earlier: Vec<usize>,
     /// The index of each row's step; empty if each row is one.
     pub(super) steps: Vec<usize>,
+    /// The rules that a client's calls break.
+    pub(super) violations: Vec<Violation>,
 }
 
 /// One row.
@@ -195,16 +202,22 @@ impl Picture {
     }
 
     fn laid_out(trace: &Trace, scope: Scope, max_rows: usize, names: Names, is_brief: bool) -> Self {
-        let client = trace.events.iter().any(Event::is_manual_call).then_some(CLIENT);
-        let nodes = Vec::from_iter(client.into_iter().chain(trace.header.nodes.iter().copied()));
+        let clients = client_lanes(&trace.events);
+        let nodes = [&clients[..], &trace.header.nodes].concat();
         let mut rows = layout::rows(trace, &nodes, scope, &names);
-        if is_brief && client.is_none() {
+        if is_brief {
             rows = brief::rows(&trace.events, &rows);
             layout::finish(&mut rows, &nodes, &names);
         }
+        let violations = rules::check(trace);
+        for Violation { rule, at, .. } in &violations {
+            if let Some(row) = rows.iter_mut().find(|row| row.events.contains(at)) {
+                (row.label, row.is_key) = (format!("{} {BROKEN} {}", row.label, rule.label), true);
+            }
+        }
         let cut = rows.len() > max_rows;
         let earlier = rows.drain(..rows.len().saturating_sub(max_rows)).flat_map(|row| row.events).collect();
-        Self { nodes, rows, cut, later: 0, names, earlier, steps: Vec::new() }
+        Self { nodes, rows, cut, later: 0, names, earlier, steps: Vec::new(), violations }
     }
 
     /// Removes the rows after the last response to a client, provided that those rows show only late messages of
@@ -234,9 +247,14 @@ impl Picture {
         self.acceptors() / 2 + 1
     }
 
+    /// Whether a client acts as a proposer.
+    pub(super) fn has_client(&self) -> bool {
+        self.acceptors() < self.nodes.len()
+    }
+
     /// The number of lanes that belong to nodes.
     pub(super) fn acceptors(&self) -> usize {
-        self.nodes.iter().filter(|node| **node != CLIENT).count()
+        self.nodes.iter().filter(|node| !is_client(**node)).count()
     }
 
     /// The name above a lane.
@@ -302,7 +320,7 @@ impl Row {
 impl Arrow {
     /// Whether a client that acts as the proposer is at either end. `nodes` are the lanes.
     fn touches_client(&self, nodes: &[u32]) -> bool {
-        [self.from, self.to].iter().any(|&lane| nodes[lane] == CLIENT)
+        [self.from, self.to].iter().any(|&lane| is_client(nodes[lane]))
     }
 
     fn delivery_note(&self) -> Option<String> {

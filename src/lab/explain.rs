@@ -13,7 +13,10 @@ pub mod board;
 pub mod call;
 pub mod counterfactual;
 pub mod entry;
+#[doc(hidden)]
+pub mod history;
 pub mod leader;
+mod learning;
 pub(crate) mod manual;
 #[doc(hidden)]
 pub mod operation;
@@ -55,8 +58,9 @@ pub fn paragraphs(trace: &Trace) -> Option<Vec<String>> {
     if let Some(scenario) = crate::topics::explain(trace) {
         return Some(scenario);
     }
+    let is_of_lab = |event: &Event| event.is_manual_call() || event.name() == Name::Era;
     match Operation::last(trace).filter(|_| trace.header.seed.is_none()) {
-        Some(last) if last.subject == Subject::Manual || operation::has_calls(trace) => {
+        Some(last) if operation::has_calls(trace) || trace.events.iter().any(is_of_lab) => {
             Some([last.explain(trace)?, last.explain_later_election(trace)].concat())
         }
         _ => explain_messages(trace),

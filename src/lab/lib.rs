@@ -8,6 +8,8 @@ pub mod gates;
 pub mod links;
 pub mod names;
 pub mod parent;
+#[doc(hidden)]
+pub mod rules;
 pub mod scenario;
 pub mod steps;
 #[doc(hidden)]

@@ -2,10 +2,48 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::trace::{CLIENT, parse_ballot};
+use super::explain::story::Number;
+use super::trace::{CLIENT, Event, parse_ballot};
 
 /// The maximum length of a node name, in characters. In a diagram, a longer name would touch the name of the next lane.
 const MAX_CHARS: usize = 12;
+/// Set in the lane of one of several proposers. No node ID has this bit; the other bits are the proposer's number.
+const PROPOSER: u32 = 1 << 31;
+/// Further proposers share the lane [`CLIENT`].
+const MAX_PROPOSERS: usize = 6;
+
+/// Whether a lane belongs to a client that acts as a proposer.
+#[doc(hidden)]
+#[must_use]
+pub const fn is_client(lane: u32) -> bool {
+    lane == CLIENT || lane & PROPOSER != 0
+}
+
+/// The lanes of the clients that call the acceptors, in the order of their first calls. A lone one has [`CLIENT`].
+pub(crate) fn client_lanes(events: &[Event]) -> Vec<u32> {
+    let mut lanes = Vec::new();
+    for lane in events.iter().filter(|event| event.is_manual_call()).map(|call| call.ballot().map_or(CLIENT, own_lane))
+    {
+        let lane = if lanes.len() < MAX_PROPOSERS || lanes.contains(&lane) { lane } else { CLIENT };
+        if !lanes.contains(&lane) {
+            lanes.push(lane);
+        }
+    }
+    if lanes.len() == 1 { vec![CLIENT] } else { lanes }
+}
+
+/// The one of these lanes from which a client sends this ballot.
+#[doc(hidden)]
+#[must_use]
+pub fn client_lane(lanes: &[u32], ballot: Number) -> u32 {
+    Some(own_lane(ballot)).filter(|lane| lanes.contains(lane)).unwrap_or(CLIENT)
+}
+
+/// A proposer is known by the second number of its ballots. In a Unix time, that number is only the fraction of a second.
+const fn own_lane((round, proposer): Number) -> u32 {
+    let is_time = round >= 1_000_000_000 && proposer >= 100;
+    if proposer == 0 || is_time { CLIENT } else { PROPOSER | proposer }
+}
 
 /// Names for nodes. By default each node is called by its number.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -34,7 +72,11 @@ impl Names {
     /// The name of a node.
     #[must_use]
     pub fn node(&self, node: u32) -> String {
-        if node == CLIENT { "Client".to_owned() } else { self.owner(node) }
+        match node {
+            CLIENT => "Client".to_owned(),
+            _ if is_client(node) => format!("P{}", node & !PROPOSER),
+            _ => self.owner(node),
+        }
     }
 
     fn owner(&self, node: u32) -> String {

@@ -15,8 +15,9 @@ use serde::Serialize;
 use super::diagram::{Arrow, Delivery, Picture, Row, Shape, Tone};
 use super::explain::manual;
 use super::explain::story::{Acceptor, Ballot, Replay, Story, has_production_rules};
-use super::names::Names;
-use super::trace::{CLIENT, Event, Kind, Name, Trace};
+use super::names::{Names, is_client};
+use super::rules::Violation;
+use super::trace::{Event, Kind, Name, Trace};
 
 /// The seven steps of Paxos, as a lecture numbers them from 1, and as [`synod_protocol::paxos`] does.
 pub const LECTURE: [&str; 7] = [
@@ -59,7 +60,7 @@ pub struct Step {
 /// A message between two nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Message {
-    /// The sender. Here and in `to`, 0 is a client that acts as the proposer.
+    /// The sender. Here and in `to`, a client that acts as the proposer has its number in [`Picture::nodes`].
     pub from: u32,
     /// The receiver.
     pub to: u32,
@@ -119,7 +120,7 @@ pub fn of(trace: &Trace, picture: &Picture) -> Vec<Step> {
         held: BTreeMap::new(),
         offered: BTreeSet::new(),
         asked: BTreeSet::new(),
-        polled: if picture.nodes.contains(&CLIENT) { manual::polled(&trace.events) } else { BTreeSet::new() },
+        polled: manual::polled_in_lab(trace),
     };
     picture.earlier.iter().for_each(|&at| builder.replay.event(at));
     picture.rows.iter().map(|row| builder.step(row)).collect()
@@ -141,7 +142,7 @@ struct StepBuilder<'a> {
     /// The quiz questions already asked, by topic and node. Each is asked only once, because a livelock would otherwise
     /// repeat them in every round.
     asked: BTreeSet<(quiz::Topic, u32)>,
-    /// See [`manual::polled`]. Empty unless a client acts as the proposer.
+    /// See [`manual::polled_in_lab`].
     polled: BTreeSet<usize>,
 }
 
@@ -205,6 +206,10 @@ impl<'a> StepBuilder<'a> {
         };
         let (what, why, lecture) = context.sentences();
         let why = if self.polled.contains(&row.first) { manual::POLLING.to_owned() } else { why };
+        // A broken rule replaces the usual reason, which assumes that every proposer follows the rules.
+        let broken =
+            Vec::from_iter(picture.violations.iter().filter(|it| row.events.contains(&it.at)).map(Violation::text));
+        let why = if broken.is_empty() { why } else { format!("This step breaks a rule. {}", broken.join(" ")) };
         let question = context.question().filter(|(key, _)| self.asked.insert(*key)).map(|(_, question)| question);
         // The explanations apply only to textbook Paxos.
         let is_textbook = !self.has_production_rules || event.about.instance.is_none();
@@ -222,7 +227,7 @@ impl<'a> StepBuilder<'a> {
                 .collect(),
             held: self.held.values().cloned().collect(),
             nodes: (0..picture.nodes.len())
-                .filter(|&lane| picture.nodes[lane] != CLIENT)
+                .filter(|&lane| !is_client(picture.nodes[lane]))
                 .map(|lane| self.cells(story, row, lane))
                 .collect(),
             chosen: story.chosen.as_ref().map(|chosen| chosen.value.clone()),

@@ -13,11 +13,17 @@
 //! follows, in causal order; absent fields are omitted. A trace omits ticks without effect; a trace of real nodes also
 //! omits heartbeats and repeated messages ([`ring::Ring`]).
 //!
+//! In a lab's trace, four events of the kind `note` describe the record itself. `Era` counts the restarts that a node's
+//! following events come after. `Gap` says why events of a node are missing. `Skew` bounds the error of a node's times,
+//! in microseconds, in `counter`. `NoAcceptor` marks a node that does not vote in single-decree Paxos.
+//!
 //! Vector clocks: a node's event increments that node's entry; a message carries the clock of its `send`, and its
 //! `receive` takes the element-wise maximum. So one event happened before another if and only if no entry of its clock
 //! is higher. Events of a message in transit (`lose`, `double`, `hold`, `release`) do not belong to a node; they have
 //! the clock of the send.
 
+#[doc(hidden)]
+mod bookkeeping;
 mod buffer;
 pub(crate) mod call;
 #[doc(hidden)]
@@ -26,6 +32,8 @@ pub mod description;
 pub mod merge;
 #[doc(hidden)]
 mod name;
+#[doc(hidden)]
+pub mod record;
 pub mod ring;
 
 use std::collections::BTreeSet;
@@ -36,8 +44,10 @@ use synod_protocol::clock::{Relation, Stamp};
 pub use synod_protocol::description::Facts;
 use synod_protocol::types::NodeId;
 
+pub(crate) use self::decode::is_reset;
 #[doc(hidden)]
 pub use self::{
+    bookkeeping::{Era, Gap, since_restart},
     decode::{Detail, Stance, Update},
     name::{Family, Name},
 };

@@ -185,7 +185,10 @@ impl Cluster {
         };
         let risk = match critical.len() {
             0 if able.is_empty() => String::new(),
-            0 => " Tolerates any single crash.".to_owned(),
+            0 => match able.iter().map(|reach| reach.voters.len() - reach.needs).min() {
+                Some(spare @ 2..) => format!(" Tolerates any {spare} crashes."),
+                _ => " Tolerates any single crash.".to_owned(),
+            },
             1 => format!(" Does not tolerate a crash of {}.", list(&critical)),
             _ => format!(" Does not tolerate a crash of any one of {}.", list(&critical)),
         };

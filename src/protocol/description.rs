@@ -257,7 +257,9 @@ impl Facts {
         }
         parts.extend(self.promised.as_ref().map(|promised| format!("promised {promised}")));
         match (self.counter, self.entries) {
-            (Some(last), Some(entries @ 2..)) => parts.push(format!("entries {} to {last}", last - entries + 1)),
+            (Some(last), Some(entries @ 2..)) => {
+                parts.push(format!("entries {} to {last}", last.saturating_sub(entries - 1)))
+            }
             (Some(last), Some(1)) => parts.push(format!("entry {last}")),
             (Some(last), _) => parts.push(format!("up to {last}")),
             (None, _) => {}

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 #[doc(hidden)]
 pub struct RestartCount {
     /// Restarts, each of which deletes all instances.
-    pub(crate) restarts: u32,
+    pub restarts: u32,
     /// Resets since the last restart, each of which deletes the instance `default`.
     pub resets: u32,
 }

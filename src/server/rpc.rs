@@ -23,6 +23,8 @@ pub mod peers;
 pub(crate) mod problem;
 #[doc(hidden)]
 pub mod raw_connection;
+#[doc(hidden)]
+pub mod record;
 pub mod reply_head;
 pub(crate) mod restart;
 mod run;

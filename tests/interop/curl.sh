@@ -694,6 +694,9 @@ fault 125 'not a member' lab.node.start "$(i 1)"
 call lab.state
 fault 114 'of the trace' lab.replay "$(s x)"
 gives "$(b 1)" lab.trace.mark "$(s here)"
+call lab.record "$(i "$first")" "$(i 0)" "$(i 0)"
+call lab.check
+has "$result" "<name>violations</name>" lab.check
 gives "$(b 1)" lab.propose "$(i 1)"
 gives "$(i 1)" lab.reset
 call lab.restart_local

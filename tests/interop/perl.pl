@@ -659,6 +659,8 @@ sub restarting {
     same(call('lab.state')->{now}{textbook}, boolean(0));
     fault(114, 'of the trace', 'lab.replay', text('x'));
     same(call('lab.trace.mark', text('here')), boolean(1));
+    same(call('lab.record', call('status')->{node}, int_(0), int_(0))->{storage}, text('own'));
+    call('lab.check')->{violations} or die 'lab.check lacks its violations';
     same(call('lab.propose', int_(1)), boolean(1));
     call('lab.reset')->value > 0 or die 'lab.reset counts no reset';
     call('lab.restart_local')->{era}{count}{resets}->value > 0 or die 'lab.restart_local counts no reset';

@@ -651,6 +651,8 @@ $parts[] = function () use ($ports): string {
     same(call('lab.state')['now']['textbook'], false);
     fault(114, 'of the trace', 'lab.replay', 'x');
     same(call('lab.trace.mark', 'here'), true);
+    same(call('lab.record', call('status')['node'], 0, 0)['storage'], 'own');
+    same(is_array(call('lab.check')['violations']), true);
     same(call('lab.propose', 1), true);
     same(call('lab.reset') > 0, true);
     same(call('lab.restart_local')['era']['count']['resets'] > 0, true);

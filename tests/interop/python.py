@@ -965,6 +965,8 @@ def restarting():
     same(call("lab.state")["now"]["textbook"], False)
     fault(114, "of the trace", "lab.replay", "x")
     same(call("lab.trace.mark", "here"), True)
+    same(call("lab.record", PORTS[0], 0, 0, on=NODES[0])["storage"], "own")
+    assert isinstance(call("lab.check")["violations"], list)
     same(call("lab.propose", 1), True)
     assert call("lab.reset") == call("lab.restart_local")["era"]["count"]["resets"] > 0
     before = call("status")["generation"]

@@ -27,7 +27,6 @@ fn explain_names_the_partition_behind_a_lost_proposal() {
     for proposals in ["set value a on @0; set value b on @2", "set value b on @2; set value a on @0"] {
         let text = unwrapped(&output(&format!("partition @0,@1 | @2,@3,@4; {proposals}; explain")));
         assert!(text.contains("cut it off from @2, @3 and @4") && text.contains("But @0 was cut off from @"), "{text}");
-        assert!(!text.contains("only had to"), "{text}");
     }
 }
 

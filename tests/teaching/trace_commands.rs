@@ -141,7 +141,7 @@ fn races_are_drawn_explained_and_saved() {
     }
     let objects = objects(sandbox.shell(), &script);
     for (race, expected) in races.into_iter().zip([
-        "only had to start by then, with those nodes promising and accepting its ballot",
+        "had started its ballot before that, and that those nodes had promised and accepted it",
         "A simulation of that order chooses 'blue'.",
         "A simulation of that order chooses 'red'.",
         "a majority, and it is chosen.",

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Arrow, Delivery, Mark, Row, Shape, Tone};
-use crate::trace::{Detail, Event, Kind, Name, Stance};
+use crate::trace::{CLIENT, Detail, Event, Kind, Name, Stance};
 
 pub(super) fn rows(events: &[Event], rows: &[Row]) -> Vec<Row> {
     use Name::{BullyAnswer, BullyElection, Follows, Looks, Stands};
@@ -56,13 +56,19 @@ fn victory(events: &[Event], start: usize) -> Option<usize> {
 
 /// Whether a row shows a request or a fault, which no message may cross.
 fn is_boundary(events: &[Event], row: &Row) -> bool {
-    matches!(row.shape, Shape::Marks(Mark::Asked | Mark::Crashes | Mark::Starts | Mark::Other, _))
-        && events[row.first].transition().is_none()
+    let event = &events[row.first];
+    let is_mark = matches!(row.shape, Shape::Marks(Mark::Asked | Mark::Crashes | Mark::Starts | Mark::Other, _));
+    is_mark && event.transition().is_none() || event.peer == Some(CLIENT)
 }
 
 /// Appends a row, unless it only completes an earlier one.
 fn add(events: &[Event], rows: &mut Vec<Row>, row: Row) {
+    // The calls of a client keep their order in time.
+    if events[row.first].peer == Some(CLIENT) {
+        return rows.push(row);
+    }
     if let Some(at) = completed_by(events, rows, &row) {
+        rows[at].quorum = rows[at].quorum.take().or(row.quorum);
         rows[at].events.extend(row.events);
         match (&mut rows[at].shape, row.shape) {
             (Shape::Arrows(all), Shape::Arrows(late)) => all.extend(late),
@@ -92,7 +98,10 @@ fn completed_by(events: &[Event], rows: &[Row], row: &Row) -> Option<usize> {
     // A state must not appear before its causes. That of a follower depends only on the announcement.
     let has_state = row.events.iter().any(|&at| events[at].name() == Name::State);
     let has_effect = row.quorum.is_some() || has_state && events[row.first].name() != Name::BullyCoordinator;
-    for (at, earlier) in rows.iter().enumerate().rev().filter(|_| may_move && !has_effect && is_settled(row)) {
+    // The vote that completes a majority may join the row just above, once a late message between them has moved.
+    let reach =
+        if !has_effect { rows.len() } else { usize::from(row.quorum.is_some() && row.arrows()[0].is_single_decree) };
+    for (at, earlier) in rows.iter().enumerate().rev().take(reach).filter(|_| may_move && is_settled(row)) {
         let is_cause = row.arrows().iter().any(|arrow| arrow.origin.is_none_or(|it| earlier.events.contains(&it)));
         if is_settled(earlier) && is_same_exchange(earlier, row) && !is_cause {
             return Some(at);

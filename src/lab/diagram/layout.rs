@@ -42,13 +42,14 @@ pub(super) fn rows(trace: &Trace, nodes: &[u32], scope: Scope, names: &Names) ->
         |(&send, &origin): (&usize, &usize)| trace.events[send].announces(&trace.events[origin]).then_some(origin);
     let announced = BTreeSet::from_iter(layout.origins.iter().filter_map(announces));
     let calls = manual::calls(&trace.events);
-    let polled = if calls.is_empty() { BTreeSet::new() } else { manual::polled(&trace.events) };
+    let polled = manual::polled_in_lab(trace);
     for (at, event) in trace.events.iter().enumerate() {
         let call = calls.get(&at).copied();
         // No result depends on these messages. The hash table repairs its ring after every start and crash.
         let is_noise = matches!(event.name(), Name::Committed | Name::Learn | Name::Learned)
             || is_about_log && event.family() == Family::Dht;
-        if scope == Scope::Fitting && (is_noise || instances > 0 && !is_single_decree(event) && call.is_none()) {
+        let is_aside = is_noise || instances > 0 && !is_single_decree(event) && call.is_none();
+        if scope == Scope::Fitting && is_aside || event.name().is_bookkeeping() {
             continue;
         }
         let mut words = Words::of(event, names);

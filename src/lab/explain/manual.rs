@@ -3,8 +3,9 @@
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::story::group_nodes;
-use super::{list, quoted};
+use super::story::{group_nodes, shown};
+use super::{history, list, quoted};
+use crate::names::client_lanes;
 use crate::trace::{Detail, Event, Kind, Name, Trace};
 
 /// Why a node learns a value without a Commit.
@@ -48,37 +49,15 @@ pub(crate) fn polled<E: Borrow<Event>>(events: &[E]) -> BTreeSet<usize> {
     polled
 }
 
-/// Selects the events of the Paxos instance that the last call used. Events before a node's last reset are omitted.
-fn instance_events(events: &[Event]) -> Vec<&Event> {
-    let Some(call) = events.iter().rfind(|event| event.is_manual_call()) else { return Vec::new() };
-    let (mut selected, instance) = (Vec::<&Event>::new(), call.about.instance.as_deref().unwrap_or_default());
-    // The nodes that are down, and those that a reset has not reached yet.
-    let (mut down, mut behind) = (BTreeSet::new(), BTreeSet::new());
-    let calls = calls(events);
-    for (at, event) in events.iter().enumerate() {
-        let about = &calls.get(&at).map_or(event, |&call| &events[call]).about;
-        down.remove(&event.node);
-        if event.kind == Kind::Crash {
-            down.insert(event.node);
-        } else if event.deletes(instance) {
-            if !behind.remove(&event.node) {
-                behind.extend(down.iter().copied());
-            }
-            selected.retain(|earlier| earlier.node != event.node && !behind.contains(&earlier.node));
-        } else if about.instance == call.about.instance {
-            selected.push(event);
-        }
-    }
-    selected
+/// Like [`polled`], but empty for a simulation, and for a race, whose trace may lack the cause of a decision.
+pub(crate) fn polled_in_lab(trace: &Trace) -> BTreeSet<usize> {
+    let is_of_lab = trace.events.iter().any(|event| event.is_manual_call() || event.name() == Name::Era);
+    if is_of_lab { polled(&trace.events) } else { BTreeSet::new() }
 }
 
-/// Selects the events to draw.
-pub(super) fn select(events: &[Event]) -> Vec<Event> {
-    instance_events(events).into_iter().skip_while(|event| !event.is_manual_call()).cloned().collect()
-}
-
-pub(super) fn explain(trace: &Trace) -> Option<Vec<String>> {
-    let events = instance_events(&trace.events);
+/// Explains the clients' calls in the history of an instance.
+pub(super) fn explain(history: &Trace) -> Option<Vec<String>> {
+    let events = Vec::from_iter(&history.events);
     let mut responses: Vec<(String, BTreeSet<u32>)> = Vec::new();
     // The last request, and its first entry in `responses`. Equal responses merge only within one request.
     let (mut request, mut first) = (None, 0);
@@ -95,13 +74,18 @@ pub(super) fn explain(trace: &Trace) -> Option<Vec<String>> {
         }
     }
     let recent = &responses[responses.len().saturating_sub(MAX_RESPONSES)..];
-    let instance = quoted(events.first()?.about.instance.as_ref()?);
-    let mut calls = format!("A client acted as the proposer in instance {instance}, calling the acceptors directly.");
+    let instance = quoted(history::last_instance(&history.events)?);
+    let who = match &client_lanes(&history.events)[..] {
+        [_] => "A client acted as the proposer".to_owned(),
+        several => format!("{} acted as proposers", list(several)),
+    };
+    let mut calls = format!("{who} in instance {instance}, calling the acceptors directly.");
     calls.extend((recent.len() < responses.len()).then_some(" These were the last responses."));
     calls.extend(
         recent.iter().map(|(what, nodes)| format!(" {} {what}.", list(&Vec::from_iter(nodes.iter().copied())))),
     );
-    Some(vec![calls, describe_outcome(&events, trace.header.nodes.len())])
+    let polling = if polled(&history.events).is_empty() { String::new() } else { format!(" {POLLING}") };
+    Some(vec![calls, describe_outcome(history) + &polling])
 }
 
 fn response(call: &Event, response: &Event) -> Option<String> {
@@ -122,17 +106,19 @@ fn response(call: &Event, response: &Event) -> Option<String> {
     })
 }
 
-/// States whether a value is chosen. A client may send different values in one ballot, so votes count by ballot and
-/// value.
-fn describe_outcome(events: &[&Event], all: usize) -> String {
+/// States whether a value is chosen in the history of an instance, and which nodes know that. A client may send different
+/// values in one ballot, so votes count by ballot and value.
+pub(super) fn describe_outcome(history: &Trace) -> String {
+    let (events, all) = (&history.events, history.header.nodes.len());
     let saves = events.iter().filter(|event| event.is_a(Kind::Save, Name::Accept));
-    let votes = saves.filter_map(|save| Some(((save.about.ballot.as_ref()?, save.about.value.as_ref()?), save.node?)));
-    let mut chosen = group_nodes(BTreeSet::from_iter(votes).into_iter());
-    chosen.retain(|_, nodes| 2 * nodes.len() > all);
-    let mut sentences = Vec::from_iter(chosen.iter().map(|((ballot, value), nodes)| {
-        format!("{} is chosen: {} of {all}, a majority, accepted it in {ballot}.", quoted(value), nodes.len())
-    }));
-    let mut values = BTreeSet::from_iter(chosen.keys().map(|(_, value)| *value));
+    let votes = saves.filter_map(|save| Some(((save.ballot()?, save.about.value.as_ref()?), save.node?)));
+    let (mut sentences, mut values) = (Vec::new(), BTreeSet::new());
+    for ((ballot, value), nodes) in group_nodes(BTreeSet::from_iter(votes).into_iter()) {
+        if 2 * nodes.len() > all && values.insert(value) {
+            let (value, count, ballot) = (quoted(value), nodes.len(), shown(ballot));
+            sentences.push(format!("{value} is chosen: {count} of {all}, a majority, accepted it in {ballot}."));
+        }
+    }
     if values.is_empty() {
         sentences
             .push(format!("The trace shows no chosen value: {} of {all} must accept it in one ballot.", all / 2 + 1));
@@ -140,13 +126,8 @@ fn describe_outcome(events: &[&Event], all: usize) -> String {
     let decisions = events.iter().filter(|event| event.name() == Name::Decided);
     let learned = decisions.filter_map(|event| Some((event.about.value.as_ref()?, event.node?)));
     for (value, nodes) in group_nodes(BTreeSet::from_iter(learned).into_iter()) {
-        let doubt = if values.insert(value) { ", although the trace shows no majority for it" } else { "" };
+        let doubt = if values.contains(value) { "" } else { ", although the trace shows no majority for it" };
         sentences.push(format!("{} learned {}{doubt}.", list(&nodes), quoted(value)));
-    }
-    sentences.extend((!polled(events).is_empty()).then(|| POLLING.to_owned()));
-    if values.len() > 1 {
-        let rules = "a proposer must wait for a majority in each phase, and adopt the value that its promises report";
-        sentences.push(format!("Agreement is violated: {rules}."));
     }
     sentences.join(" ")
 }

@@ -6,14 +6,17 @@ use std::collections::BTreeSet;
 
 use super::call::{Call, Request};
 use super::story::group_nodes;
-use super::{board, entry, leader, list, manual, quoted, register, transfer};
+use super::{board, entry, history, leader, learning, list, manual, quoted, register, transfer};
+use crate::rules;
 use crate::topics::Topic;
-use crate::trace::{Event, Family, Kind, Name, Trace};
+use crate::trace::{CLIENT, Event, Family, Kind, Name, Trace, is_reset};
 
 const LOCKS: &str = "Lock requests and releases are entries of the replicated log, so all nodes agree on the holder \
                      and the queue. Each grant has a higher fencing token, and expires unless it is renewed.";
-const RESTART: &str = "A restart discards the promises and the accepted and learned values of Paxos, so another value \
-                       can be chosen. Only a lab may do that. It also heals all links.";
+const RESTART: &str = "The lab is empty: the restart has discarded every promise, and every accepted and learned value, so \
+                       any value can be chosen. Only a lab may do that. The restart has also healed all links.";
+const RESET: &str = "The instance 'default' is empty: the reset has discarded its promises, and its accepted and learned \
+                     values, so any value can be chosen. Only a lab may do that.";
 const LOCAL: &str = "An account belongs to one node, which changes it without consensus.";
 
 /// The kind of an operation.
@@ -25,6 +28,8 @@ pub enum Subject {
     Manual,
     /// An election, or a fault that may cause one.
     Election,
+    /// The end of a fault: a node starts or resumes, or links are healed.
+    Repair,
     /// A write to the replicated log.
     Write,
     /// A write that requests or releases a lock.
@@ -68,6 +73,7 @@ impl Subject {
             ("register", "read" | "write") => Self::Register,
             ("tpc", "transfer") => Self::Transfer,
             ("dht" | "flood" | "index", "set" | "get" | "remove" | "join" | "leave") => Self::Overlay,
+            ("lab.node", "start") => Self::Repair,
             ("bully", "elect") | ("cluster", "transfer") | ("lab.node", _) | ("lab.link", "cut") => Self::Election,
             ("", "restart") => Self::Restart,
             ("tpc", "open" | "resolve") => Self::Account,
@@ -78,7 +84,13 @@ impl Subject {
     /// Whether an election is part of such an operation.
     #[must_use]
     pub const fn concerns_leader(self) -> bool {
-        matches!(self, Self::Election | Self::Restart)
+        matches!(self, Self::Election | Self::Repair | Self::Restart)
+    }
+
+    /// Whether such an operation injects or ends a fault, or asks for an election.
+    #[must_use]
+    pub const fn is_fault(self) -> bool {
+        matches!(self, Self::Election | Self::Repair)
     }
 
     /// The kind of operation that this event begins.
@@ -106,7 +118,14 @@ impl Operation {
     /// The operation that began last.
     #[must_use]
     pub fn last(trace: &Trace) -> Option<Self> {
-        Self::find(trace, 0, |_, _| true)
+        let last = Self::find(trace, 0, |_, _| true)?;
+        // A shell starts the nodes of its own lab without a call. Only a start after a crash is an operation.
+        let crashed = |node| trace.events.iter().position(|event| event.kind == Kind::Crash && event.node == node);
+        let is_repair = |&at: &usize| {
+            trace.events[at].kind == Kind::Start && crashed(trace.events[at].node).is_some_and(|it| it < at)
+        };
+        let start = (last.start..trace.events.len()).rfind(is_repair).filter(|_| last.subject != Subject::Repair);
+        Some(start.map_or(last, |start| Self { subject: Subject::Repair, start, attempts: Vec::new() }))
     }
 
     /// The last operation that a topic's view shows.
@@ -117,7 +136,7 @@ impl Operation {
                 topic == Topic::Board
             }
             Subject::Write => topic == Topic::Log,
-            Subject::Election => topic == Topic::Bully,
+            Subject::Election | Subject::Repair => topic == Topic::Bully,
             Subject::Board => topic == Topic::Eventual,
             Subject::Register => topic == Topic::Quorum,
             Subject::Lock => topic == Topic::Mutex,
@@ -160,9 +179,50 @@ impl Operation {
         with_events(trace, trace.events[self.start..].to_vec())
     }
 
+    /// The history of the Paxos instance that this operation belongs to, if any. A crash that causes an election belongs
+    /// to the election.
+    #[must_use]
+    pub fn history(&self, trace: &Trace) -> Option<Trace> {
+        let is_election = self.subject == Subject::Election && leader::has_election(&self.run(trace));
+        if is_election { None } else { self.concerned_history(trace) }
+    }
+
+    /// The history of this operation's instance. A crash, or the end of a fault, concerns the instance of the last
+    /// operation before it.
+    fn concerned_history(&self, trace: &Trace) -> Option<Trace> {
+        let (before, run) = trace.events.split_at(self.start);
+        let is_asked = |event: &Event| Request::of(event).is_some_and(|it| !it.method.starts_with("lab."));
+        let call = match self.subject {
+            Subject::Paxos | Subject::Manual => run.first(),
+            Subject::Election if run.iter().all(|event| event.kind != Kind::Crash) => None,
+            Subject::Election | Subject::Repair if !run.iter().any(is_asked) => {
+                before.iter().rfind(|it| is_asked(it) || Subject::begun_by(it).is_some_and(|it| !it.is_fault()))
+            }
+            _ => None,
+        };
+        let history = history::of(trace, call.filter(|it| history::is_call(it))?.about.instance.as_ref()?);
+        (!self.subject.is_fault() || !history.events.is_empty()).then_some(history)
+    }
+
+    /// Whether messages that belong to this operation's history are still expected: a message is in transit, or a node
+    /// that has come back is about to learn the chosen value.
+    #[must_use]
+    pub fn is_settling(&self, history: &Trace) -> bool {
+        let messages = history.events.iter().filter(|it| it.message.is_some() && it.peer != Some(CLIENT));
+        let (sent, ended): (Vec<&Event>, _) = messages.partition(|it| it.kind == Kind::Send);
+        let ended = BTreeSet::from_iter(ended.iter().map(|event| &event.message));
+        match self.subject {
+            Subject::Repair => !learning::unaware(history).is_empty(),
+            _ => sent.iter().any(|event| !ended.contains(&event.message)),
+        }
+    }
+
     /// The operation's own events, without the background traffic.
     #[must_use]
     pub fn select(&self, trace: &Trace) -> Trace {
+        if let Some(history) = self.history(trace) {
+            return history;
+        }
         let (events, call) = (&trace.events, Call::decisive(&self.attempts));
         let run = &events[self.start..];
         let keep = |from: usize, belongs: &mut dyn FnMut(&Event) -> bool| {
@@ -171,9 +231,9 @@ impl Operation {
             Vec::from_iter(kept.map(|(_, event)| event.clone()))
         };
         let selected = match (self.subject, call) {
-            (Subject::Paxos, _) => self.proposal(trace, self.start),
-            (Subject::Manual, _) => manual::select(events),
-            (Subject::Election | Subject::Restart, _) => leader::select(&self.run(trace)),
+            (Subject::Paxos | Subject::Manual, _) => Vec::new(),
+            (Subject::Election | Subject::Repair, _) => leader::select(&self.run(trace)),
+            (Subject::Restart, _) => keep(self.start, &mut |event| event.is_a(Kind::Tell, Name::Restarted)),
             (Subject::Write | Subject::Lock | Subject::Read, Some(call)) => {
                 let messages = entry::messages(events, call, self.subject == Subject::Read);
                 keep(self.start, &mut |event| event.message.as_ref().is_some_and(|id| messages.contains(id)))
@@ -206,21 +266,34 @@ impl Operation {
     /// The call with its outcome, and then the reasons; `None` if the trace shows too little.
     #[must_use]
     pub fn explain(&self, trace: &Trace) -> Option<Vec<String>> {
+        if let Some(history) = self.history(trace) {
+            let reasons = match self.subject {
+                Subject::Paxos => explain_proposal(&history),
+                Subject::Manual => manual::explain(&history),
+                _ => learning::explain(&history, &trace.events[self.start..]),
+            };
+            return Some([rules::paragraphs(&history), reasons?].concat());
+        }
         let (selected, call) = (self.select(trace), Call::decisive(&self.attempts));
         let mut paragraphs = Vec::from_iter(call.map(Call::summary));
         let reasons = match (self.subject, call) {
-            (Subject::Paxos, _) => self.explain_proposal(trace, &selected),
-            (Subject::Manual, _) => manual::explain(trace),
-            (Subject::Election, _) => Some(leader::explain(&self.run(trace), trace)),
+            (Subject::Paxos | Subject::Manual, _) => None,
+            (Subject::Election | Subject::Repair, _) => {
+                let run = self.run(trace);
+                let votes = self.concerned_history(trace).and_then(|history| learning::explain(&history, &run.events));
+                Some([leader::explain(&run, trace), votes.unwrap_or_default()].concat())
+            }
             (Subject::Restart, _) => {
-                Some([vec![RESTART.to_owned()], leader::explain(&self.run(trace), trace)].concat())
+                let is_reset =
+                    selected.events.iter().any(|event| event.name() == Name::Restarted && is_reset(&event.about));
+                Some(vec![if is_reset { RESET } else { RESTART }.to_owned()])
             }
             (Subject::Write | Subject::Lock, Some(call)) => Some(entry::explain_write(trace, call)),
             // Production nodes record no calls.
             (Subject::Write | Subject::Lock, None) => entry::tell(&selected).filter(|_| !has_calls(trace)),
             (Subject::Read, _) => Some(entry::explain_read(&selected.events, call)),
             (Subject::Board, _) => board::tell(&selected),
-            (Subject::Register, _) => register::explain(&selected.events, call),
+            (Subject::Register, _) => register::explain(&selected.events, call, &trace.events[..self.start]),
             (Subject::Transfer, _) => transfer::explain(&selected.events),
             (Subject::Account, _) => Some(vec![LOCAL.to_owned()]),
             (Subject::Overlay | Subject::Untraced, _) => None,
@@ -228,7 +301,8 @@ impl Operation {
         paragraphs.extend(reasons.into_iter().flatten());
         paragraphs.extend(call.filter(|_| !self.subject.concerns_leader()).and_then(|_| describe_losses(&selected)));
         paragraphs.extend((self.subject == Subject::Lock).then(|| LOCKS.to_owned()));
-        Some(paragraphs).filter(|paragraphs| !paragraphs.is_empty())
+        let gaps = rules::describe_gaps(self.gaps(trace)).filter(|_| !paragraphs.is_empty());
+        Some(paragraphs.into_iter().chain(gaps).collect()).filter(|paragraphs: &Vec<String>| !paragraphs.is_empty())
     }
 
     /// Explains a change of leader since an operation of another kind began. Not every crash is recorded, so this may be
@@ -236,47 +310,45 @@ impl Operation {
     #[must_use]
     pub fn explain_later_election(&self, trace: &Trace) -> Vec<String> {
         let run = self.run(trace);
-        if self.subject.concerns_leader() || !leader::has_election(&run) {
+        let is_paxos = matches!(self.subject, Subject::Paxos | Subject::Manual);
+        if self.subject.concerns_leader() || is_paxos || !leader::has_election(&run) {
             return Vec::new();
         }
         [vec!["There has also been an election since this operation began.".to_owned()], leader::explain(&run, trace)]
             .concat()
     }
 
-    /// The events of the proposal's instance from the index `from`, with the crashes and starts between them.
-    fn proposal(&self, trace: &Trace, from: usize) -> Vec<Event> {
-        let call = trace.events.get(self.start).filter(|event| event.is_a(Kind::Call, Name::Propose));
-        let Some(call) = call else { return Vec::new() };
-        let belongs = |(at, event): &(usize, &Event)| match (event.kind, event.name()) {
-            (Kind::Crash | Kind::Start, _) => true,
-            (_, Name::Answered) => *at > self.start && event.node == call.node,
-            _ => event.about.instance == call.about.instance,
-        };
-        trace.events.iter().enumerate().skip(from).filter(belongs).map(|(_, event)| event.clone()).collect()
+    /// The gaps that begin during this operation, and those after which a node has recorded nothing.
+    fn gaps<'a>(&self, trace: &'a Trace) -> Vec<&'a Event> {
+        let mut later = BTreeSet::new();
+        let events = trace.events.iter().enumerate().rev().filter(|(_, event)| event.kind != Kind::Crash);
+        let recent = events.filter(|(at, event)| later.insert(event.node) || *at >= self.start).map(|(_, event)| event);
+        recent.filter(|event| event.name() == Name::Gap && event.about.instance.is_none()).collect()
     }
+}
 
-    fn explain_proposal(&self, trace: &Trace, selected: &Trace) -> Option<Vec<String>> {
-        let node = selected.events.first()?.node?;
-        let own = |name| selected.events.iter().find(|it| it.node == Some(node) && it.is_a(Kind::Tell, name));
-        let response = own(Name::Answered);
-        let chosen = response.and_then(|response| response.about.value.as_deref()).map(quoted);
-        if let (Some(value), None, None) = (&chosen, own(Name::Proposing), own(Name::Decided)) {
-            let why = format!("it had already learned that {value} is chosen, and returned that");
-            return Some(vec![format!("{node} needed no ballot: {why}.")]);
-        }
-        // The earlier ballots of the instance determine what this one could propose.
-        let reset = trace.events[..self.start].iter().rposition(|event| event.is_a(Kind::Tell, Name::Restarted));
-        let history = with_events(trace, self.proposal(trace, reset.unwrap_or(0)));
-        let outcome = match response.and_then(Event::failure) {
-            _ if chosen.is_some() => None,
-            Some((why, true)) => Some(format!("it was refused: {why}")),
-            Some((why, false)) => Some(format!("its outcome is unknown: {why}")),
-            _ => Some("no response is recorded".to_owned()),
-        };
-        let value = quoted(selected.events[0].about.value.as_deref().unwrap_or_default());
-        let summary = outcome.map(|outcome| format!("A client proposed {value} on {node}, and {outcome}."));
-        Some(summary.into_iter().chain(super::explain_decision(&history).into_iter().flatten()).collect())
+/// Explains the last proposal in the history of an instance.
+fn explain_proposal(history: &Trace) -> Option<Vec<String>> {
+    let start = history.events.iter().rposition(|event| event.is_a(Kind::Call, Name::Propose))?;
+    let (call, since) = (&history.events[start], &history.events[start..]);
+    let node = call.node?;
+    let own = |name| since.iter().find(|it| it.node == Some(node) && it.is_a(Kind::Tell, name));
+    let response = own(Name::Answered);
+    let chosen = response.and_then(|response| response.about.value.as_deref()).map(quoted);
+    if let (Some(value), None, None) = (&chosen, own(Name::Proposing), own(Name::Decided)) {
+        let why = format!("it had already learned that {value} is chosen, and returned that");
+        return Some(vec![format!("{node} needed no ballot: {why}.")]);
     }
+    let outcome = match response.and_then(Event::failure) {
+        _ if chosen.is_some() => None,
+        Some((why, true)) => Some(format!("it was refused: {why}")),
+        Some((why, false)) => Some(format!("its outcome is unknown: {why}")),
+        _ => Some("no response is recorded".to_owned()),
+    };
+    let value = quoted(call.about.value.as_deref().unwrap_or_default());
+    let summary = outcome.map(|outcome| format!("A client proposed {value} on {node}, and {outcome}."));
+    let ballots = super::explain_decision(history).into_iter().flatten();
+    Some(summary.into_iter().chain(ballots).chain(learning::describe_polling(history, start)).collect())
 }
 
 /// Whether the trace has clients' calls. Simulations, production nodes and earlier releases record none.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::call::Call;
+use super::call::{Call, Request};
 use super::story::{group_nodes, shown};
 use super::{list, printable, quoted};
 use crate::trace::{Event, Family, Kind, Name};
@@ -32,8 +32,8 @@ pub(super) fn selector() -> impl FnMut(&Event) -> bool {
     }
 }
 
-/// Explains the events of one request.
-pub(super) fn explain(events: &[Event], call: Option<&Call>) -> Option<Vec<String>> {
+/// Explains the events of one request. `earlier` are all events before it.
+pub(super) fn explain(events: &[Event], call: Option<&Call>, earlier: &[Event]) -> Option<Vec<String>> {
     let first = events.iter().find(|event| event.kind == Kind::Send)?;
     let node = first.node?;
     let own = |kind, name| events.iter().filter(move |event| event.node == Some(node) && event.is_a(kind, name));
@@ -76,9 +76,37 @@ pub(super) fn explain(events: &[Event], call: Option<&Call>) -> Option<Vec<Strin
     if call.is_some_and(Call::is_open) && own(Kind::Send, Name::RegisterStore).next().is_some() {
         paragraphs.push("Without W confirmations, a later read may or may not find this value.".to_owned());
     }
-    paragraphs
-        .push("No leader is involved. If R + W > N, every read quorum overlaps the last write's quorum.".to_owned());
+    let rule = || "No leader is involved. If R + W > N, every read quorum overlaps the last write's quorum.".to_owned();
+    match call.and_then(|call| describe_stale_read(events, call, earlier)) {
+        Some(stale) => paragraphs.insert(0, stale),
+        None => paragraphs.push(rule()),
+    }
     Some(paragraphs)
+}
+
+/// Says why a read has missed a write that was confirmed before the read began; `None` if it has missed none.
+fn describe_stale_read(events: &[Event], read: &Call, earlier: &[Event]) -> Option<String> {
+    let returned = read.response.as_ref()?.timestamp.filter(|_| read.request.method == "register.read")?;
+    // A new generation has no registers.
+    let earlier = earlier.rsplit(|event| event.is_a(Kind::Save, Name::Generation)).next()?;
+    let is_write = |at: &usize| {
+        Request::of(&earlier[*at]).is_some_and(|it| it.method == "register.write" && it.object == read.request.object)
+    };
+    let confirmed = |at| Some((Call::attempts(earlier, at).pop()?.response?.timestamp?, at));
+    let (written, start) =
+        (0..earlier.len()).filter(is_write).filter_map(confirmed).max().filter(|it| it.0 > returned)?;
+    let is_copy = |it: &&Event| it.is_a(Kind::Save, Name::RegisterHolds) && it.timestamp() == Some(written);
+    let copies = Vec::from_iter(earlier[start..].iter().filter(is_copy));
+    let holders = list(&Vec::from_iter(copies.iter().filter_map(|copy| copy.node)));
+    let is_counted = |it: &&Event| it.node == Some(read.node) && it.is_a(Kind::Receive, Name::RegisterHeld);
+    let older = events.iter().filter(is_counted).take_while(|held| held.timestamp() < Some(written));
+    let readers = list(&Vec::from_iter(older.filter_map(|held| held.peer).chain([read.node])));
+    Some(format!(
+        "This read was stale: it missed {}, although that write had been confirmed. Only {holders} had stored the write, \
+         and the read used no other copies than those of {readers}. The two quorums did not overlap, which can happen \
+         unless R + W > N.",
+        copy_text(copies.first()?)
+    ))
 }
 
 /// Describes a replica's copy: `'red' with timestamp 3.8000`.

@@ -3,8 +3,7 @@
 use super::counterfactual::{self, Branch};
 use super::story::{Ballot, Reason, Story, group_nodes, shown};
 use super::{list, plural, quoted};
-use crate::names::Names;
-use crate::trace::CLIENT;
+use crate::names::{Names, is_client};
 
 /// With more ballots than this, only the first two, the last two and those that chose a value are explained.
 const MAX_BALLOTS: usize = 6;
@@ -46,15 +45,21 @@ pub fn tell(story: &Story) -> Vec<String> {
 /// Explains one ballot.
 #[must_use]
 pub fn tell_ballot(story: &Story, ballot: &Ballot) -> String {
-    let (number, proposer) = (shown(ballot.number), ballot.proposer());
+    let (number, proposer) = (shown(ballot.number), story.lane_of(ballot));
     let wish =
         ballot.wish.as_ref().map(|wish| format!(" for a client that proposed {}", quoted(wish))).unwrap_or_default();
     let mut parts = vec![format!("Ballot {number}: {} started it{wish}.", list(&[proposer]))];
     if ballot.is_recorded() {
-        let enough = if ballot.promises.len() < story.majority() { "no" } else { "a" };
-        parts.push(format!("It received promises from {}: {enough} majority.", list(&ballot.promisers())));
+        let promisers = list(&ballot.promisers());
+        parts.push(match ballot.promises.len() >= story.majority() {
+            true => format!("It received promises from {promisers}: a majority."),
+            false if story.has_gap => format!("The record has promises from {promisers}."),
+            false => format!("It received promises from {promisers}: no majority."),
+        });
         parts.push(if ballot.value.is_some() {
             describe_value(story, ballot, &Names::default())
+        } else if story.has_gap {
+            "The record has no Accept.".to_owned()
         } else if let unreached @ [_, ..] = &story.unreached(ballot)[..] {
             format!("Lost messages cut it off from {}. It sent no Accept.", list(unreached))
         } else {
@@ -69,7 +74,7 @@ pub fn tell_ballot(story: &Story, ballot: &Ballot) -> String {
     }
     if ballot.accepted.len() < story.majority() {
         for (promised, nodes) in group_nodes(ballot.refused.iter().map(|(&node, &promised)| (promised, node))) {
-            let whose = if promised.1 == proposer && proposer != CLIENT {
+            let whose = if promised.1 == proposer && !is_client(proposer) {
                 format!(", a later ballot of {proposer} itself")
             } else {
                 String::new()
@@ -90,7 +95,7 @@ pub(crate) fn describe_reports(ballot: &Ballot, names: &Names) -> Vec<String> {
 
 /// Explains what the promises contained, and which value the proposer therefore had to take.
 pub(crate) fn describe_value(story: &Story, ballot: &Ballot, names: &Names) -> String {
-    let (proposer, value) = (names.node(ballot.proposer()), quoted(ballot.value.as_deref().unwrap_or_default()));
+    let (proposer, value) = (names.node(story.lane_of(ballot)), quoted(ballot.value.as_deref().unwrap_or_default()));
     let mut parts = describe_reports(ballot, names);
     parts.push(match story.reason(ballot) {
         Reason::Free => format!("No promise reported an accepted value, so {proposer} was free to propose {value}."),
@@ -104,7 +109,7 @@ pub(crate) fn describe_value(story: &Story, ballot: &Ballot, names: &Names) -> S
             let instead = wish.map(|wish| format!(" instead of {}", quoted(wish))).unwrap_or_default();
             format!("A reported value may already be chosen, so {proposer} had to adopt {value}{highest}{instead}.")
         }
-        Reason::Unexplained if ballot.is_complete && !story.is_mixed && story.damaged.is_empty() => {
+        Reason::Unexplained if ballot.is_complete && !story.is_mixed && !story.has_gap && story.damaged.is_empty() => {
             format!("{proposer} proposed {value}, which the recorded promises do not justify.")
         }
         Reason::Unexplained => format!("{proposer} proposed {value}."),
@@ -154,6 +159,9 @@ fn describe_acceptances(story: &Story, ballot: &Ballot, value: &str) -> String {
             format!("{accepted}: this majority confirms the value chosen in {}.", shown(chosen.ballot))
         }
         _ if count >= story.majority() => format!("{accepted}: a majority."),
+        _ if story.has_gap => {
+            format!("The record has acceptances of {} from {}.", quoted(value), list(&ballot.accepted))
+        }
         _ if count == 0 => format!("No node accepted {}.", quoted(value)),
         _ => format!("Only {accepted}: no majority."),
     }
@@ -191,25 +199,23 @@ fn describe_outcome(story: &Story) -> String {
 /// Describes how another client's value could have been chosen; `None` unless a simulation confirms it.
 #[must_use]
 pub fn otherwise(story: &Story) -> Option<String> {
-    let found = counterfactual::find(story)?;
+    let found = counterfactual::find(story).filter(|_| !story.has_gap)?;
     let (wish, nodes, proposer) = (quoted(&found.value), list(&found.majority), found.proposer);
     let unreached = story.ballots.iter().filter(|it| it.proposer() == proposer).flat_map(|it| story.unreached(it));
     let needed = Vec::from_iter(found.majority.iter().copied().filter(|node| unreached.clone().any(|it| it == *node)));
-    let (only, but) = match needed[..] {
-        [] => ("only had", String::new()),
-        _ => {
-            ("would have had", format!(" But {proposer} was cut off from {}: their messages were lost.", list(&needed)))
-        }
+    let but = match needed[..] {
+        [] => String::new(),
+        _ => format!(" But {proposer} was cut off from {}: their messages were lost.", list(&needed)),
     };
     let way = match found.branch {
         Branch::Begin(number) => format!(
-            "When {0} started, {nodes} had accepted nothing. They {only} to promise and accept {0} before receiving \
-             any other message.",
+            "When {0} started, {nodes} had accepted nothing. Suppose that they had promised and accepted {0} before \
+             receiving any other message.",
             shown(number)
         ),
         Branch::Before(node, number) => format!(
-            "{nodes} had accepted nothing until {node} accepted {}. {proposer} {only} to start by then, with those \
-             nodes promising and accepting its ballot before receiving any other message.",
+            "{nodes} had accepted nothing until {node} accepted {}. Suppose that {proposer} had started its ballot \
+             before that, and that those nodes had promised and accepted it before receiving any other message.",
             shown(number)
         ),
     };

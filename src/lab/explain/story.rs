@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::names::{client_lane, client_lanes};
+use crate::rules::is_highest_of_majority;
 use crate::trace::{CLIENT, Event, Kind, Name, Trace};
 
 /// A ballot number as round and node, in comparable order.
@@ -34,6 +36,10 @@ pub struct Story {
     requested: BTreeMap<u32, Vec<String>>,
     /// The ballots and the running nodes between which a Prepare or a Promise was lost.
     losses: BTreeSet<(Number, u32)>,
+    /// Whether the trace may lack votes.
+    pub(crate) has_gap: bool,
+    /// The lanes of the clients that act as proposers.
+    clients: Vec<u32>,
 }
 
 /// A node's state in one instance, as reconstructed from the trace.
@@ -155,9 +161,9 @@ impl Ballot {
     fn keep_promises_for(&mut self, value: Option<&str>, majority: usize) {
         let reports = self.promises.iter().filter_map(|promise| promise.accepted.as_ref());
         let source = reports.filter(|(_, reported)| Some(&**reported) == value).map(|(number, _)| *number).max();
-        let allows = |promise: &Promise| promise.accepted.as_ref().map(|(number, _)| *number) <= source;
-        if self.promises.iter().filter(|promise| allows(promise)).count() >= majority {
-            self.promises.retain(allows);
+        let reported = |promise: &Promise| promise.accepted.as_ref().map(|(number, _)| *number);
+        if is_highest_of_majority(self.promises.iter().map(|it| (it.node, reported(it))), &source, majority) {
+            self.promises.retain(|promise| reported(promise) <= source);
         }
     }
 }
@@ -186,6 +192,11 @@ impl Story {
     #[must_use]
     pub fn ballot(&self, number: Number) -> Option<&Ballot> {
         self.ballots.iter().find(|ballot| ballot.number == number)
+    }
+
+    /// The lane of a ballot's proposer, which tells several clients apart.
+    pub(crate) fn lane_of(&self, ballot: &Ballot) -> u32 {
+        if ballot.is_manual { client_lane(&self.clients, ballot.number) } else { ballot.proposer() }
     }
 
     /// Why a ballot has its value.
@@ -390,7 +401,10 @@ impl Story {
             // Keep the story if the restarting node has not voted: that node is only catching up with a restart that
             // the others have completed.
             _ if self.acceptor(node).promised.is_none() => {}
-            _ => *self = Self { nodes: self.nodes.clone(), instance: self.instance.clone(), ..Self::default() },
+            _ => {
+                let Self { nodes, instance, has_gap, clients, .. } = std::mem::take(self);
+                *self = Self { nodes, instance, has_gap, clients, ..Self::default() };
+            }
         }
     }
 }
@@ -423,8 +437,15 @@ pub(crate) struct Replay<'a> {
 
 impl<'a> Replay<'a> {
     pub(crate) fn new(trace: &'a Trace) -> Self {
-        let story =
-            |name: &str| Story { nodes: trace.header.nodes.clone(), instance: name.to_owned(), ..Story::default() };
+        let gaps = Vec::from_iter(trace.events.iter().filter(|event| event.name() == Name::Gap));
+        let clients = client_lanes(&trace.events);
+        let story = |name: &str| Story {
+            nodes: trace.header.nodes.clone(),
+            instance: name.to_owned(),
+            has_gap: gaps.iter().any(|gap| gap.about.instance.as_ref().is_none_or(|instance| instance == name)),
+            clients: clients.clone(),
+            ..Story::default()
+        };
         let instances = if has_production_rules(trace) { BTreeSet::new() } else { trace.instances() };
         let stories = instances.into_iter().map(|name| (name, story(name))).collect();
         Self {

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use super::Step;
 use crate::diagram::{Delivery, Mark, Picture, Row, Shape, Tone};
-use crate::trace::{CLIENT, Event, Name, Trace};
+use crate::trace::{Event, Name, Trace};
 
 /// Consecutive rows of a picture that are shown at once.
 #[derive(Debug, Clone)]
@@ -16,6 +16,8 @@ pub struct Slide {
     /// The first row, with the label, tone and emphasis of the whole slide.
     pub heading: Row,
     pub step: Step,
+    /// Whether it stands for several futile ballots.
+    is_folded: bool,
 }
 
 /// The slides of a picture, whose rows get their numbers.
@@ -33,6 +35,31 @@ pub fn of(trace: &Trace, picture: &mut Picture) -> Vec<Slide> {
     deck.fold_retries(&mut slides);
     picture.steps = slides.iter().enumerate().flat_map(|(at, slide)| slide.rows.clone().map(move |_| at)).collect();
     slides
+}
+
+/// Draws the repeated rounds of a lone proposer as one row, as their slide shows them. The rows of `slides` then no longer
+/// apply. Competing proposers keep their rows, because each one's messages are the reason for the other's next round.
+pub fn fold_rows(trace: &Trace, picture: &mut Picture, slides: &[Slide]) {
+    for slide in slides.iter().rev().filter(|slide| slide.is_folded) {
+        let rows = &picture.rows[slide.rows.clone()];
+        let first = &trace.events[rows[0].first];
+        let proposer = |row: &Row| trace.events[row.first].ballot().map(|(_, owner)| owner);
+        if rows.iter().all(|row| proposer(row) == first.node) {
+            let shape =
+                Shape::Marks(Mark::Begins, Vec::from_iter(picture.nodes.iter().position(|&it| Some(it) == first.node)));
+            let (label, events) = (format!("{} fail in the same way", slide.heading.label), slide.step.events.clone());
+            let row = Row { shape, label, events, is_key: false, ..slide.heading.clone() };
+            picture.rows.splice(slide.rows.clone(), [row]);
+            picture.steps.drain(slide.rows.start + 1..slide.rows.end);
+        }
+    }
+}
+
+/// [`fold_rows`] for a picture that is shown without its slides.
+pub fn fold(trace: &Trace, picture: &mut Picture) {
+    let slides = of(trace, picture);
+    fold_rows(trace, picture, &slides);
+    picture.steps.clear();
 }
 
 struct Deck<'a> {
@@ -55,7 +82,7 @@ impl Deck<'_> {
         let questions = self.steps[group.start..=row].iter().filter(|step| step.question.is_some()).count();
         let is_same_ballot = event.about.instance.is_some() && last.ballot() == event.ballot();
         // Each call of a client that acts as the proposer is a step already.
-        let may_group = questions < 2 && !self.picture.nodes.contains(&CLIENT);
+        let may_group = questions < 2 && !self.picture.has_client();
         may_group
             && match (last.name(), event.name()) {
                 (Name::Propose, Name::Proposing) | (Name::Decided, Name::Answered) => {
@@ -102,7 +129,7 @@ impl Deck<'_> {
             events: steps.iter().flat_map(|step| step.events.clone()).collect(),
             ..steps[steps.len() - 1].clone()
         };
-        Slide { rows, heading, step }
+        Slide { rows, heading, step, is_folded: false }
     }
 
     /// Replaces each run of retries in which no node accepts anything, up to the last retry, with one slide.
@@ -135,7 +162,7 @@ impl Deck<'_> {
                 let what = format!("{count} more ballots of {proposers} follow. Meanwhile no node accepts a value.");
                 let why = format!("Paxos is always safe, but a ballot {why}.");
                 slide.step = Step { what, why, lecture, at, messages, question, ..slide.step };
-                slides.splice(first..last, [slide]);
+                slides.splice(first..last, [Slide { is_folded: true, ..slide }]);
             }
             at += 1;
         }

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use synod_base::clock::unix_us;
 use synod_protocol::host::Host;
 
 use super::{NodeState, ObjectNames, Topic};
@@ -30,8 +31,8 @@ struct Inner {
     watched_until: Option<Instant>,
     changes: VecDeque<Change>,
     last_used: ObjectNames,
-    replays: BTreeMap<Topic, (Instant, Arc<Trace>)>,
-    last_replay: Option<(u64, Arc<Trace>)>,
+    replays: BTreeMap<Topic, (u64, Arc<Trace>)>,
+    last_replay: Option<(u64, u64, Arc<Trace>)>,
 }
 
 /// A node's new state.
@@ -66,17 +67,19 @@ impl Recorder {
         self.inner.lock().last_used.insert(Topic::Quorum.name().to_owned(), name.to_owned());
     }
 
-    /// Records a state, unless it equals the last one.
-    pub fn record(&self, mut change: Change) {
+    /// Records a state and returns it, unless it equals the last one.
+    pub(crate) fn record(&self, mut change: Change) -> Option<NodeState> {
         let mut inner = self.inner.lock();
         self.is_watched.store(inner.watched_until > Some(Instant::now()), Ordering::Relaxed);
         change.state.is_watched = self.is_watched();
-        if inner.changes.back().is_none_or(|last| last.state != change.state) {
-            if inner.changes.len() == MAX_CHANGES {
-                inner.changes.pop_front();
-            }
-            inner.changes.push_back(change);
+        if inner.changes.back().is_some_and(|last| last.state == change.state) {
+            return None;
         }
+        if inner.changes.len() == MAX_CHANGES {
+            inner.changes.pop_front();
+        }
+        inner.changes.push_back(change.clone());
+        Some(change.state)
     }
 
     /// Returns the node's state just before event number `seq`, followed by all later changes.
@@ -89,8 +92,8 @@ impl Recorder {
     /// Stores the trace of a topic's last scenario. `seq` is the number of the next event in the node's own trace.
     pub fn keep_replay(&self, topic: Topic, trace: Trace, seq: u64) {
         let (mut inner, trace) = (self.inner.lock(), Arc::new(trace));
-        inner.replays.insert(topic, (Instant::now(), Arc::clone(&trace)));
-        inner.last_replay = Some((seq, trace));
+        inner.replays.insert(topic, (unix_us(), Arc::clone(&trace)));
+        inner.last_replay = Some((seq, unix_us(), trace));
     }
 
     pub fn clear_replays(&self) {
@@ -99,15 +102,15 @@ impl Recorder {
     }
 
     /// The trace of the most recent scenario of any topic, with the number of the node's first event after that
-    /// scenario.
+    /// scenario, and the Unix time of its end.
     #[must_use]
-    pub fn last_replay(&self) -> Option<(u64, Arc<Trace>)> {
+    pub fn last_replay(&self) -> Option<(u64, u64, Arc<Trace>)> {
         self.inner.lock().last_replay.clone()
     }
 
-    /// The time at which a topic's last scenario ended, and the scenario's trace.
+    /// The Unix time at which a topic's last scenario ended, and the scenario's trace.
     #[must_use]
-    pub fn replay(&self, topic: Topic) -> Option<(Instant, Arc<Trace>)> {
+    pub fn replay(&self, topic: Topic) -> Option<(u64, Arc<Trace>)> {
         self.inner.lock().replays.get(&topic).cloned()
     }
 }

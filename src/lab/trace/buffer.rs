@@ -8,18 +8,18 @@ use std::borrow::Cow;
 use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
+use synod_base::clock::unix_us;
 use synod_protocol::clock::VectorClock;
 use synod_protocol::description::Description;
 use synod_protocol::eventual::state::Stamp;
 use synod_protocol::types::{Ballot, NodeId, Value};
 
-use super::Kind;
-use super::MessageId;
+use super::{Kind, MessageId, Name};
 
 /// An event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Entry<'a> {
-    /// Microseconds since the node started.
+    /// Microseconds since the node started; in the lab's record, since 1970.
     pub(super) us: u64,
     pub(super) clock: Cow<'a, VectorClock>,
     pub(super) kind: Kind,
@@ -117,7 +117,21 @@ impl Serialize for Counts<'_> {
 }
 
 impl Entry<'_> {
-    fn encode(&self, into: Vec<u8>) -> postcard::Result<Vec<u8>> {
+    /// An event that has no vector clock, at the current Unix time.
+    pub(super) fn local(kind: Kind, about: Description) -> Entry<'static> {
+        Entry { us: unix_us(), clock: Cow::default(), kind, message: None, peer: None, about }
+    }
+
+    pub(super) fn is_named(&self, name: Name) -> bool {
+        self.about.name.as_deref() == Some(name.as_str())
+    }
+
+    pub(super) fn into_owned(self) -> Entry<'static> {
+        let Self { us, clock, kind, message, peer, about } = self;
+        Entry { us, clock: Cow::Owned(clock.into_owned()), kind, message, peer, about }
+    }
+
+    pub(super) fn encode(&self, into: Vec<u8>) -> postcard::Result<Vec<u8>> {
         let Description { instance, value, name, note, counter, entries, committed, call, .. } = &self.about;
         let ballot = |ballot: &Option<Ballot>| ballot.map(|ballot| (ballot.round, ballot.node.number()));
         let stamp = |stamp: &Option<Stamp>| stamp.map(|stamp| (stamp.clock, stamp.server.number()));
@@ -147,7 +161,7 @@ impl Entry<'_> {
         postcard::to_extend(&plain, into)
     }
 
-    fn decode(bytes: &[u8]) -> Option<Entry<'static>> {
+    pub(super) fn decode(bytes: &[u8]) -> Option<Entry<'static>> {
         let EncodedEvent::<Vec<(u32, u64)>> { us, clock: counts, kind, message, peer, about } =
             postcard::from_bytes(bytes).ok()?;
         let mut clock = VectorClock::default();

@@ -9,7 +9,7 @@ use std::str::FromStr;
 use synod_protocol::description::Description;
 use synod_protocol::faults::FaultKind;
 
-use super::{Event, Kind};
+use super::{Event, Kind, parse_ballot};
 use crate::explain::{printable, quoted};
 
 const REQUEST: &str = "client.request";
@@ -47,6 +47,8 @@ pub struct Response {
     pub contacts: Vec<u32>,
     /// With `contacts`: the number of members.
     pub members: Option<usize>,
+    /// For a register: the timestamp of the value that was written or read; `(0, 0)` if a read found none.
+    pub timestamp: Option<(u64, u32)>,
 }
 
 impl Request {
@@ -90,6 +92,7 @@ impl Response {
             field("granted", self.granted),
             field("contacts", self.members.and(Some(contacts))),
             field("members", self.members),
+            field("timestamp", self.timestamp.map(|(counter, node)| format!("{counter}.{node}"))),
         ];
         encode(RESPONSE, &fields, &self.cause)
     }
@@ -107,6 +110,7 @@ impl Response {
             granted: value(fields, "granted"),
             contacts: contacts.split(',').flat_map(str::parse).collect(),
             members: value(fields, "members"),
+            timestamp: value::<String>(fields, "timestamp").as_deref().and_then(parse_ballot),
         })
     }
 

@@ -111,7 +111,13 @@ impl Event {
         self.kind == Kind::Receive && self.peer == Some(CLIENT) && self.about.instance.is_some()
     }
 
-    /// Whether a node responds to such a call, or ignores it.
+    /// Whether this is one of the marks that a race leaves in the traces of its proposers.
+    #[must_use]
+    pub fn is_race_mark(&self) -> bool {
+        self.is_a(Kind::Note, Name::Mark) && self.remark().starts_with("race ")
+    }
+
+    /// Whether a node responds to the call of a client that acts as the proposer, or ignores it.
     pub(crate) fn ends_manual_call(&self) -> bool {
         self.kind == Kind::Send && self.peer == Some(CLIENT) || ignores_client(self.name(), &self.about)
     }
@@ -197,7 +203,7 @@ fn ignores_client(name: Name, facts: &Facts) -> bool {
     name == Name::Ignored && sender() == Some(CLIENT)
 }
 
-fn is_reset(facts: &Facts) -> bool {
+pub(crate) fn is_reset(facts: &Facts) -> bool {
     facts.note.as_ref().is_some_and(|note| note.starts_with(notes::RESET))
 }
 

@@ -116,6 +116,7 @@ names! {
     Other {
         Request "request", Replied "Replied", Restarted "Restarted", Ignored "Ignored", Elsewhere "Elsewhere",
         Mark "Mark", Caption "Caption", State "State", ClientRequest "client.request",
-        ClientResponse "client.response",
+        ClientResponse "client.response", Generation "Generation",
+        Era "Era", Gap "Gap", Skew "Skew", NoAcceptor "NoAcceptor",
     }
 }

@@ -15,14 +15,16 @@ use parking_lot::Mutex;
 use synod_protocol::Message;
 use synod_protocol::clock::Stamp;
 use synod_protocol::description::Description;
+use synod_protocol::durable::Durable;
 use synod_protocol::log::trace::Repeated;
 use synod_protocol::types::NodeId;
 use synod_xmlrpc::flattened::flattened;
 
 pub use super::MessageId; // public for compatibility: see `compat`
 use super::buffer::{Entry, EventBuffer};
-use super::{Facts, Kind};
-use crate::topics::Recorder;
+use super::record::{Extent, Files, Writer};
+use super::{Era, Facts, Gap, Kind, Name};
+use crate::topics::{Change, NodeState, Recorder};
 
 /// The number of events kept; older ones are evicted.
 pub const CAPACITY: usize = 1 << 16;
@@ -43,6 +45,8 @@ struct Inner {
     next: u64,
     /// The last log message between this node and each other one, per direction.
     last_messages: BTreeMap<(bool, NodeId), Repeated>,
+    /// A lab node also writes its events to the lab's record.
+    record: Option<Writer>,
 }
 
 flattened! {
@@ -108,7 +112,9 @@ impl Ring {
 
     /// Switches recording on or off; recorded events stay.
     pub fn switch(&self, on: bool) {
-        self.on.store(on, Ordering::Relaxed);
+        if self.on.swap(on, Ordering::Relaxed) && !on {
+            self.add_gap(Gap::Off);
+        }
     }
 
     /// Deletes all events; their numbers are not reused.
@@ -117,6 +123,7 @@ impl Ring {
         let mut inner = self.inner.lock();
         inner.entries.clear();
         inner.last_messages.clear();
+        inner.record.iter_mut().for_each(Writer::clear);
     }
 
     /// Records a local event of this node.
@@ -130,7 +137,7 @@ impl Ring {
                 peer: None,
                 about: about(),
             };
-            self.inner.lock().push(&entry);
+            self.inner.lock().push(entry);
         }
     }
 
@@ -146,7 +153,7 @@ impl Ring {
             _ => matches!(message, Message::Log(message) if message.is_idle()),
         };
         if !repeats {
-            inner.push(&Entry {
+            inner.push(Entry {
                 us: self.now_us(),
                 clock: Cow::Borrowed(&*stamp.vector),
                 kind,
@@ -191,10 +198,60 @@ impl Ring {
     }
 }
 
+/// The lab's record. All of these do nothing before [`Ring::keep_in`].
+#[doc(hidden)]
+impl Ring {
+    /// Writes all later events to these files too. `durable` is the state with which the node starts.
+    pub fn keep_in(&self, files: Files, durable: &Durable) {
+        self.inner.lock().record = Some(Writer::open(files, durable));
+        if !self.is_on() {
+            self.add_gap(Gap::Off);
+        }
+    }
+
+    /// The node's files, and the events that they hold.
+    #[must_use]
+    pub fn files(&self) -> Option<(Files, Extent)> {
+        self.inner.lock().record.as_ref()?.extent()
+    }
+
+    /// Records that the following events belong to this era.
+    pub fn enter(&self, era: Era) {
+        self.with_record(|record| record.append(era.entry()));
+        if !self.is_on() {
+            self.add_gap(Gap::Off);
+        }
+    }
+
+    /// Records the node's state, unless it equals the last one.
+    pub fn record_state(&self, state: NodeState) {
+        if let Some(state) = self.topics.record(Change { seq: self.next(), state }) {
+            let about = Description::named(Name::State.as_str(), serde_json::to_string(&state).unwrap_or_default());
+            self.with_record(|record| record.append(Entry::local(Kind::Tell, about)));
+        }
+    }
+
+    pub fn add_gap(&self, why: Gap) {
+        self.with_record(|record| record.add_gap(why));
+    }
+
+    /// Reports that the store has written every record so far. The driver calls this before it sends what depends on them.
+    pub fn on_saved(&self) {
+        self.with_record(Writer::on_saved);
+    }
+
+    fn with_record(&self, change: impl FnOnce(&mut Writer)) {
+        self.inner.lock().record.as_mut().map(change);
+    }
+}
+
 impl Inner {
-    fn push(&mut self, entry: &Entry<'_>) {
-        self.entries.push(entry, CAPACITY);
+    fn push(&mut self, entry: Entry<'_>) {
+        self.entries.push(&entry, CAPACITY);
         self.next += 1;
+        if let Some(record) = &mut self.record {
+            record.append(entry);
+        }
     }
 
     /// Whether a message only repeats the previous one in its direction between the same two nodes.
@@ -205,7 +262,16 @@ impl Inner {
 }
 
 impl Row {
-    fn of(seq: u64, entry: Entry<'_>) -> Self {
+    /// An event that has no vector clock and belongs to no message.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn local(us: u64, kind: Kind, name: Option<Name>, about: Facts) -> Self {
+        let name = name.map(|name| name.as_str().to_owned());
+        let text = about.words(name.as_deref());
+        Self { seq: 0, us, clock: String::new(), kind, message: None, peer: None, name, about, text }
+    }
+
+    pub(super) fn of(seq: u64, entry: Entry<'_>) -> Self {
         let Entry { us, clock, kind, message, peer, about } = entry;
         let facts = Facts::from(&about);
         Self {

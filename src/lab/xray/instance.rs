@@ -47,11 +47,17 @@ pub(super) fn verdict(cluster: &Cluster) -> Verdict {
 }
 
 fn verdict_if_learned(cluster: &Cluster) -> Option<Verdict> {
-    let value = shown(cluster.up.values().find_map(|node| node.acceptor.decided.as_ref())?);
+    let mut values = cluster.up.values().filter_map(|node| node.acceptor.decided.as_ref());
+    let first = values.next()?;
+    let value = shown(first);
+    if let Some(other) = values.find(|other| *other != first) {
+        let what = format!("The nodes disagree: some have learned '{value}', and some '{}'.", shown(other));
+        return Some(Verdict { outcome: Outcome::Known, what, why: "A client has broken a rule of Paxos.".to_owned() });
+    }
     let learners: Vec<u32> =
         cluster.up.iter().filter(|(_, up)| up.acceptor.decided.is_some()).map(|(id, _)| *id).collect();
     let who = if learners.len() == cluster.founders.len() { "every acceptor".to_owned() } else { list(&learners) };
-    let why = format!("It has been learned by {who}. No later proposal can change it.");
+    let why = format!("It has been learned by {who}. A proposer that follows the rules cannot change it.");
     Some(Verdict { outcome: Outcome::Known, what: format!("'{value}' is chosen."), why })
 }
 

@@ -19,6 +19,8 @@ mod schedule;
 
 use std::collections::BTreeMap;
 
+#[doc(hidden)]
+pub use order::arrange_in;
 pub use order::trace_in;
 use schedule::Schedule;
 use serde::Serialize;

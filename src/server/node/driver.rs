@@ -199,7 +199,7 @@ impl Driver {
     ) -> Self {
         let mut driver = Self {
             clocks: Clocks::new(host.id()),
-            tracer: Tracer::new(ring),
+            tracer: Tracer::new(ring, &host),
             host,
             store,
             batch_queues,
@@ -656,8 +656,10 @@ impl Driver {
                     }
                     Effect::Notify(event) => {
                         self.tracer.record_event(&mut self.clocks, &event);
-                        if let Event::Decided { instance, .. } = &event {
-                            self.watches.on_decided(instance.as_str());
+                        match &event {
+                            Event::Decided { instance, .. } => self.watches.on_decided(instance.as_str()),
+                            Event::Restarted { .. } | Event::Reset { .. } => self.tracer.observe_era(&self.host),
+                            _ => {}
                         }
                         Self::notify(
                             event,
@@ -735,7 +737,9 @@ impl Driver {
         let needs_progress = !results.is_empty() && self.has_unwritten_progress();
         let write = if ticked || needs_progress { write.max(Write::Unsynced) } else { write };
         let after_write = self.release_results(results, write)?.into_iter().chain(after_write);
-        let sync_time = match self.write_records(write) {
+        let written = self.write_records(write);
+        self.tracer.on_write(written.is_ok());
+        let sync_time = match written {
             Ok(sync_time) => sync_time,
             Err(error @ StoreError::NoRoom { .. }) if !self.store.is_missing() => {
                 let cancelled = self.actions.drain(..).chain(after_write).chain(after_files).collect();

@@ -2,10 +2,8 @@
 
 use std::sync::Arc;
 
-use synod_lab::topics::Change;
-use synod_lab::trace::Kind;
-use synod_lab::trace::MessageId;
 use synod_lab::trace::ring::Ring;
+use synod_lab::trace::{Era, Gap, Kind, MessageId};
 use synod_protocol::ask::ClientResult;
 use synod_protocol::bully::State;
 use synod_protocol::clock::{Clocks, Stamp};
@@ -20,11 +18,24 @@ pub(super) struct Tracer {
     ring: Arc<Ring>,
     /// The last observed election state, epoch and winner.
     role: Option<(State, Option<Ballot>, Option<NodeId>)>,
+    era: Era,
 }
 
 impl Tracer {
-    pub(super) const fn new(ring: Arc<Ring>) -> Self {
-        Self { ring, role: None }
+    pub(super) fn new(ring: Arc<Ring>, host: &Host) -> Self {
+        Self { ring, role: None, era: Era::of(host) }
+    }
+
+    /// Records in the lab's record that the node has followed a restart or a reset, if it has.
+    pub(super) fn observe_era(&mut self, host: &Host) {
+        if std::mem::replace(&mut self.era, Era::of(host)) != self.era {
+            self.ring.enter(self.era);
+        }
+    }
+
+    /// Lets the lab's record have the events that waited for the store. `is_saved` is `false` if the store has failed.
+    pub(super) fn on_write(&self, is_saved: bool) {
+        if is_saved { self.ring.on_saved() } else { self.ring.add_gap(Gap::DiskFull) }
     }
 
     /// Records an event that involves no other node.
@@ -82,11 +93,12 @@ impl Tracer {
 
     /// Records a lab node's state if its election role has changed, or if it is watched.
     pub(super) fn observe(&mut self, host: &Host) {
+        self.observe_era(host);
         let Some(strong) = host.strong().filter(|_| host.is_lab() && self.ring.is_on()) else { return };
         let status = strong.bully().status();
         let role = (status.state, status.epoch, strong.bully().elected());
         if self.role.replace(role) != Some(role) || self.is_watched() {
-            self.ring.topics().record(Change { seq: self.ring.next(), state: self.ring.topics().state_of(host) });
+            self.ring.record_state(self.ring.topics().state_of(host));
         }
     }
 }

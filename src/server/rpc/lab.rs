@@ -12,6 +12,7 @@ use synod_lab::explain::list;
 use synod_lab::gates;
 use synod_lab::links::{LinkStatus, Links, MAX_DELAY, file_of};
 use synod_lab::trace;
+use synod_lab::trace::record::Files;
 use synod_lab::trace::ring::Row;
 use synod_protocol::ask::ClientRequest;
 use synod_protocol::clock::Stamp;
@@ -504,6 +505,20 @@ pub struct TracePage {
 }
 
 impl TracePage {
+    pub(super) fn of(handle: &Handle, since: u64, limit: u32) -> Self {
+        let page = handle.ring.since(since, limit as usize);
+        Self {
+            node: handle.node_info.id,
+            on: handle.ring.is_on(),
+            next: page.next,
+            last: handle.ring.next(),
+            lost: page.lost,
+            now_us: page.now_us,
+            started_us: Some(handle.ring.started_us()),
+            events: page.rows,
+        }
+    }
+
     /// The node's start, in microseconds after `origin`. The page was requested at `asked`, and has just arrived.
     ///
     /// No message orders a client's calls to different nodes, so their times must. The wall clock is exact for nodes on
@@ -525,17 +540,7 @@ impl Method for Trace {
         if self.limit > MAX_EVENTS {
             return Err(BAD_OPTION.fault(format!("limit must be at most {MAX_EVENTS}; use next to fetch the rest")));
         }
-        let page = handle.ring.since(self.since, self.limit as usize);
-        Ok(Plan::Answer(Ok(TracePage {
-            node: handle.node_info.id,
-            on: handle.ring.is_on(),
-            next: page.next,
-            last: handle.ring.next(),
-            lost: page.lost,
-            now_us: page.now_us,
-            started_us: Some(handle.ring.started_us()),
-            events: page.rows,
-        })))
+        Ok(Plan::Answer(Ok(TracePage::of(handle, self.since, self.limit))))
     }
 }
 
@@ -554,7 +559,7 @@ impl Method for TraceMark {
 }
 
 method! {
-    /// Clears this node's trace. Returns next (int).
+    /// Clears this node's trace, and the lab's record of this node and of the nodes that are down. Returns next (int).
     admin "lab.trace.clear" as TraceClear() -> Cleared
 }
 
@@ -570,6 +575,9 @@ impl Method for TraceClear {
 
     fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<Cleared>, Fault> {
         handle.ring.clear();
+        if handle.parent.is_some() {
+            handle.peers.addresses().into_keys().for_each(|node| Files::shared(&handle.data, node).clear_if_down());
+        }
         Ok(Plan::Answer(Ok(Cleared { next: handle.ring.next() })))
     }
 }

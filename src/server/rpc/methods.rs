@@ -33,6 +33,7 @@ use synod_xmlrpc::{self as xmlrpc, DecodeError, Fault, I8, Limits};
 use super::backup::BackupMethods;
 use super::lab::LabMethods;
 use super::node::NodeMethods;
+use super::record::RecordMethods;
 use super::restart::RestartMethods;
 use super::system::SystemMethods;
 use super::topics::TopicMethods;
@@ -129,6 +130,7 @@ registry! {
     RestartMethods: true;
     BackupMethods: false;
     LabMethods: true;
+    RecordMethods: true;
     TopicMethods: true;
     SystemMethods: false;
     IntrospectionMethods: false;

@@ -48,7 +48,7 @@ impl Method for State {
             let now = ring.topics().state_of(host);
             if let Some(duration) = duration {
                 ring.topics().watch(duration);
-                ring.topics().record(Change { seq: ring.next(), state: now.clone() });
+                ring.record_state(now.clone());
             }
             Ok(States { now, changes: self.since.map(|since| ring.topics().since(since)).unwrap_or_default() })
         })))
@@ -57,7 +57,7 @@ impl Method for State {
 
 method! {
     /// Shows the trace of a scenario, as the shell saves it, on this node's stage. Without trace, returns the
-    /// last one, if any: a struct of trace, and seq, the number of this node's first event after it.
+    /// last one, if any: a struct of trace, seq (the number of this node's first event after it) and ended_us (a Unix time).
     lab admin "lab.replay" as Replay(trace: Option<String>) -> LastScenario
 }
 
@@ -68,6 +68,9 @@ pub struct LastScenario {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trace: Option<String>,
     pub seq: u64,
+    /// When the node received it, as a Unix time in microseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ended_us: Option<u64>,
 }
 
 impl Method for Replay {
@@ -76,7 +79,11 @@ impl Method for Replay {
     fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<LastScenario>, Fault> {
         let Some(text) = self.trace else {
             let last = handle.ring.topics().last_replay();
-            let last = last.map(|(seq, trace)| LastScenario { trace: Some(text_of(&trace)), seq });
+            let last = last.map(|(seq, ended_us, trace)| LastScenario {
+                trace: Some(text_of(&trace)),
+                seq,
+                ended_us: Some(ended_us),
+            });
             return Ok(Plan::Answer(Ok(last.unwrap_or_default())));
         };
         let invalid = |why: &str| BAD_OPTION.fault(format!("{why}; nothing was done"));
@@ -85,7 +92,7 @@ impl Method for Replay {
         let topic = caption.ok_or_else(|| invalid("this is not the trace of a scenario"))?.topic;
         let seq = handle.ring.next();
         handle.ring.topics().keep_replay(topic, trace, seq);
-        Ok(Plan::Answer(Ok(LastScenario { trace: None, seq })))
+        Ok(Plan::Answer(Ok(LastScenario { trace: None, seq, ended_us: None })))
     }
 }
 

@@ -4,12 +4,14 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use synod_api::locks::LockAnswer;
 use synod_client::node::decode;
 use synod_lab::explain::call::{Request, Response};
 use synod_lab::explain::operation::Subject;
-use synod_lab::trace::Kind;
 use synod_lab::trace::ring::Ring;
+use synod_lab::trace::{Kind, parse_ballot};
 use synod_protocol::acl::Object;
 use synod_protocol::ask::{ClientRequest, ClientResult};
 use synod_protocol::clock::Stamp;
@@ -90,13 +92,27 @@ impl TracedCall {
                 self.response.cause.extend(fault.string.split("; ").next());
             }
             // A request that waits is granted by another client's log entry, so only the result shows the grant.
-            Ok(answer) if self.request.method == "lock.acquire" => {
-                let mut body = Vec::new();
-                let lock = answer.respond(I8::Everywhere, &mut body).ok().and_then(|()| decode(&body).ok()?.ok());
-                self.response.granted = lock.map(|lock: LockAnswer| lock.granted);
+            Ok(_) if self.request.method == "lock.acquire" => {
+                self.response.granted = decoded(outcome).map(|lock: LockAnswer| lock.granted);
+            }
+            Ok(_) if self.request.method.starts_with("register.") => {
+                let timestamp = |it: Timestamped| it.timestamp.as_deref().and_then(parse_ballot).unwrap_or_default();
+                self.response.timestamp = decoded(outcome).map(timestamp);
             }
             Ok(_) => {}
         }
         self.ring.record(Kind::Tell, &Stamp::default(), || self.response.about());
     }
+}
+
+/// The member that the results of a register's read and write have in common.
+#[derive(Deserialize)]
+struct Timestamped {
+    timestamp: Option<String>,
+}
+
+/// A method's result as its client will read it.
+fn decoded<T: DeserializeOwned>(outcome: &MethodResult) -> Option<T> {
+    let mut body = Vec::new();
+    outcome.as_ref().ok()?.respond(I8::Everywhere, &mut body).ok().and_then(|()| decode(&body).ok()?.ok())
 }

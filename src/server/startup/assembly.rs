@@ -10,6 +10,7 @@ use std::time::{Instant, SystemTime};
 use parking_lot::Mutex;
 use synod_base::{debug, warn};
 use synod_lab::links;
+use synod_lab::trace::record::Files;
 use synod_lab::trace::ring::Ring;
 use synod_protocol::durable::Durable;
 use synod_protocol::host::{self, Host};
@@ -119,9 +120,12 @@ pub(super) fn assemble(
 
     let seed = random()?;
     let options = host::Options { lab, paxos, strong: Some(strong), registry: registry::Options::all() };
+    let ring = Arc::new(Ring::new(trace));
+    if lab && platform.has_sockets {
+        ring.keep_in(if parent.is_some() { Files::shared(&data, id) } else { Files::own(&data) }, &durable);
+    }
     let host = Host::new(id, contacts, options, durable, seed).with_zero(zero);
     let inputs = Arc::new(CombiningQueue::default());
-    let ring = Arc::new(Ring::new(trace));
     let peers = Peers::start(id, &members, &calling, inputs.clone(), (random()?, ring.clone()), platform.has_sockets);
     let peers = Arc::new(peers.map_err(io("starting the peer connection threads"))?);
     if parent.is_some() {

@@ -3,9 +3,8 @@
 
 use maud::{Markup, PreEscaped, Render, html};
 use synod_lab::diagram::{Picture, svg};
-use synod_lab::names::Names;
+use synod_lab::names::{Names, is_client};
 use synod_lab::steps::Cells;
-use synod_lab::trace::CLIENT;
 
 use super::panels::short;
 
@@ -160,7 +159,7 @@ impl Render for Card<'_> {
             b { (Names::default().node(cells.node)) } " "
             span {
                 @match self.wants {
-                    _ if cells.node == CLIENT => "proposer",
+                    _ if is_client(cells.node) => "proposer",
                     _ if cells.down => "✕ down",
                     Some(text) => { "wants " (value(text)) },
                     None if !note.is_empty() => em { (note) },

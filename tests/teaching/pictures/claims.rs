@@ -109,7 +109,7 @@ const RESULTS: &[Form] = &[
         })
     }),
     (
-        "Could <v> have been chosen[?] When <b> started, <l> had accepted nothing. They (?:only|would have) had to promise and accept \
+        "Could <v> have been chosen[?] When <b> started, <l> had accepted nothing. Suppose that they had promised and accepted \
          <b> before receiving any other message. A simulation of that order chooses <v>.",
         |e, w| {
             let is_higher = |(at, by, it): (usize, u32, &Event)| {
@@ -121,8 +121,8 @@ const RESULTS: &[Form] = &[
         },
     ),
     (
-        "Could <v> have been chosen[?] <l> had accepted nothing until <n> accepted <b>. <n> (?:only|would have) had to start by then, \
-         with those nodes promising and accepting its ballot before receiving any other message. A simulation of that \
+        "Could <v> have been chosen[?] <l> had accepted nothing until <n> accepted <b>. Suppose that <n> had started its ballot before that, \
+         and that those nodes had promised and accepted it before receiving any other message. A simulation of that \
          order chooses <v>.",
         |e, w| {
             let branch = e.of(Save, "Accept", w[3]).find(|(_, by, _)| *by == node(w[2]));

@@ -1,8 +1,7 @@
 //! `crash`: kills a node.
 
-use std::time::Instant;
-
 use synod::control;
+use synod_base::clock::unix_us;
 
 use crate::repl::command::{Command, Definition, Ended, Lab, Port, Status};
 
@@ -26,16 +25,15 @@ Example:
 };
 
 fn crash(lab: &mut Lab, &port: &Port) -> Ended {
-    lab.cache_trace(port);
-    // Take the timestamp before the kill. The other nodes notice the crash before this shell does, and a diagram must
-    // show the crash before its effects.
-    let killed = Instant::now();
+    // A production node's events die with it, and the last node of a lab leaves none that could return them.
+    lab.read_record();
+    let killed_us = unix_us();
     if lab.cluster.is_own() {
         lab.cluster.crash(port)?;
     } else {
         control::crash(&lab.cluster, port.node())?;
     }
-    lab.record_crash(port, killed);
+    lab.note_crash(port, killed_us);
     lab.console.say(control::crashed(port.node()));
     Ok(Status::Done)
 }

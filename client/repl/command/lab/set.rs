@@ -2,7 +2,10 @@
 
 use serde_json::json;
 use synod::api::{Proposed, Whose};
+use synod::lab::explain::history;
 use synod::lab::explain::story::{self, Story};
+use synod::lab::rules;
+use synod::lab::trace::Trace;
 use synod::protocol::types::{Ballot, Instance};
 
 use crate::repl::command::{
@@ -140,7 +143,12 @@ fn propose(lab: &mut Lab, (value, on): &(Literal, Port)) -> Ended {
     }
     let notation = Notation::of([&value, &proposed.value]);
     let (yours, chosen, ballot) = (notation.quoted(&value), notation.quoted(&proposed.value), proposed.ballot);
-    let why = match proposed.is_adopted_by(on.node()).then(|| first_majority(lab, ballot)) {
+    let history = lab.whole_trace().ok().map(|record| history::of(&record, Instance::DEFAULT));
+    let is_violated = history.as_ref().is_some_and(|history| !rules::check(history).is_empty());
+    let why = match proposed.is_adopted_by(on.node()).then(|| first_majority(&history?, ballot)) {
+        _ if is_violated => {
+            format!("{on} returned {chosen} (ballot {ballot}), but a client has broken a rule, which 'explain' names")
+        }
         None => format!("{chosen} was already chosen (ballot {ballot}), and a chosen value never changes"),
         Some(Some(first)) if first != ballot.to_string() => {
             format!("{chosen} was already chosen (ballot {first}), and a chosen value never changes")
@@ -156,13 +164,11 @@ fn propose(lab: &mut Lab, (value, on): &(Literal, Port)) -> Ended {
 }
 
 /// The first ballot that a majority accepted, which no node knows. `None` unless the trace shows it for certain.
-fn first_majority(lab: &Lab, last: Ballot) -> Option<String> {
-    let trace = lab.whole_trace().ok()?;
-    let story = Story::of(&trace).filter(|story| story.instance == Instance::DEFAULT)?;
+fn first_majority(history: &Trace, last: Ballot) -> Option<String> {
+    let story = Story::of(history)?;
     let first = story::shown(story.chosen.as_ref()?.ballot);
     // A node whose events are missing may have completed an earlier majority.
-    let has_events = |node: &u32| trace.events.iter().any(|event| event.node == Some(*node));
-    let is_complete = story.nodes.iter().all(has_events)
+    let is_complete = rules::gaps(&history.events).is_empty()
         && story.ballots.iter().filter_map(story::Ballot::adopts).all(|(source, _)| {
             story.ballot(source).is_some_and(|ballot| ballot.is_recorded() && !ballot.accepted.is_empty())
         });

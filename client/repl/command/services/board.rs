@@ -62,6 +62,11 @@ Examples:
 };
 
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
+    // The confirmations name the node, so a final `on <port>` needs no warning.
+    parse_verb(words).inspect(|_| words.ambiguous_node = None)
+}
+
+fn parse_verb(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     let verbs = ["post", "modify", "delete", "show", "eventual", "diff"];
     let verbs = if words.takes("strong") { &verbs[..4] } else { &verbs };
     Ok(match words.keyword(verbs)? {
@@ -89,8 +94,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
             });
             delete.beginning_a_run()
         }
-        // Its confirmations name the node.
-        "eventual" => return eventual::parse(words).inspect(|_| words.ambiguous_node = None),
+        "eventual" => return eventual::parse(words),
         "diff" => Command::new("board diff", (), diff::diff),
         _ => {
             let port = words.on_node()?;
@@ -121,7 +125,8 @@ fn change<P: Serialize>(
     put_wrote(&mut lab.console, &done);
     lab.console.put("id", json!(id));
     let position = log_position(&done.answer);
-    lab.console.say_good(format!("Post {id} was {what} ({position})."));
+    let node = on.map(|_| format!(" on {}", done.node)).unwrap_or_default();
+    lab.console.say_good(format!("Post {id} was {what}{node} ({position})."));
     Ok(Status::Done)
 }
 

@@ -43,6 +43,8 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
                 Some(file) => (file, words.on_node()?),
                 None => words.rest_and_node("value", Arguments::bare_value)?,
             };
+            // The confirmation names the node.
+            words.ambiguous_node = None;
             let spelling = format!("register write {} {value}{}", word_of(&name), on(port));
             Command::new(spelling, (name, value, port), write)
         }
@@ -71,7 +73,8 @@ fn write(lab: &mut Lab, (name, value, on): &(String, Literal, Option<Port>)) -> 
         lab.ask_one::<_, Written>(*on, "register.write", &(name, &encoded, options()))?;
     lab.console.put_all(json!({ "node": node.number(), "timestamp": written.timestamp }));
     let (name, value) = (one_line(name), value.summary());
-    lab.console.say_good(format!("Register '{name}' is {value} (timestamp {}).", written.timestamp));
+    let through = on.map(|_| format!(", written on {node}")).unwrap_or_default();
+    lab.console.say_good(format!("Register '{name}' is {value}{through} (timestamp {}).", written.timestamp));
     Ok(Status::Done)
 }
 

@@ -8,8 +8,11 @@ use std::path::Path;
 use serde_json::json;
 use synod::lab::diagram::svg::{self, Theme};
 use synod::lab::diagram::{Picture, Scope, html, mermaid, shiviz, terminal};
+use synod::lab::explain::wrap;
 use synod::lab::names::Names;
-use synod::lab::trace::Trace;
+use synod::lab::rules;
+use synod::lab::steps::slides;
+use synod::lab::trace::{Name, Trace};
 
 use super::{from, from_file, unwritten};
 use crate::repl::command::words::quote;
@@ -49,7 +52,8 @@ pub(crate) const COMMAND: Definition = Definition {
     help: "\
 Each node has a lane, and time runs downwards. A message is an arrow; a lost
 message ends in a cross. A broadcast takes one row, and so do its responses.
-The diagram ends at the last response to a client.
+The diagram ends at the last response to a client. After a proposal, it shows
+all ballots since the last restart, and marks a step that breaks a rule.
 
 'set diagram on' draws every race; '--diagram' after a race draws that one.
 
@@ -149,11 +153,20 @@ impl Request {
         let names = self.names.as_ref().map(|list| Names::parse(&trace.header.nodes, list)).transpose();
         let names = names.map_err(|error| Failed::usage(format!("--names: {error}")))?;
         let (names, is_whole) = (names.unwrap_or_default(), self.is_whole || self.scope == Scope::All);
-        if !is_whole && trace.instances().is_empty() {
-            return Ok(Picture::brief(trace, max_rows, names));
+        if is_whole {
+            return Ok(Picture::named(trace, self.scope, max_rows, names));
         }
-        let picture = Picture::named(trace, self.scope, max_rows, names);
-        Ok(if is_whole { picture } else { picture.until_answered() })
+        // A race and a simulation deliver each message at a moment that matters.
+        let is_ordinary = trace.events.iter().any(|event| event.name() == Name::Era);
+        if !is_ordinary && !trace.instances().is_empty() {
+            return Ok(Picture::named(trace, self.scope, max_rows, names).until_answered());
+        }
+        let mut picture = Picture::brief(trace, max_rows, names);
+        // The interactive page folds its own steps.
+        if !self.format()?.starts_with("htm") {
+            slides::fold(trace, &mut picture);
+        }
+        Ok(picture)
     }
 }
 
@@ -200,7 +213,7 @@ fn run(lab: &mut Lab, request: &Request) -> Ended {
     };
     let Some(file) = &request.file else {
         let lines = lines(lab, &request.picture(&trace, TERMINAL_ROWS)?);
-        lab.console.page(lines);
+        lab.console.page([lines, notes(&trace)].concat());
         return Ok(Status::Done);
     };
     // Slide formats use the terminal's row limit, because a slide cannot show more rows than a terminal.
@@ -232,6 +245,7 @@ fn run(lab: &mut Lab, request: &Request) -> Ended {
         .map_err(|error| unwritten(file, &error))?;
     lab.console.put("file", json!(file));
     lab.console.say(format!("Wrote {file}."));
+    notes(&trace).into_iter().for_each(|line| lab.console.tell(line));
     if lacks_characters {
         lab.console.tell("Characters missing from the font are drawn as boxes; use .svg to show them.");
     }
@@ -249,6 +263,14 @@ fn lines(lab: &mut Lab, picture: &Picture) -> Vec<String> {
     let later =
         (picture.later > 0).then(|| "'diagram --all' also draws the messages after the last response.".to_owned());
     text.lines().chain([""]).map(str::to_owned).chain(terminal::legend(picture, screen::width())).chain(later).collect()
+}
+
+/// The broken rules and the gaps in the record, each after an empty line.
+fn notes(trace: &Trace) -> Vec<String> {
+    rules::paragraphs(trace)
+        .iter()
+        .flat_map(|note| [vec![String::new()], wrap(note, screen::width())].concat())
+        .collect()
 }
 
 fn title(trace: &Trace) -> String {

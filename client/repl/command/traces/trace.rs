@@ -27,9 +27,10 @@ pub(crate) const COMMAND: Definition = Definition {
         ("trace save <file>", "write the events of all nodes in causal order"),
     ],
     help: "\
-Each node retains its last 65536 events. 'show' lists 20 by default, each with
-a name such as 8000:17. 'save' writes JSON Lines. After a race, both cover only
-that race, with its events numbered from 1.
+A lab keeps at least the last 20000 events of each node, even after a crash.
+'show' lists 20 by default, each with a name such as 8000:17. 'save' writes
+JSON Lines. After a race, both cover only that race, with its events numbered
+from 1.
 
 Examples:
   trace save run.jsonl
@@ -67,9 +68,7 @@ fn switch(lab: &mut Lab, &on: &bool) -> Ended {
 
 fn clear(lab: &mut Lab, (): &()) -> Ended {
     on_all_nodes(lab, "lab.trace.clear", &())?;
-    lab.trace_cache.ended.clear();
-    lab.trace_cache.origin = None;
-    lab.trace_cache.race = None;
+    lab.forget_runs();
     lab.console.say("Cleared the trace.");
     Ok(Status::Done)
 }

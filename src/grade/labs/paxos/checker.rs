@@ -204,8 +204,8 @@ impl Checker {
 
         let rank = |report: &Option<Proposal>| report.as_ref().map(|(ballot, _)| ballot.clone());
         let is_highest_of_majority = |report: Option<Proposal>| {
-            let below = certain.iter().filter(|(_, other)| rank(other) <= rank(&report));
-            below.map(|(acceptor, _)| acceptor).collect::<BTreeSet<_>>().len() >= self.majority
+            let promises = certain.iter().map(|(acceptor, reported)| (acceptor, rank(reported)));
+            synod_lab::rules::is_highest_of_majority(promises, &rank(&report), self.majority)
         };
         let reports = certain.iter().map(|(_, report)| report.clone()).chain(possible);
         if reports.filter(|report| report.as_ref().is_none_or(|(_, due)| due == value)).any(is_highest_of_majority) {

@@ -1,5 +1,7 @@
 //! The rules that a server can violate. Each has two hints: a question, and a pointer to the relevant code.
 
+use synod_lab::rules as paxos;
+
 use crate::defects::Cause;
 use crate::results::{RUNS, Rule};
 
@@ -27,10 +29,10 @@ pub(super) const VALIDITY: &Rule = &Rule {
 };
 
 pub(super) const AGREEMENT: &Rule = &Rule {
-    name: "agreement",
+    name: paxos::AGREEMENT.name,
     cause: Cause::safety("Two values are chosen"),
-    source: "Lamport, \"Paxos Made Simple\", 2.1",
-    statement: "Only a single value is chosen.",
+    source: paxos::AGREEMENT.source,
+    statement: paxos::AGREEMENT.statement,
     hints: [
         "Any two majorities share a server. What had that server accepted, and which proposer queried it?",
         "Check that the proposer's own acceptor follows the same rules as the others, and that no state is cleared \
@@ -84,10 +86,10 @@ pub(super) const ACCEPTANCE: &Rule = &Rule {
 };
 
 pub(super) const QUORUM: &Rule = &Rule {
-    name: "quorum",
+    name: paxos::QUORUM.name,
     cause: Cause::safety("Phase 2 starts without a majority"),
-    source: "Lamport, \"Paxos Made Simple\", 2.2, phase 2a",
-    statement: "A proposer sends Accept only after a majority has promised that ballot.",
+    source: paxos::QUORUM.source,
+    statement: paxos::QUORUM.statement,
     hints: [
         "Which servers had promised when the first Accept was sent?",
         "Look at how the proposer counts a rejection, a failed call and its own vote, and at what its threads share.",
@@ -95,11 +97,10 @@ pub(super) const QUORUM: &Rule = &Rule {
 };
 
 pub(super) const ADOPTION: &Rule = &Rule {
-    name: "adoption",
+    name: paxos::ADOPTION.name,
     cause: Cause::safety("A proposer ignores the highest accepted value"),
-    source: "Lamport, \"Paxos Made Simple\", 2.2, P2c",
-    statement: "A proposer adopts the value of the highest-ballot proposal reported in the promises, and uses its own \
-                value only if none is reported.",
+    source: paxos::ADOPTION.source,
+    statement: paxos::ADOPTION.statement,
     hints: [
         "Which of the reported values may already be chosen?",
         "Look at how the proposer combines the promises, including its own. Their order of arrival must not matter.",
@@ -107,10 +108,10 @@ pub(super) const ADOPTION: &Rule = &Rule {
 };
 
 pub(super) const CHOSEN: &Rule = &Rule {
-    name: "chosen",
+    name: paxos::CHOSEN.name,
     cause: Cause::safety("A value is committed without a majority"),
-    source: "Lamport, \"Paxos Made Simple\", 2.1 and 2.3",
-    statement: "A server treats a value as chosen only after a majority has accepted it in the same ballot.",
+    source: paxos::CHOSEN.source,
+    statement: paxos::CHOSEN.statement,
     hints: [
         "What does the server know about the other acceptors at this point?",
         "Look at what happens between sending Accept and committing, and at when the value becomes visible to \
@@ -119,10 +120,10 @@ pub(super) const CHOSEN: &Rule = &Rule {
 };
 
 pub(super) const BALLOTS: &Rule = &Rule {
-    name: "ballots",
+    name: paxos::BALLOTS.name,
     cause: Cause::liveness("Ballots are not unique"),
-    source: "Lamport, \"Paxos Made Simple\", 2.2 and 2.5",
-    statement: "No two proposals have the same ballot, and a proposer uses a higher ballot for each attempt.",
+    source: paxos::BALLOTS.source,
+    statement: paxos::BALLOTS.statement,
     hints: [
         "What distinguishes a ballot from another server's, and from this server's previous one?",
         "Look at how the next ballot is computed: after a rejection, on another server, and after a restart.",

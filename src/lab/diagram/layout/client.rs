@@ -4,7 +4,8 @@
 //! between the calls. Every row therefore ends in a state that the nodes were really in.
 
 use super::{Arrow, Delivery, Layout, Shape};
-use crate::trace::{CLIENT, Kind};
+use crate::names::client_lane;
+use crate::trace::Kind;
 use crate::words::Words;
 
 impl Layout<'_> {
@@ -12,7 +13,8 @@ impl Layout<'_> {
     pub(super) fn add_to_call(&mut self, at: usize, call: usize, words: &Words) {
         let events = self.events;
         let event = &events[at];
-        let (Some(client), Some(node)) = (self.lane(Some(CLIENT)), self.lane(event.node)) else { return };
+        let client = client_lane(self.nodes, events[call].ballot().unwrap_or_default());
+        let (Some(client), Some(node)) = (self.lane(Some(client)), self.lane(event.node)) else { return };
         let arrow = |from, to| Arrow {
             from,
             to,

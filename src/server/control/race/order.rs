@@ -11,6 +11,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use synod_lab::explain::history::{self, PendingProposals};
 use synod_lab::trace::{Detail, Event, Facts, Header, Kind, Name, Trace};
 use synod_protocol::description::notes;
 use synod_protocol::types::Instance;
@@ -84,6 +85,32 @@ pub fn trace_in(merged: &Trace) -> Option<Trace> {
     let down: Vec<u32> =
         nodes.iter().copied().filter(|&node| of(Kind::Lose).any(|lost| lost.peer == Some(node))).collect();
     Some(arrange(nodes, &down, &recorded).0)
+}
+
+/// If the history of an instance begins with a race, orders the race's events as the race's own trace has them.
+pub fn arrange_in(history: &mut Trace) {
+    let events = &history.events;
+    let calls = Vec::from_iter((0..events.len()).filter(|&at| history::is_call(&events[at])));
+    // A race has one or two proposals, so try both possible ends, the longer first.
+    for count in [2, 1].into_iter().filter(|&count| count <= calls.len()) {
+        let mut pending = PendingProposals::default();
+        let is_after_race = |(at, event): (usize, &Event)| {
+            let is_over = at > calls[count - 1] && pending.is_empty();
+            pending.track(event);
+            calls.get(count) == Some(&at) || is_over && matches!(event.kind, Kind::Crash | Kind::Start)
+        };
+        let (race, rest) = events.split_at(events.iter().enumerate().position(is_after_race).unwrap_or(events.len()));
+        if let Some(mut arranged) = trace_in(&Trace { header: history.header.clone(), events: race.to_vec() }) {
+            let is_new =
+                |event: &Event| arranged.events.iter().all(|it| (it.kind, it.node) != (event.kind, event.node));
+            let crashes =
+                Vec::from_iter(history::context(race).into_iter().filter(|it| !rest.is_empty() && is_new(it)));
+            let notes = race.iter().filter(|event| event.name().is_bookkeeping());
+            arranged.events.extend(notes.chain(&crashes).chain(rest).cloned());
+            *history = arranged;
+            return;
+        }
+    }
 }
 
 /// Builds the race's trace. Also returns, for each event of the trace, the index of its cause in `recorded`. `recorded`

@@ -143,8 +143,11 @@ impl Batch {
     /// Whether this call may be prepared before the batch has completed.
     fn may_prepare(&self, call: &Result<OneCall, Fault>) -> bool {
         let acts_at_once = |call: &OneCall| {
-            use Call::{BackupMethods, LabMethods, NodeMethods, TopicMethods};
-            matches!(call.request, Request::Call(NodeMethods(_) | BackupMethods(_) | LabMethods(_) | TopicMethods(_)))
+            use Call::{BackupMethods, LabMethods, NodeMethods, RecordMethods, TopicMethods};
+            matches!(
+                call.request,
+                Request::Call(NodeMethods(_) | BackupMethods(_) | LabMethods(_) | RecordMethods(_) | TopicMethods(_))
+            )
         };
         self.class.is_none_or(|class| class != Class::Alone && !call.as_ref().is_ok_and(acts_at_once))
     }

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use maud::{Markup, html};
 use synod_lab::diagram::{Delivery, Mark, Shape};
 use synod_lab::explain::list;
+use synod_lab::names::is_client;
 use synod_lab::steps::slides::Slide;
 use synod_lab::steps::{Cells, LECTURE, Message, Question};
 use synod_lab::topics::{self, Moment};
-use synod_lab::trace::CLIENT;
 use synod_protocol::types::NodeId;
 use synod_protocol::values::shown;
 
@@ -193,11 +193,11 @@ pub(super) fn draw_step(
         }
         card
     });
-    let client = nodes.contains(&CLIENT).then(|| {
-        let class = if step.messages.iter().any(|message| message.from == CLIENT) { "client acts" } else { "client" };
-        Card { cells: Cells { node: CLIENT, ..Cells::default() }, class, ..Card::default() }
+    let clients = nodes.iter().copied().filter(|&node| is_client(node)).map(|node| {
+        let class = if step.messages.iter().any(|message| message.from == node) { "client acts" } else { "client" };
+        Card { cells: Cells { node, ..Cells::default() }, class, ..Card::default() }
     });
-    let cards = client.into_iter().chain(cards);
+    let cards = clients.chain(cards);
     let lecture = step.lecture.last().and_then(|&number| LECTURE.get(usize::from(number).checked_sub(1)?));
     let title =
         format!("Step {} of {}{}", at + 1, slides.len(), lecture.map(|part| format!(" · {part}")).unwrap_or_default());

@@ -3,11 +3,10 @@
 use std::collections::BTreeSet;
 
 use synod_lab::explain::call::{Request, Response};
+use synod_lab::explain::history::context;
 use synod_lab::explain::operation::Operation;
 use synod_lab::topics::{self, Caption, NodeState, Setting, Topic};
 use synod_lab::trace::{Event, Kind, Name, Trace};
-
-use super::run::context;
 
 pub(super) fn trace(operation: &Operation, whole: &Trace, topic: Topic) -> Trace {
     let selected = operation.select(whole).events;
@@ -38,7 +37,6 @@ pub(super) fn trace(operation: &Operation, whole: &Trace, topic: Topic) -> Trace
             event.about.note = serde_json::to_string(&state.into_last_used()).ok();
         }
     }
-    topics::focus(&mut events, topic);
 
     if let Some(response) = selected.iter().find_map(Response::of) {
         let mut paragraphs = operation.explain(whole).into_iter().flatten();
@@ -50,13 +48,17 @@ pub(super) fn trace(operation: &Operation, whole: &Trace, topic: Topic) -> Trace
             Some(_) if response.is_indefinite() => "the outcome is unknown",
             Some(_) => "the call is refused",
         };
+        // The eventual board responds before its messages arrive. Elsewhere, the response ends the story.
+        let is_response = |event: &Event| Response::of(event).is_some_and(|it| it.id == response.id);
+        let at = events.iter().position(is_response).filter(|_| topic == Topic::Eventual).unwrap_or(events.len());
         let running = whole.header.nodes.len() - context(&events).iter().filter(|it| it.kind == Kind::Crash).count();
         let reached = response.contacts.len();
         let is_cut_off = reached < running && Some(2 * reached) <= response.members;
         let setting =
             Setting { cut_off: if is_cut_off { response.contacts } else { Vec::new() }, ..Setting::default() };
-        events.push(Caption { topic, what, why, setting }.event(None, label));
+        events.insert(at, Caption { topic, what, why, setting }.event(None, label));
     }
+    topics::focus(&mut events, topic);
     Trace { header: whole.header.clone(), events }
 }
 

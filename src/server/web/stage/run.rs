@@ -1,25 +1,27 @@
 //! The run that the stage plays: the last operation in the nodes' events, as a diagram and one frame for each step.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use maud::{Markup, html};
 use synod_lab::diagram::Picture;
+use synod_lab::explain::history::{self, PendingProposals, context};
 use synod_lab::explain::operation::Operation;
 use synod_lab::explain::outcome::Outcome;
-use synod_lab::names::Names;
+use synod_lab::names::{Names, client_lane, is_client};
+use synod_lab::rules::{self, AGREEMENT, Violation};
 use synod_lab::steps::slides::{self, Slide};
 use synod_lab::topics::{self, Caption};
-use synod_lab::trace::{CLIENT, Event, Kind, Name, Trace};
+use synod_lab::trace::{CLIENT, Event, Kind, Name, Trace, since_restart};
 use synod_protocol::types::Instance;
 
 use super::super::drawing::{ballot, diagram, prose, value};
 use super::super::nodes::{Caller, Nodes};
 use super::tracer::{Topic, Tracer};
 use super::{frame, moment, own};
-use crate::control::race::trace_in;
+use crate::control::race::arrange_in;
 
 /// How long fetched events are reused before the nodes are polled again. All open stage pages share the fetched events.
 const MAX_AGE: Duration = Duration::from_millis(250);
@@ -31,8 +33,6 @@ const SILENCE_US: u64 = 1_500_000;
 /// The nodes' events, and the last rendered run of each topic.
 pub(in crate::web) struct Runs {
     tracer: Tracer,
-    /// The acceptors at the last refresh.
-    acceptors: Vec<u32>,
     refreshed_at: Option<Instant>,
     cache: BTreeMap<Topic, Arc<Run>>,
 }
@@ -52,6 +52,8 @@ pub(in crate::web) struct Run {
     pub(super) topic: Topic,
     /// The summary of the winning ballot and value.
     pub(super) ending: Markup,
+    /// The broken rules, and the gaps in the record.
+    notes: Vec<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -64,7 +66,7 @@ enum Origin {
 
 impl Runs {
     pub(in crate::web) fn new() -> Self {
-        Self { tracer: Tracer::new(), acceptors: Vec::new(), refreshed_at: None, cache: BTreeMap::new() }
+        Self { tracer: Tracer::new(), refreshed_at: None, cache: BTreeMap::new() }
     }
 
     /// Makes the next request poll the nodes, so that it sees the effects of a form.
@@ -85,12 +87,14 @@ impl Runs {
         if self.refreshed_at.is_none_or(|at| at.elapsed() >= MAX_AGE) || watched.is_some() && !self.tracer.is_watching {
             self.tracer.is_watching = watched.is_some();
             self.tracer.refresh(nodes, caller);
-            self.acceptors = nodes.acceptors(caller);
             self.refreshed_at = Some(Instant::now());
         }
+        if topic == Topic::Paxos {
+            return self.history(instance);
+        }
         let replay = topic.view().and_then(|topic| nodes.handle.ring.topics().replay(topic));
-        let ended_us = replay.as_ref().map_or(0, |(ended, _)| self.tracer.time_us(*ended));
-        let mut trace = self.tracer.trace(if topic == Topic::Paxos { topic } else { Topic::Replication });
+        let ended_us = replay.as_ref().map_or(0, |(ended_us, _)| *ended_us);
+        let mut trace = self.tracer.others();
         let operation = topic.view().and_then(|topic| Operation::last_of(&trace, topic));
         // A scenario's own calls must not displace it.
         let operation =
@@ -103,12 +107,7 @@ impl Runs {
         let requested_us = operation.map(|operation| trace.events[operation.start].time_us());
         trace.events.retain(|event| !matches!(event.name(), Name::ClientRequest | Name::ClientResponse));
         let start = match topic {
-            Topic::Paxos => {
-                keep_instance(&mut trace.events, instance);
-                keep_acceptors(&mut trace, &self.acceptors);
-                trace.events.iter().position(|event| is_paxos_call(event) || is_race_mark(event))
-            }
-            Topic::Replication => last_burst(&trace.events),
+            Topic::Paxos | Topic::Replication => last_burst(&trace.events),
             Topic::View(_) if watched.is_some() => None,
             Topic::View(topic) => {
                 topics::focus(&mut trace.events, topic);
@@ -126,15 +125,22 @@ impl Runs {
             return self.cached(&scenario, topic, fingerprint(ended_us), Origin::Other);
         }
         trace.events = start.map(|at| events_from(&trace.events, at)).unwrap_or_default();
-        let first = trace.events.iter().find(|event| !event.clock.is_empty());
+        self.cached(&trace, topic, first_event_id(&trace), Origin::Other)
+    }
+
+    /// The history of a Paxos instance: the given one, or that of the last call.
+    fn history(&mut self, instance: Option<&Instance>) -> Arc<Run> {
+        let record = self.tracer.paxos();
+        let current = since_restart(&record.events, None);
+        let instance = instance.map(Instance::as_str).or_else(|| history::last_instance(&current));
+        let mut trace = history::of(&record, instance.unwrap_or(Instance::DEFAULT));
         // Identify a race by its ID instead of by its first event, because the apparent order of two proposers may
         // change between polls.
-        let race = trace.events.iter().filter(|event| is_race_mark(event)).map(Event::remark).min();
+        let race = trace.events.iter().filter(|event| event.is_race_mark()).map(Event::remark).min();
         let origin = if race.is_some() { Origin::Race } else { Origin::Other };
-        let id = race.map_or_else(|| fingerprint(first.map(|event| (event.node, &event.clock))), fingerprint);
-        end_before_faults(&mut trace.events);
-        arrange_race(&mut trace);
-        self.cached(&trace, topic, id, origin)
+        let id = race.map_or_else(|| first_event_id(&trace), fingerprint);
+        arrange_in(&mut trace);
+        self.cached(&trace, Topic::Paxos, id, origin)
     }
 
     fn cached(&mut self, trace: &Trace, topic: Topic, id: String, origin: Origin) -> Arc<Run> {
@@ -152,7 +158,7 @@ impl Run {
     fn of(trace: &Trace, topic: Topic, id: String, version: String, origin: Origin) -> Self {
         let mut pending = PendingProposals::default();
         trace.events.iter().for_each(|event| _ = pending.track(event));
-        let is_open = !pending.0.is_empty();
+        let is_open = !pending.is_empty();
         let mut picture = Picture::brief(trace, MAX_ROWS, Names::default());
         let mut slides = slides::of(trace, &mut picture);
         let moments = topic.fields().map(|_| topics::moments(trace, &picture)).unwrap_or_default();
@@ -169,12 +175,19 @@ impl Run {
             wanted.extend(proposals.filter_map(|event| event.node.zip(event.about.value.as_deref())));
             frames.push(frame::draw_step(&slides, &moments, at, &picture.nodes, &wanted, topic));
         }
-        let conclusion = || moments.last()?.caption.as_ref().map(|caption| html! { (caption.what) });
-        let ending = Outcome::of(trace)
-            .map(|outcome| ending(&outcome, origin == Origin::Race))
+        slides::fold_rows(trace, &mut picture, &slides);
+        let conclusion = || {
+            // The response to a user's own call may come before its last message.
+            let last =
+                moments.iter().skip(1).rfind(|moment| moment.caption.is_some()).filter(|_| origin == Origin::Call);
+            last.or_else(|| moments.last())?.caption.as_ref().map(|caption| html! { (caption.what) })
+        };
+        let ending = violations(trace, &slides)
+            .or_else(|| Outcome::of(trace).map(|outcome| ending(&outcome, origin == Origin::Race, &picture.nodes)))
             .or_else(conclusion)
             .unwrap_or_default();
-        Self { id, version, is_open, origin, picture, frames, slides, topic, ending }
+        let notes = rules::paragraphs(trace);
+        Self { id, version, is_open, origin, picture, frames, slides, topic, ending, notes }
     }
 
     /// Renders the diagram with one step marked, the same diagram as plain text, and the frames as templates for the
@@ -192,6 +205,7 @@ impl Run {
                         }
                     }
                 } @else {
+                    @for note in &self.notes { p class="finding" { (prose(note, &self.picture.nodes)) } }
                     (diagram(&self.picture, marked))
                     details class="events spoiler" {
                         summary { "Text version" }
@@ -214,17 +228,36 @@ impl Run {
     }
 }
 
+/// The summary of a run in which a client has broken a rule.
+fn violations(trace: &Trace, slides: &[Slide]) -> Option<Markup> {
+    let (disagreement, mistakes): (Vec<_>, Vec<_>) =
+        rules::check(trace).into_iter().partition(|it| *it.rule == AGREEMENT);
+    let step = |it: &Violation| slides.iter().position(|slide| slide.step.events.contains(&it.at)).map(|at| at + 1);
+    (!disagreement.is_empty() || !mistakes.is_empty()).then(|| {
+        html! {
+            @if let Some(it) = disagreement.first() { (it.what.split(':').next().unwrap_or_default()) ". " }
+            @if let Some(it) = mistakes.first() {
+                @match step(it) { Some(step) => { "Step " (step) }, None => "An earlier step" }
+                " breaks a rule: " (it.rule.label) "."
+            }
+        }
+    })
+}
+
 /// Renders the summary of the outcome. In a race, the summary calls the proposers A and B, as the race's button does.
-fn ending(outcome: &Outcome, is_race: bool) -> Markup {
-    let name = |node: u32| match outcome.proposers.iter().position(|proposer| *proposer == node) {
+fn ending(outcome: &Outcome, is_race: bool, lanes: &[u32]) -> Markup {
+    let name = |node: u32, ballot| match outcome.proposers.iter().position(|proposer| *proposer == node) {
+        _ if node == CLIENT => Names::default().node(client_lane(lanes, ballot)),
         Some(at @ (0 | 1)) if is_race => ["A", "B"][at].to_owned(),
         _ => Names::default().node(node),
     };
     let (round, owner) = outcome.ballot;
     let winner = if outcome.proposers.contains(&owner) { owner } else { CLIENT };
+    // The outcome does not tell which of several clients sent the value first.
+    let is_origin_known = outcome.origin != CLIENT || lanes.iter().filter(|lane| is_client(**lane)).count() == 1;
     html! {
-        (name(winner)) "'s ballot " (ballot(&format!("{round}.{owner}"))) " won, with "
-        (name(outcome.origin)) "'s value " (value(&outcome.value)) "."
+        (name(winner, outcome.ballot)) "'s ballot " (ballot(&format!("{round}.{owner}"))) " won, with "
+        @if is_origin_known { (name(outcome.origin, outcome.ballot)) "'s value " } (value(&outcome.value)) "."
     }
 }
 
@@ -232,96 +265,14 @@ fn is_proposal(event: &Event) -> bool {
     event.is_a(Kind::Call, Name::Propose)
 }
 
-fn is_paxos_call(event: &Event) -> bool {
-    is_proposal(event) || event.is_manual_call()
-}
-
-/// Whether the event is one of the marks that a race leaves in the traces of its proposers.
-fn is_race_mark(event: &Event) -> bool {
-    event.is_a(Kind::Note, Name::Mark)
+fn first_event_id(trace: &Trace) -> String {
+    fingerprint(trace.events.iter().find(|event| !event.clock.is_empty()).map(|event| (event.node, &event.clock)))
 }
 
 fn fingerprint(value: impl Hash) -> String {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     format!("{:016x}", hasher.finish())
-}
-
-/// If the trace begins with a race, reorders the race's events as the shell shows them. The events of later proposals
-/// stay after the race.
-fn arrange_race(trace: &mut Trace) {
-    let all = trace.events.len();
-    let proposals: Vec<usize> = (0..all).filter(|&at| is_paxos_call(&trace.events[at])).collect();
-    // A race has one or two proposals, so try both possible ends, the longer first.
-    for end in [2, 1].map(|count| proposals.get(count).copied().unwrap_or(all)) {
-        if let Some(mut race) = trace_in(&Trace { header: trace.header.clone(), events: trace.events[..end].to_vec() })
-        {
-            race.events.extend(if end < all { events_from(&trace.events, end) } else { Vec::new() });
-            *trace = race;
-            return;
-        }
-    }
-}
-
-/// The nodes whose proposals are still pending.
-#[derive(Default)]
-struct PendingProposals(Vec<Option<u32>>);
-
-impl PendingProposals {
-    /// Tracks the next event. Returns `false` for a response that matches no pending proposal.
-    fn track(&mut self, event: &Event) -> bool {
-        if is_proposal(event) {
-            self.0.push(event.node);
-        } else if matches!(event.kind, Kind::Crash | Kind::Start) {
-            self.0.retain(|node| *node != event.node);
-        } else if event.is_a(Kind::Tell, Name::Answered) {
-            let Some(at) = self.0.iter().position(|node| *node == event.node) else { return false };
-            self.0.remove(at);
-        }
-        true
-    }
-}
-
-/// Keeps the events of one instance: the given one, or that of the last proposal.
-fn keep_instance(events: &mut Vec<Event>, instance: Option<&Instance>) {
-    let last = || events.iter().rfind(|event| is_paxos_call(event))?.about.instance.clone();
-    let instance = instance.map(ToString::to_string).or_else(last);
-    let has_races = instance.as_deref() == Some(Instance::default().as_str());
-    events.retain(|event| has_races || !is_race_mark(event));
-    // A response to a client does not name its instance, so match each response to a pending proposal.
-    let mut pending = PendingProposals::default();
-    let mut called = BTreeSet::new();
-    events.retain(|event| {
-        // A node that ignores a call does not name the instance either.
-        let is_shown = event.about.instance.is_none() || event.about.instance == instance;
-        if event.is_manual_call() {
-            _ = if is_shown { called.insert(event.node) } else { called.remove(&event.node) };
-        }
-        is_shown && (event.name() != Name::Ignored || called.contains(&event.node)) && pending.track(event)
-    });
-}
-
-/// Truncates a run at the first crash or start after all its proposals have completed.
-fn end_before_faults(events: &mut Vec<Event>) {
-    let Some(last) = events.iter().rposition(is_paxos_call) else { return };
-    let mut pending = PendingProposals::default();
-    let end = events.iter().enumerate().position(|(at, event)| {
-        let is_over = at > last && pending.0.is_empty();
-        pending.track(event);
-        is_over && matches!(event.kind, Kind::Crash | Kind::Start)
-    });
-    events.truncate(end.unwrap_or(events.len()));
-}
-
-/// Removes the nodes that are not acceptors, such as learners. They must not count for the size of a majority.
-fn keep_acceptors(trace: &mut Trace, acceptors: &[u32]) {
-    let is_kept: Vec<bool> = trace.header.nodes.iter().map(|node| acceptors.contains(node)).collect();
-    trace.header.nodes.retain(|node| acceptors.contains(node));
-    trace.events.retain(|event| event.node.is_some_and(|node| acceptors.contains(&node)));
-    for event in &mut trace.events {
-        event.clock =
-            event.clock.iter().zip(&is_kept).filter_map(|(count, is_kept)| is_kept.then_some(*count)).collect();
-    }
 }
 
 /// The index at which the last burst of messages begins: the first event after an idle period.
@@ -334,17 +285,4 @@ fn last_burst(events: &[Event]) -> Option<usize> {
 /// Returns the events from `start` on, after their [`context`].
 fn events_from(events: &[Event], start: usize) -> Vec<Event> {
     [&context(&events[..start]), &events[start..]].concat()
-}
-
-/// What these events leave behind: the last state of each running node, and the crash of each other one.
-pub(super) fn context(events: &[Event]) -> Vec<Event> {
-    let mut last = BTreeMap::new();
-    for event in events {
-        if event.kind == Kind::Crash || event.name() == Name::State {
-            last.insert(event.node, event);
-        } else if event.kind == Kind::Start || last.get(&event.node).is_some_and(|it| it.kind == Kind::Crash) {
-            last.remove(&event.node);
-        }
-    }
-    last.into_values().cloned().collect()
 }

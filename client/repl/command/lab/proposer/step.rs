@@ -199,7 +199,10 @@ impl Phase {
         match self.request {
             _ if has_majority => lab.console.say_good(format!("{tally}: a majority.{consequence}")),
             Request::Commit(_) if count == 0 => lab.console.say_bad(format!("{tally}.")),
-            Request::Commit(_) => lab.console.say(format!("{tally}: no majority, and Commit needs none.")),
+            Request::Commit(_) => {
+                lab.console
+                    .say(format!("{tally}. A Commit only announces a value, so any number of nodes may receive it."));
+            }
             _ => lab.console.say_bad(format!("{tally}: no majority, which takes {}.", self.majority())),
         }
         has_majority
