@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::explain::story::{Number, group_nodes, shown};
 use crate::explain::{list, quoted};
 use crate::names::{Names, client_lane, client_lanes};
-use crate::trace::{CLIENT, Event, Kind, Name, Trace};
+use crate::trace::{CLIENT, Event, Gap, Kind, Name, Trace};
 
 /// A safety rule of Paxos.
 #[derive(Debug, PartialEq, Eq)]
@@ -99,7 +99,7 @@ impl Violation {
 
 /// The broken rules in the history of one instance, in order. [`crate::explain::history`] selects such a history.
 ///
-/// After a gap, only those rules are checked for which a missing event makes no difference. A trace without `Era`
+/// If there is a gap, only those rules are checked for which a missing event makes no difference. A trace without `Era`
 /// events is not from a lab's record, and may have unmarked gaps, so it is not checked at all.
 #[must_use]
 pub fn check(history: &Trace) -> Vec<Violation> {
@@ -113,7 +113,7 @@ pub fn check(history: &Trace) -> Vec<Violation> {
     let mut check = Check::new(history);
     let mut violations = Vec::new();
     for (at, event) in events.iter().enumerate() {
-        check.has_gap |= event.name() == Name::Gap;
+        check.has_gap |= event.is_gap(Gap::Off);
         let Some((ballot, value)) = event.ballot().zip(event.about.value.as_deref()) else { continue };
         let broken = match (event.kind, event.name()) {
             (Kind::Send | Kind::Receive | Kind::Save, Name::Accept) if !event.is_manual_call() => {
@@ -205,7 +205,8 @@ impl<'a> Check<'a> {
             acceptors: history.header.nodes.len(),
             lanes: client_lanes(events),
             skew_us: skews.max().unwrap_or(0).saturating_mul(2),
-            has_gap: false,
+            // Every other gap is recorded after the events that are missing.
+            has_gap: events.iter().any(|event| event.name() == Name::Gap && !event.is_gap(Gap::Off)),
             promises,
             acceptances,
             sent: BTreeMap::new(),

@@ -47,7 +47,7 @@ use synod_protocol::types::NodeId;
 pub(crate) use self::decode::is_reset;
 #[doc(hidden)]
 pub use self::{
-    bookkeeping::{Era, Gap, since_restart},
+    bookkeeping::{Era, Gap, ends_of_runs, since_restart},
     decode::{Detail, Stance, Update},
     name::{Family, Name},
 };

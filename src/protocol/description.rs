@@ -7,11 +7,13 @@ use std::fmt::Write as _;
 use serde::{Deserialize, Serialize};
 use synod_api::eventual::Stamp;
 use synod_xmlrpc::any_u64;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::types::{Ballot, Instance, Value};
 use super::values;
 
-/// Longer values are truncated, so that a trace does not retain megabytes.
+/// Longer values are truncated, so that a trace does not retain megabytes. A hash follows, which tells apart
+/// values with the same beginning.
 const MAX_VALUE_BYTES: usize = 200;
 
 /// The parts of a note that the lab decodes. They belong to the trace format, so they cannot change.
@@ -113,7 +115,7 @@ pub(super) fn shortened(value: &Value) -> Value {
         return value.clone();
     }
     let end = (0..=MAX_VALUE_BYTES).rev().find(|&at| text.is_char_boundary(at)).unwrap_or(0);
-    Value::new(&format!("{}…", &text[..end]))
+    Value::new(&format!("{}…#{:08x}", &text[..end], xxh3_64(text.as_bytes()) >> 32))
 }
 
 /// A [`Description`] as strings, the form that a trace stores.

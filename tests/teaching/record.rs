@@ -154,7 +154,8 @@ fn two_chosen_values_are_the_headline() {
     assert_eq!(rules(&lab), ["adoption", "agreement"]);
     lab.call(0, "accept", json!([1, "x", "other"]));
     lab.call(0, "lab.reset", json!([]));
-    assert_eq!(rules(&lab), ["quorum"], "a reset leaves the other instances");
+    assert_eq!(rules(&lab), ["adoption", "agreement", "quorum"], "a reset hides nothing from a test");
+    lab.assert_says(&lab.fresh("explain"), &["The instance 'default' is empty"]);
     lab.own("restart");
     assert!(rules(&lab).is_empty());
 }
@@ -175,8 +176,12 @@ fn a_gap_is_stated_and_blames_nobody() {
     check(&lab, "tracing was off");
     lab.own("restart; prepare 1; crash @4; trace clear");
     check(&lab, "the trace was cleared");
-    lab.own("start @4; restart; prepare 1");
+    lab.own("start @4; restart");
     assert_eq!(lab.call(0, "lab.check", json!([]))["gaps"], json!([]));
+
+    lab.own("trace off; crash @4; trace on; restart");
+    assert_eq!(lab.call(0, "lab.check", json!([]))["gaps"], json!([]), "a node that is down misses nothing");
+    lab.own("prepare 1");
 
     let Lab { session, sandbox } = lab;
     session.close();
@@ -194,7 +199,10 @@ fn a_node_that_was_started_by_hand_returns_its_events_after_a_crash() {
     nodes.kill(2);
     nodes.call::<Json>(0, "accept", &(1, "red"));
     let checked: Json = nodes.call(0, "lab.check", &());
-    assert!(checked["violations"] == json!([]) && checked["gaps"][0].to_string().contains("by hand"), "{checked}");
+    assert!(
+        checked["violations"] == json!([]) && checked["gaps"][0].to_string().contains("does not respond"),
+        "{checked}"
+    );
     nodes.start(2);
     nodes.call::<Json>(2, "accept", &(2, "blue"));
     let checked: Json = nodes.call(0, "lab.check", &());
@@ -247,4 +255,46 @@ fn a_post_to_the_eventual_board_completes_before_its_repair() {
     let steps = lab.steps("/stage?show=eventual");
     let completed = steps.iter().position(|step| step.contains("the call completed"));
     assert!(completed.is_some() && completed < steps.iter().position(is_repaired), "{steps:#?}");
+}
+
+#[test]
+fn a_correct_proposer_is_not_blamed_once_its_promises_are_discarded() {
+    let mut lab = Lab::new();
+    lab.own("prepare 1 on @0,@1,@2; accept 1 red on @0,@1,@2; commit 1 red on @1");
+    let marks = vec![json!({ "methodName": "lab.trace.mark", "params": ["filler"] }); 1000];
+    (0..41).for_each(|_| _ = lab.call(0, "system.multicall", json!([marks])));
+    let checked = lab.call(1, "lab.check", json!([]));
+    assert!(checked["violations"] == json!([]) && checked["gaps"].to_string().contains("discarded"), "{checked}");
+    lab.own("restart; accept 1 red on @0 --force");
+    assert_eq!(lab.call(1, "lab.check", json!([]))["violations"][0]["rule"], "quorum");
+}
+
+#[test]
+fn ballots_are_not_judged_by_the_majority_of_other_acceptors() {
+    let mut lab = Lab::new();
+    lab.own("prepare 1 on @2,@3,@4; accept 1 red on @2,@3,@4; members remove @4; members remove @3");
+    wait_for("the acceptors to change", || {
+        (0..3).all(|node| lab.call(node, "status", json!([]))["founders"].as_array().unwrap().len() == 3)
+    });
+    lab.own("set value blue on @0");
+    lab.assert_says(&lab.fresh("explain"), &["the acceptors have changed", "!breaks a rule", "!no majority"]);
+    assert_eq!(lab.call(0, "lab.check", json!([]))["violations"], json!([]));
+}
+
+#[test]
+fn long_values_with_the_same_beginning_are_told_apart() {
+    let lab = Lab::new();
+    for (ballot, end) in [(1, "a"), (2, "b")] {
+        (0..3).for_each(|node| _ = lab.call(node, "prepare", json!([ballot])));
+        lab.call(0, "accept", json!([ballot, "x".repeat(300) + end]));
+    }
+    assert_eq!(lab.call(0, "lab.check", json!([]))["violations"][0]["rule"], "adoption");
+}
+
+#[test]
+fn a_crash_after_a_race_keeps_the_ballot_that_won() {
+    let mut lab = Lab::new();
+    lab.own("B_wins @0 @1 red blue; crash @2");
+    lab.assert_says(&lab.fresh("explain"), &["a majority, accepted it in 2.@1"]);
+    assert!(lab.steps("/stage").last().unwrap().contains("crashes"));
 }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use synod_protocol::types::Instance;
 
 use super::manual;
-use crate::trace::{CLIENT, Event, Kind, Name, Trace, since_restart};
+use crate::trace::{CLIENT, Event, Gap, Kind, Name, Trace, since_restart};
 
 /// Whether a client asks a node to propose, or calls an acceptor itself.
 #[must_use]
@@ -27,6 +27,15 @@ pub fn last_instance(events: &[Event]) -> Option<&str> {
 pub fn of(record: &Trace, instance: &str) -> Trace {
     let mut trace = Trace { header: record.header.clone(), events: since_restart(&record.events, Some(instance)) };
     keep_acceptors(&mut trace);
+    let is_changed =
+        |it: &Event| it.is_gap(Gap::Reconfigured) && it.about.instance.as_ref().is_none_or(|it| it == instance);
+    let mut earlier = trace.events.iter().rposition(is_changed).unwrap_or(0);
+    trace.events.retain(|event| {
+        let applies =
+            earlier == 0 || event.about.instance.is_none() && !event.is_race_mark() || event.name() == Name::Gap;
+        earlier = earlier.saturating_sub(1);
+        applies
+    });
     let events = of_instance(trace.events, instance);
     let is_used = |event: &Event| event.about.instance.is_some() && event.name() != Name::Gap || event.is_race_mark();
     let (before, since) = events.split_at(events.iter().position(is_used).unwrap_or(events.len()));

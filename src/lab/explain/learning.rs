@@ -31,13 +31,17 @@ pub(super) fn explain(history: &Trace, run: &[Event]) -> Option<Vec<String>> {
         (false, nodes) => format!("{nodes} crashed, but {kept} is on disk, and still counts."),
     };
     let mut sentences = Vec::from_iter(group_nodes(kept).into_iter().map(sentence));
-    let is_new = |event: &Event| event.name() == Name::Decided && run.contains(event);
-    sentences.extend(history.events.iter().position(is_new).and_then(|from| describe_polling(history, from)));
+    sentences.extend(describe_polling_in(history, run));
     if let waiting @ [_, ..] = &unaware(history)[..] {
         sentences.push(format!("{} will learn the chosen value by polling a node that can be reached.", list(waiting)));
     }
     let outcome = format!("In instance {}: {}", quoted(&story.instance), describe_outcome(history));
     Some([sentences.join(" "), outcome].into_iter().filter(|paragraph| !paragraph.is_empty()).collect())
+}
+
+/// Names the nodes that have learned the value by polling, among the events of `run`.
+pub(super) fn describe_polling_in(history: &Trace, run: &[Event]) -> Option<String> {
+    describe_polling(history, history.events.iter().position(|it| it.name() == Name::Decided && run.contains(it))?)
 }
 
 /// Names the nodes that have learned the value by polling, from the event with the index `from` on.

@@ -112,13 +112,15 @@ pub(super) fn describe_outcome(history: &Trace) -> String {
     let (events, all) = (&history.events, history.header.nodes.len());
     let saves = events.iter().filter(|event| event.is_a(Kind::Save, Name::Accept));
     let votes = saves.filter_map(|save| Some(((save.ballot()?, save.about.value.as_ref()?), save.node?)));
-    let (mut sentences, mut values) = (Vec::new(), BTreeSet::new());
-    for ((ballot, value), nodes) in group_nodes(BTreeSet::from_iter(votes).into_iter()) {
-        if 2 * nodes.len() > all && values.insert(value) {
-            let (value, count, ballot) = (quoted(value), nodes.len(), shown(ballot));
-            sentences.push(format!("{value} is chosen: {count} of {all}, a majority, accepted it in {ballot}."));
-        }
+    let (mut voters, mut chosen, mut values) = (BTreeMap::<_, BTreeSet<u32>>::new(), Vec::new(), BTreeSet::new());
+    for (vote @ (_, value), node) in votes {
+        let nodes = voters.entry(vote).or_default();
+        chosen.extend((nodes.insert(node) && 2 * nodes.len() > all && values.insert(value)).then_some(vote));
     }
+    let mut sentences = Vec::from_iter(chosen.into_iter().map(|vote @ (ballot, value)| {
+        let (value, count, ballot) = (quoted(value), voters[&vote].len(), shown(ballot));
+        format!("{value} is chosen: {count} of {all}, a majority, accepted it in {ballot}.")
+    }));
     if values.is_empty() {
         sentences
             .push(format!("The trace shows no chosen value: {} of {all} must accept it in one ballot.", all / 2 + 1));

@@ -9,7 +9,7 @@ use super::story::group_nodes;
 use super::{board, entry, history, leader, learning, list, manual, quoted, register, transfer};
 use crate::rules;
 use crate::topics::Topic;
-use crate::trace::{CLIENT, Event, Family, Kind, Name, Trace, is_reset};
+use crate::trace::{CLIENT, Event, Family, Gap, Kind, Name, Trace, is_reset};
 
 const LOCKS: &str = "Lock requests and releases are entries of the replicated log, so all nodes agree on the holder \
                      and the queue. Each grant has a higher fencing token, and expires unless it is renewed.";
@@ -75,7 +75,7 @@ impl Subject {
             ("dht" | "flood" | "index", "set" | "get" | "remove" | "join" | "leave") => Self::Overlay,
             ("lab.node", "start") => Self::Repair,
             ("bully", "elect") | ("cluster", "transfer") | ("lab.node", _) | ("lab.link", "cut") => Self::Election,
-            ("", "restart") => Self::Restart,
+            ("", "restart") | ("lab", "reset") => Self::Restart,
             ("tpc", "open" | "resolve") => Self::Account,
             _ => return None,
         })
@@ -281,7 +281,11 @@ impl Operation {
             (Subject::Election | Subject::Repair, _) => {
                 let run = self.run(trace);
                 let votes = self.concerned_history(trace).and_then(|history| learning::explain(&history, &run.events));
-                Some([leader::explain(&run, trace), votes.unwrap_or_default()].concat())
+                let learned = || {
+                    let history = history::of(trace, history::last_instance(&trace.events)?);
+                    learning::describe_polling_in(&history, &run.events)
+                };
+                Some([leader::explain(&run, trace), votes.unwrap_or_else(|| Vec::from_iter(learned()))].concat())
             }
             (Subject::Restart, _) => {
                 let is_reset =
@@ -318,12 +322,13 @@ impl Operation {
             .concat()
     }
 
-    /// The gaps that begin during this operation, and those after which a node has recorded nothing.
+    /// The gaps that begin during this operation, and those that have not ended.
     fn gaps<'a>(&self, trace: &'a Trace) -> Vec<&'a Event> {
         let mut later = BTreeSet::new();
-        let events = trace.events.iter().enumerate().rev().filter(|(_, event)| event.kind != Kind::Crash);
-        let recent = events.filter(|(at, event)| later.insert(event.node) || *at >= self.start).map(|(_, event)| event);
-        recent.filter(|event| event.name() == Name::Gap && event.about.instance.is_none()).collect()
+        let is_current =
+            |(at, it): &(usize, &Event)| later.insert(it.node) || *at >= self.start || it.is_gap(Gap::Unreachable);
+        let current = trace.events.iter().enumerate().rev().filter(is_current).map(|(_, event)| event);
+        current.filter(|event| event.is_gap(Gap::Off) || event.is_gap(Gap::Unreachable)).collect()
     }
 }
 

@@ -77,7 +77,7 @@ pub(super) fn explain(events: &[Event], call: Option<&Call>, earlier: &[Event]) 
         paragraphs.push("Without W confirmations, a later read may or may not find this value.".to_owned());
     }
     let rule = || "No leader is involved. If R + W > N, every read quorum overlaps the last write's quorum.".to_owned();
-    match call.and_then(|call| describe_stale_read(events, call, earlier)) {
+    match call.and_then(|call| describe_stale_read(call, earlier)) {
         Some(stale) => paragraphs.insert(0, stale),
         None => paragraphs.push(rule()),
     }
@@ -85,7 +85,7 @@ pub(super) fn explain(events: &[Event], call: Option<&Call>, earlier: &[Event]) 
 }
 
 /// Says why a read has missed a write that was confirmed before the read began; `None` if it has missed none.
-fn describe_stale_read(events: &[Event], read: &Call, earlier: &[Event]) -> Option<String> {
+fn describe_stale_read(read: &Call, earlier: &[Event]) -> Option<String> {
     let returned = read.response.as_ref()?.timestamp.filter(|_| read.request.method == "register.read")?;
     // A new generation has no registers.
     let earlier = earlier.rsplit(|event| event.is_a(Kind::Save, Name::Generation)).next()?;
@@ -98,14 +98,11 @@ fn describe_stale_read(events: &[Event], read: &Call, earlier: &[Event]) -> Opti
     let is_copy = |it: &&Event| it.is_a(Kind::Save, Name::RegisterHolds) && it.timestamp() == Some(written);
     let copies = Vec::from_iter(earlier[start..].iter().filter(is_copy));
     let holders = list(&Vec::from_iter(copies.iter().filter_map(|copy| copy.node)));
-    let is_counted = |it: &&Event| it.node == Some(read.node) && it.is_a(Kind::Receive, Name::RegisterHeld);
-    let older = events.iter().filter(is_counted).take_while(|held| held.timestamp() < Some(written));
-    let readers = list(&Vec::from_iter(older.filter_map(|held| held.peer).chain([read.node])));
     Some(format!(
         "This read was stale: it missed {}, although that write had been confirmed. Only {holders} had stored the write, \
-         and the read used no other copies than those of {readers}. The two quorums did not overlap, which can happen \
-         unless R + W > N.",
-        copy_text(copies.first()?)
+         and the read quorum of {} had none of these copies. Two quorums can miss each other unless R + W > N.",
+        copy_text(copies.first()?),
+        read.node
     ))
 }
 

@@ -156,7 +156,8 @@ fn describe_acceptances(story: &Story, ballot: &Ballot, value: &str) -> String {
             )
         }
         Some(chosen) if count >= story.majority() && chosen.value == value => {
-            format!("{accepted}: this majority confirms the value chosen in {}.", shown(chosen.ballot))
+            let place = if story.has_gap { "of ballot" } else { "chosen in" };
+            format!("{accepted}: this majority confirms the value {place} {}.", shown(chosen.ballot))
         }
         _ if count >= story.majority() => format!("{accepted}: a majority."),
         _ if story.has_gap => {
@@ -181,11 +182,14 @@ fn describe_outcome(story: &Story) -> String {
             shown(other.number)
         );
     }
+    let when = match list(&chosen.by) {
+        nodes if story.has_gap => format!("at the latest when {nodes} had accepted it in {number}"),
+        nodes => format!("in {number} as soon as {nodes} had accepted it"),
+    };
     let mut text = format!(
-        "So {value} is the value of {}, chosen in {number} as soon as {} had accepted it. No later ballot can change \
-         it, because every majority intersects that one.",
-        quoted(&story.instance),
-        list(&chosen.by)
+        "So {value} is the value of {}, chosen {when}. No later ballot can change it, because every majority intersects \
+         that one.",
+        quoted(&story.instance)
     );
     if !story.overruled.is_empty() {
         text.push_str(&format!(

@@ -59,6 +59,8 @@ pub enum Gap {
     DiskFull,
     Unreachable,
     Stale,
+    /// The earlier ballots had other majorities, so the events of this instance before the gap no longer apply.
+    Reconfigured,
 }
 
 impl Gap {
@@ -72,8 +74,9 @@ impl Gap {
             Self::Earlier => "some votes are older than the record",
             Self::Corrupt => "a file of the record is corrupt",
             Self::DiskFull => "a full disk undid some votes",
-            Self::Unreachable => "the events of a node that was started by hand can be read only while it runs",
+            Self::Unreachable => "the node does not respond, and no other node can read its events",
             Self::Stale => "a client was served from the state before the last restart",
+            Self::Reconfigured => "the acceptors have changed since the first ballots",
         }
     }
 
@@ -81,6 +84,14 @@ impl Gap {
     #[must_use]
     pub fn row(self, us: u64) -> Row {
         Row::local(us, Kind::Note, Some(Name::Gap), Facts { note: Some(self.as_str().to_owned()), ..Facts::default() })
+    }
+}
+
+impl Event {
+    /// Whether this is a gap with that cause.
+    #[must_use]
+    pub fn is_gap(&self, why: Gap) -> bool {
+        self.name() == Name::Gap && self.remark() == why.as_str()
     }
 }
 
@@ -93,7 +104,7 @@ impl Name {
 }
 
 /// The events since the last restart or reset that deleted this instance, or with `None` all instances. Of the earlier events it keeps what still
-/// holds: the crash of a node that is down, the last state of each other node, and a gap that has not ended.
+/// holds: the crash of a node that is down, the last state of each other node, and the gap of a node that cannot be read.
 ///
 /// A node that has missed a restart keeps its old state until it hears from another node. Its events until then belong
 /// to the earlier run.
@@ -102,15 +113,11 @@ pub fn since_restart(events: &[Event], instance: Option<&str>) -> Vec<Event> {
     let eras = eras(events, instance.unwrap_or_default());
     let latest = eras.iter().copied().max().unwrap_or_default();
     let begin = eras.iter().position(|era| *era == latest).unwrap_or(0);
-    let (mut context, mut last, mut kept) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
-    for (at, event) in events.iter().enumerate() {
-        let is_fault = matches!(event.kind, Kind::Crash | Kind::Start);
-        if !is_fault {
-            last.insert(event.node, at);
-        }
-        if at < begin && (event.kind == Kind::Crash || event.name() == Name::State) {
+    let (mut context, mut kept) = (BTreeMap::new(), Vec::new());
+    for (at, event) in events[..begin].iter().enumerate() {
+        if event.kind == Kind::Crash || event.name() == Name::State {
             context.insert(event.node, at);
-        } else if at < begin && event.kind == Kind::Start {
+        } else if event.kind == Kind::Start {
             context.remove(&event.node);
         }
     }
@@ -118,7 +125,7 @@ pub fn since_restart(events: &[Event], instance: Option<&str>) -> Vec<Event> {
     for (at, event) in events.iter().enumerate() {
         let applies = match event.name() {
             Name::Skew | Name::NoAcceptor => true,
-            Name::Gap if event.about.instance.is_none() && last.get(&event.node) == Some(&at) => true,
+            Name::Gap if event.is_gap(Gap::Unreachable) => true,
             name if name == Name::State || matches!(event.kind, Kind::Crash | Kind::Start) => {
                 at >= begin || context.get(&event.node) == Some(&at)
             }
@@ -133,6 +140,22 @@ pub fn since_restart(events: &[Event], instance: Option<&str>) -> Vec<Event> {
         }
     }
     kept
+}
+
+/// For each run of the instance `default` since the last restart: the number of events up to the reset that ended the run.
+#[must_use]
+pub fn ends_of_runs(events: &[Event]) -> Vec<usize> {
+    let (eras, mut ends, mut latest) = (eras(events, Instance::DEFAULT), Vec::new(), Era::default());
+    for (at, &era) in eras.iter().enumerate() {
+        if era.at_last_restart() > latest.at_last_restart() {
+            ends.clear();
+        } else if era > latest {
+            ends.push(at);
+        }
+        latest = latest.max(era);
+    }
+    ends.push(events.len());
+    ends
 }
 
 /// The era of each event's node, as far as it concerns this instance.

@@ -274,10 +274,10 @@ impl Writer {
         std::mem::take(&mut self.unsaved).iter().for_each(|entry| self.write_with_room(entry));
     }
 
-    /// Records that events of any instance may be missing from now on.
+    /// Records a gap in every instance that it may concern.
     pub(super) fn add_gap(&mut self, why: Gap) {
         self.on_saved();
-        self.write_with_room(&gap(why, None));
+        self.add_gaps(why, self.instances.clone().filter(|_| why != Gap::Off));
     }
 
     /// Discards all events; their numbers are not reused.

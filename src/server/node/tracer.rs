@@ -9,6 +9,7 @@ use synod_protocol::bully::State;
 use synod_protocol::clock::{Clocks, Stamp};
 use synod_protocol::description::Description;
 use synod_protocol::host::Host;
+use synod_protocol::quorum::Members;
 use synod_protocol::types::{Ballot, NodeId};
 use synod_protocol::{Event, Message, Record};
 
@@ -19,11 +20,12 @@ pub(super) struct Tracer {
     /// The last observed election state, epoch and winner.
     role: Option<(State, Option<Ballot>, Option<NodeId>)>,
     era: Era,
+    acceptors: Members,
 }
 
 impl Tracer {
     pub(super) fn new(ring: Arc<Ring>, host: &Host) -> Self {
-        Self { ring, role: None, era: Era::of(host) }
+        Self { ring, role: None, era: Era::of(host), acceptors: host.acceptors().members.clone() }
     }
 
     /// Records in the lab's record that the node has followed a restart or a reset, if it has.
@@ -94,6 +96,10 @@ impl Tracer {
     /// Records a lab node's state if its election role has changed, or if it is watched.
     pub(super) fn observe(&mut self, host: &Host) {
         self.observe_era(host);
+        if self.acceptors != host.acceptors().members {
+            self.acceptors = host.acceptors().members.clone();
+            self.ring.add_gap(Gap::Reconfigured);
+        }
         let Some(strong) = host.strong().filter(|_| host.is_lab() && self.ring.is_on()) else { return };
         let status = strong.bully().status();
         let role = (status.state, status.epoch, strong.bully().elected());

@@ -12,10 +12,10 @@ use synod_api::method::{method, methods};
 use synod_base::clock::unix_us;
 use synod_lab::explain::history;
 use synod_lab::explain::story::shown;
-use synod_lab::rules;
+use synod_lab::rules::{self, Violation};
 use synod_lab::trace::record::Files;
 use synod_lab::trace::ring::Row;
-use synod_lab::trace::{Event, Name, Trace, since_restart};
+use synod_lab::trace::{Event, Name, Trace, ends_of_runs, since_restart};
 use synod_protocol::faults::{BAD_OPTION, NO_MEMBER};
 use synod_protocol::types::{Instance, NodeId};
 use synod_xmlrpc::Fault;
@@ -136,6 +136,22 @@ struct ViolationRow {
     message: String,
 }
 
+impl ViolationRow {
+    /// The row, after the time of its event.
+    fn of(violation: Violation, history: &Trace, instance: &str) -> (Option<u64>, Self) {
+        let event = &history.events[violation.at];
+        let row = Self {
+            rule: violation.rule.name.to_owned(),
+            instance: instance.to_owned(),
+            ballot: shown(violation.ballot),
+            node: event.node.unwrap_or_default(),
+            message: violation.text(),
+            value: violation.value,
+        };
+        (event.us, row)
+    }
+}
+
 impl Method for Check {
     type Node = Arc<Handle>;
 
@@ -168,21 +184,18 @@ fn check(record: &Trace) -> Checked {
         Vec::from_iter(current.iter().filter(|it| it.name() == Name::Gap && it.about.instance.is_none()).cloned());
     for instance in BTreeSet::from_iter(called) {
         let indexes = BTreeSet::from_iter(common.iter().chain(&own[&Some(instance)]));
-        let events = indexes.into_iter().map(|&at| record.events[at].clone()).collect();
-        let history = history::of(&Trace { header: record.header.clone(), events }, instance);
-        for violation in rules::check(&history) {
-            let event = &history.events[violation.at];
-            let row = ViolationRow {
-                rule: violation.rule.name.to_owned(),
-                instance: instance.to_owned(),
-                ballot: shown(violation.ballot),
-                node: event.node.unwrap_or_default(),
-                message: violation.text(),
-                value: violation.value,
-            };
-            violations.push((event.us, row));
+        let events = Vec::from_iter(indexes.into_iter().map(|&at| record.events[at].clone()));
+        let (mut begin, ends) =
+            (0, if instance == Instance::DEFAULT { ends_of_runs(&events) } else { vec![events.len()] });
+        for end in ends {
+            if !events[std::mem::replace(&mut begin, end)..end].iter().any(Event::is_manual_call) {
+                continue;
+            }
+            let history =
+                history::of(&Trace { header: record.header.clone(), events: events[..end].to_vec() }, instance);
+            violations.extend(rules::check(&history).into_iter().map(|it| ViolationRow::of(it, &history, instance)));
+            gaps.extend(history.events.into_iter().filter(|event| event.name() == Name::Gap));
         }
-        gaps.extend(history.events.into_iter().filter(|event| event.name() == Name::Gap));
     }
     violations.sort_by_key(|(us, _)| *us);
     Checked { violations: violations.into_iter().map(|(_, row)| row).collect(), gaps: rules::gaps(&gaps) }

@@ -165,12 +165,10 @@ fn propose(lab: &mut Lab, (value, on): &(Literal, Port)) -> Ended {
 
 /// The first ballot that a majority accepted, which no node knows. `None` unless the trace shows it for certain.
 fn first_majority(history: &Trace, last: Ballot) -> Option<String> {
-    let story = Story::of(history)?;
+    let story = Story::of(history).filter(|_| rules::gaps(&history.events).is_empty())?;
     let first = story::shown(story.chosen.as_ref()?.ballot);
-    // A node whose events are missing may have completed an earlier majority.
-    let is_complete = rules::gaps(&history.events).is_empty()
-        && story.ballots.iter().filter_map(story::Ballot::adopts).all(|(source, _)| {
-            story.ballot(source).is_some_and(|ballot| ballot.is_recorded() && !ballot.accepted.is_empty())
-        });
+    let is_complete = story.ballots.iter().filter_map(story::Ballot::adopts).all(|(source, _)| {
+        story.ballot(source).is_some_and(|ballot| ballot.is_recorded() && !ballot.accepted.is_empty())
+    });
     (is_complete || first != last.to_string()).then_some(first)
 }

@@ -210,7 +210,10 @@ export class Stage {
     if (isNew) this.lastRunAt = performance.now();
     const isTyping = wasNow && document.activeElement.matches('.own:not(:has(:disabled)) input') && document.activeElement.value;
     const wasOver = wasNow && !isNew && old.querySelector('[data-ending]')?.textContent;
-    if (this.run.dataset.own === 'true' && (isBurst || isTyping || wasOver)) {
+    // A crash or start after the last call joins the run, but the user who caused it wants to see its effect now.
+    const { calls, open } = old.dataset;
+    const isAftermath = wasNow && !isNew && open !== 'true' && calls && calls === this.run.dataset.calls;
+    if (isAftermath || this.run.dataset.own === 'true' && (isBurst || isTyping || wasOver)) {
       this.showNow();
     } else if (isNew) {
       this.isPlaying = true;

@@ -45,6 +45,8 @@ pub(in crate::web) struct Run {
     pub(in crate::web) version: String,
     /// Whether a client still waits for its response.
     is_open: bool,
+    /// In a Paxos instance: the number of clients' calls.
+    calls: Option<usize>,
     origin: Origin,
     picture: Picture,
     pub(super) frames: Vec<Markup>,
@@ -159,6 +161,8 @@ impl Run {
         let mut pending = PendingProposals::default();
         trace.events.iter().for_each(|event| _ = pending.track(event));
         let is_open = !pending.is_empty();
+        let calls =
+            (topic == Topic::Paxos).then(|| trace.events.iter().filter(|event| history::is_call(event)).count());
         let mut picture = Picture::brief(trace, MAX_ROWS, Names::default());
         let mut slides = slides::of(trace, &mut picture);
         let moments = topic.fields().map(|_| topics::moments(trace, &picture)).unwrap_or_default();
@@ -183,11 +187,17 @@ impl Run {
             last.or_else(|| moments.last())?.caption.as_ref().map(|caption| html! { (caption.what) })
         };
         let ending = violations(trace, &slides)
-            .or_else(|| Outcome::of(trace).map(|outcome| ending(&outcome, origin == Origin::Race, &picture.nodes)))
+            .or_else(|| {
+                let outcome = Outcome::of(trace)?;
+                // An earlier ballot may have won in the gap.
+                let is_complete = rules::gaps(&trace.events).is_empty();
+                let chosen = || html! { (value(&outcome.value)) " is chosen." };
+                Some(if is_complete { ending(&outcome, origin == Origin::Race, &picture.nodes) } else { chosen() })
+            })
             .or_else(conclusion)
             .unwrap_or_default();
         let notes = rules::paragraphs(trace);
-        Self { id, version, is_open, origin, picture, frames, slides, topic, ending, notes }
+        Self { id, version, is_open, calls, origin, picture, frames, slides, topic, ending, notes }
     }
 
     /// Renders the diagram with one step marked, the same diagram as plain text, and the frames as templates for the
@@ -195,7 +205,7 @@ impl Run {
     pub(in crate::web) fn draw(&self, marked: Option<usize>) -> Markup {
         html! {
             div id="run" data-id=(self.id) data-version=(self.version) data-open=(self.is_open)
-                data-own=(self.origin == Origin::Call) {
+                data-calls=[self.calls] data-own=(self.origin == Origin::Call) {
                 @if self.frames.is_empty() {
                     p class="empty" {
                         @if self.topic.view().is_some() {
