@@ -93,7 +93,12 @@ impl Violation {
     /// What happened, the rule, and what can go wrong.
     #[must_use]
     pub fn text(&self) -> String {
-        format!("{} The rule: {} {}", self.what, self.rule.statement, self.rule.risk)
+        let Rule { statement, risk, .. } = self.rule;
+        if *self.rule == AGREEMENT {
+            format!("{} {risk}", self.what)
+        } else {
+            format!("{} The rule: {statement} {risk}", self.what)
+        }
     }
 }
 

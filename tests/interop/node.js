@@ -599,7 +599,7 @@ async function restarting() {
   same((await call("lab.state")).now.textbook, false);
   await fault(114, "of the trace", "lab.replay", "x");
   same(await call("lab.trace.mark", "here"), true);
-  same((await call("lab.record", (await call("status")).node, 0, 0)).storage, "own");
+  same((await call("lab.record", (await call("status")).node, 0, 0)).storage, "shared");
   same(Array.isArray((await call("lab.check")).violations), true);
   same(await call("lab.propose", 1), true);
   same(await call("lab.reset") > 0, true);

@@ -659,7 +659,7 @@ sub restarting {
     same(call('lab.state')->{now}{textbook}, boolean(0));
     fault(114, 'of the trace', 'lab.replay', text('x'));
     same(call('lab.trace.mark', text('here')), boolean(1));
-    same(call('lab.record', call('status')->{node}, int_(0), int_(0))->{storage}, text('own'));
+    same(call('lab.record', call('status')->{node}, int_(0), int_(0))->{storage}, text('shared'));
     call('lab.check')->{violations} or die 'lab.check lacks its violations';
     same(call('lab.propose', int_(1)), boolean(1));
     call('lab.reset')->value > 0 or die 'lab.reset counts no reset';

@@ -651,7 +651,7 @@ $parts[] = function () use ($ports): string {
     same(call('lab.state')['now']['textbook'], false);
     fault(114, 'of the trace', 'lab.replay', 'x');
     same(call('lab.trace.mark', 'here'), true);
-    same(call('lab.record', call('status')['node'], 0, 0)['storage'], 'own');
+    same(call('lab.record', call('status')['node'], 0, 0)['storage'], 'shared');
     same(is_array(call('lab.check')['violations']), true);
     same(call('lab.propose', 1), true);
     same(call('lab.reset') > 0, true);

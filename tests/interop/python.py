@@ -965,7 +965,7 @@ def restarting():
     same(call("lab.state")["now"]["textbook"], False)
     fault(114, "of the trace", "lab.replay", "x")
     same(call("lab.trace.mark", "here"), True)
-    same(call("lab.record", PORTS[0], 0, 0, on=NODES[0])["storage"], "own")
+    same(call("lab.record", PORTS[0], 0, 0, on=NODES[0])["storage"], "shared")
     assert isinstance(call("lab.check")["violations"], list)
     same(call("lab.propose", 1), True)
     assert call("lab.reset") == call("lab.restart_local")["era"]["count"]["resets"] > 0

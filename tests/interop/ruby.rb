@@ -584,7 +584,7 @@ def restarting
   same(call("lab.state")["now"]["textbook"], false)
   fault(114, "of the trace", "lab.replay", "x")
   same(call("lab.trace.mark", "here"), true)
-  same(call("lab.record", call("status")["node"], 0, 0)["storage"], "own")
+  same(call("lab.record", call("status")["node"], 0, 0)["storage"], "shared")
   same(call("lab.check")["violations"].is_a?(Array), true)
   same(call("lab.propose", 1), true)
   same(call("lab.reset").positive?, true)

@@ -172,7 +172,7 @@ class Run:
 
 def in_groups(steps):
     """The order within a broadcast, and among consecutive faults, is not drawn."""
-    key = lambda step: step[:2] if len(step) == 3 else "faults"  # noqa: E731
+    key = lambda step: step[:2] if len(step) == 3 else "faults"
     return [sorted(group) for _, group in itertools.groupby(steps, key)]
 
 
@@ -194,7 +194,7 @@ def steps_of_shell(port):
 
 def steps_of_page(port):
     page = urlopen(f"http://127.0.0.1:{port}/stage").read().decode()
-    plain = lambda markup: html.unescape(re.sub("<[^>]*>", "", markup))  # noqa: E731
+    plain = lambda markup: html.unescape(re.sub("<[^>]*>", "", markup))
     texts = [plain(item) for item in re.findall("<li>(.*?)</li>", re.search("Text version(.*?)</ol>", page)[1])]
     steps = []
     for text in texts:

@@ -6,6 +6,7 @@ use std::ops::Range;
 
 use super::Step;
 use crate::diagram::{Delivery, Mark, Picture, Row, Shape, Tone};
+use crate::rules::AGREEMENT;
 use crate::trace::{Event, Name, Trace};
 
 /// Consecutive rows of a picture that are shown at once.
@@ -16,6 +17,8 @@ pub struct Slide {
     /// The first row, with the label, tone and emphasis of the whole slide.
     pub heading: Row,
     pub step: Step,
+    /// Whether two values are chosen or learned by the end of this slide.
+    pub has_disagreed: bool,
     /// Whether it stands for several futile ballots.
     is_folded: bool,
 }
@@ -129,7 +132,14 @@ impl Deck<'_> {
             events: steps.iter().flat_map(|step| step.events.clone()).collect(),
             ..steps[steps.len() - 1].clone()
         };
-        Slide { rows, heading, step, is_folded: false }
+        let violations = &self.picture.violations;
+        if violations.iter().any(|it| step.events.contains(&it.at)) {
+            heading.tone = Tone::Reject;
+        }
+        let is_shown =
+            |at| self.picture.earlier.contains(at) || self.steps[..rows.end].iter().any(|it| it.events.contains(at));
+        let has_disagreed = violations.iter().any(|it| *it.rule == AGREEMENT && is_shown(&it.at));
+        Slide { rows, heading, step, has_disagreed, is_folded: false }
     }
 
     /// Replaces each run of retries in which no node accepts anything, up to the last retry, with one slide.

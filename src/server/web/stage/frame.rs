@@ -25,6 +25,9 @@ const MAX_MESH: usize = 9;
 /// A longer headline gets a smaller font.
 const MAX_HEADLINE: usize = 40;
 
+/// What replaces the chosen value once there are two.
+pub(super) const DISAGREEMENT: &str = "Two values count as chosen.";
+
 /// The frame of the acceptors' live state.
 pub(in crate::web) fn now(view: &View) -> Markup {
     let xray = view.xray_input().xray();
@@ -204,7 +207,9 @@ pub(super) fn draw_step(
     let facts = html! {
         (held(&step.held, nodes))
         @if let Some(moment) = moment { (topic::facts(&moment.setting)) }
-        @if let Some(chosen) = &step.chosen {
+        @if slides[at].has_disagreed {
+            li class="chosen broken" { (DISAGREEMENT) }
+        } @else if let Some(chosen) = &step.chosen {
             @let is_known = step.nodes.iter().any(|cells| cells.decided.is_some());
             li class="chosen" { (value(chosen)) " is chosen" @if !is_known { ", but no node has learned it yet" } "." }
         }

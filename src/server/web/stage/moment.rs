@@ -8,6 +8,7 @@ use synod_lab::steps::{Cells, Step};
 
 use super::super::drawing::ballot;
 use super::super::panels::short;
+use super::frame::DISAGREEMENT;
 use super::run::Run;
 use super::tracer::Topic;
 
@@ -18,7 +19,7 @@ pub(super) fn draw(run: &Run, at: usize) -> Markup {
     html! {
         h3 { "At step " (at + 1) }
         p class="about" { (up) " of " (all) " nodes are up; a majority is " (all / 2 + 1) "." }
-        @if run.topic == Topic::Paxos { (votes(step)) (verdict(step)) }
+        @if run.topic == Topic::Paxos { (votes(step)) (verdict(step, run.slides[at].has_disagreed)) }
     }
 }
 
@@ -26,10 +27,11 @@ fn nodes(step: &Step, is_meant: impl Fn(&Cells) -> bool) -> Vec<u32> {
     step.nodes.iter().filter(|cells| is_meant(cells)).map(|cells| cells.node).collect()
 }
 
-fn verdict(step: &Step) -> Markup {
+fn verdict(step: &Step, has_disagreed: bool) -> Markup {
     html! {
         p class="about outcome spoiler" {
             @match &step.chosen {
+                _ if has_disagreed => strong class="broken" { (DISAGREEMENT) },
                 Some(value) => strong { "'" bdi { (short(value)) } "' is chosen." },
                 None => "No value is chosen yet.",
             }

@@ -244,13 +244,13 @@ fn violations(trace: &Trace, slides: &[Slide]) -> Option<Markup> {
         rules::check(trace).into_iter().partition(|it| *it.rule == AGREEMENT);
     let step = |it: &Violation| slides.iter().position(|slide| slide.step.events.contains(&it.at)).map(|at| at + 1);
     (!disagreement.is_empty() || !mistakes.is_empty()).then(|| {
-        html! {
+        html! { span class="broken" {
             @if let Some(it) = disagreement.first() { (it.what.split(':').next().unwrap_or_default()) ". " }
             @if let Some(it) = mistakes.first() {
                 @match step(it) { Some(step) => { "Step " (step) }, None => "An earlier step" }
                 " breaks a rule: " (it.rule.label) "."
             }
-        }
+        } }
     })
 }
 
