@@ -151,9 +151,10 @@ impl Reader {
 
     /// What a node's events do not say themselves: that they may be incomplete, and that the node is down.
     fn ending(&self, node: u32, record: &NodeRecord, origin_us: u64) -> Vec<Row> {
-        let last = record.rows.back().or(record.ended.last());
+        let last = record.rows.back().or_else(|| record.ended.last());
         let has_crashed = last.is_some_and(|last| last.kind == Kind::Crash);
-        if record.is_current && !record.is_down || has_crashed && (record.is_current || record.is_down) {
+        let is_complete = if record.is_down { has_crashed } else { record.is_current };
+        if is_complete {
             return Vec::new();
         }
         // The node was last known to run when it responded, or when another node received its message.
