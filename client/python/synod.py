@@ -621,17 +621,22 @@ class _Waiter:
     """What the waits of one watch, observer or acquisition share: what ends them, and whether they have lost the cluster."""
 
     def __init__(
-        self, cluster: Cluster, cancel: threading.Event | None = None, on_connection: Callable[[bool], object] | None = None
+        self,
+        cluster: Cluster,
+        cancel: threading.Event | None = None,
+        on_connection: Callable[[bool], object] | None = None,
+        *,
+        outlasts_close: bool = False,
     ) -> None:
         self.cluster, self.cancel, self._on_connection = cluster, cancel or threading.Event(), on_connection
-        self._closings = cluster._closings
+        self._closings = None if outlasts_close else cluster._closings
         self._failing_since: float | None = None
         self.is_connected = True
 
     def check(self) -> None:
         if self.cancel.is_set():
             raise Cancelled("the wait was cancelled")
-        if self._closings != self.cluster._closings:
+        if self._closings not in (None, self.cluster._closings):
             raise Cancelled("the wait was cancelled, because its Cluster was closed")
 
     def on_failure(self) -> None:
@@ -1129,7 +1134,7 @@ class Cluster:
         self.timeout = _seconds(timeout)
         # The options that fence writes to keys and files by default.
         self._fence: dict[str, Any] = {}
-        # How often it was closed. Each time ends the waits and renewals that began before.
+        # How often it was closed. Each time ends the waits that began before.
         self._closings = 0
         self._identity = _Identity()
         self._members: list[_Address] = []
@@ -1138,7 +1143,7 @@ class Cluster:
         # When each address last failed to serve, unless it has served since.
         self._failed_at: dict[_Address, float] = {}
         self._has_responded = False
-        self._fork_guards: dict[int, threading.Lock] = {}
+        self._fork_guards: dict[int, threading.RLock] = {}
         self._begin()
         #: Keys and their values.
         self.kv = Keys(self)
@@ -1176,7 +1181,8 @@ class Cluster:
 
     def _begin(self) -> None:
         """Also in a process that was forked: connections and names of its parent are not its own."""
-        self._guard = threading.Lock()
+        # Reentrant, because a signal handler may call `close` in a thread that holds the guard.
+        self._guard = threading.RLock()
         self._name = f"python-{uuid.uuid4().hex[:16]}"
         self._names = 0
         self._clients: list[_Client] = []
@@ -1201,23 +1207,32 @@ class Cluster:
         self.close()
 
     def close(self) -> None:
-        """Closes the connections, ends all watches and waits with `Cancelled`, and stops all renewals.
+        """Closes the connections, ends all watches and waits with `Cancelled`, and stops renewals.
 
-        A lock or session that is not released expires with its TTL. A later call opens new connections.
+        A lock, item or session whose `with` block is still running stays renewed, and so does the session of such a lock.
+        Any other that is not released expires with its TTL. A later call opens new connections.
+
+        A signal handler may call this method.
         """
         self._mind_fork()
         with self._guard:
             self._closings, self._refresh_at = self._closings + 1, 0.0
-        for lease in self._renewed.copy():
-            lease.stop_renewing()
+            leases = self._renewed.copy()
+            leases -= {kept for lease in leases if lease.has_block for kept in (lease, lease.session)}
+            for lease in leases:
+                lease.stop_renewing(0.0)
+        until = time.monotonic() + _GRACE
+        for lease in leases:
+            lease.stop_renewing(until - time.monotonic())
         self._close_idle()
 
     def _close_idle(self) -> None:
         with self._guard:
             idle, self._idle = self._idle, {}
             probes, self._idle_probes = self._idle_probes, {}
-        for connection in [connection for kept in (*idle.values(), *probes.values()) for connection in kept]:
-            connection.sock.close()
+        for kept in (*idle.values(), *probes.values()):
+            while connection := _pop(kept):
+                connection.sock.close()
 
     # Calls.
 
@@ -1455,10 +1470,10 @@ class Cluster:
     def _mind_fork(self) -> None:
         if self._process == os.getpid():
             return
-        with self._fork_guards.setdefault(os.getpid(), threading.Lock()):
+        with self._fork_guards.setdefault(os.getpid(), threading.RLock()):
             if self._process != os.getpid():
                 # A thread of the parent may have held the old one.
-                self._guard = threading.Lock()
+                self._guard = threading.RLock()
                 self._close_idle()
                 self._begin()
 
@@ -1710,11 +1725,8 @@ class Cluster:
         with self._guard:
             pool = self._idle if pool is None else pool
             kept = pool.setdefault(address, [])
-            while kept and not is_new and connection is None:
-                connection = kept.pop()
-                if connection.is_over():
-                    connection.sock.close()
-                    connection = None
+            while not is_new and (connection := _pop(kept)) and connection.is_over():
+                connection.sock.close()
         connection = connection or _Connection(address, self._tls if address.tls else None, until, hedge)
         host = address if address.port else "localhost"
         head = f"POST /RPC2 HTTP/1.1\r\nHost: {host}\r\n{self._head}Content-Type: text/xml\r\n"
@@ -1729,13 +1741,22 @@ class Cluster:
         self._has_responded = True
         identity.observe(address, connection.cluster_id)
         with self._guard:
-            # A probe may outlast `close`. Calls that never take a connection from the pool must not grow it.
-            is_open = pool is self._idle or pool is self._idle_probes
-            if connection.kept and is_open and not (is_new and kept):
+            # Calls that never take a connection from the pool must not grow it.
+            if connection.kept and not (is_new and kept):
                 kept.append(connection)
             else:
                 connection.sock.close()
+            # A call may outlast `close`, which a signal handler can run between any two of these lines.
+            while pool is not self._idle and pool is not self._idle_probes and (connection := _pop(kept)):
+                connection.sock.close()
         return _decode(answer)
+
+
+def _pop(connections: list[_Connection]) -> _Connection | None:
+    """Takes a connection in one step: a signal handler could empty the list between a check and a `pop`."""
+    with suppress(IndexError):
+        return connections.pop()
+    return None
 
 
 def _write_options(
@@ -2138,8 +2159,9 @@ class _Lease:
         self.until = 0.0
         self.why: str | None = None
         self.over = threading.Event()
-        self._waiter = _Waiter(cluster)
+        self._waiter = _Waiter(cluster, outlasts_close=True)
         self._renewer: threading.Thread | None = None
+        self._is_stopped = False
         # Whether a `with` block will end it.
         self.has_block = False
 
@@ -2178,10 +2200,25 @@ class _Lease:
         self._cluster._renewed.add(self)
         self._renewer.start()
 
-    def stop_renewing(self) -> None:
-        self._waiter.cancel.set()
+    def stop_renewing(self, timeout: float = _GRACE) -> None:
+        # A signal handler may have interrupted this thread inside `set`, which is not reentrant.
+        if not self._is_stopped:
+            self._is_stopped = True
+            self._waiter.cancel.set()
         if self._renewer:
-            _join(self._renewer)
+            _join(self._renewer, timeout)
+
+    def enter_block(self) -> None:
+        """Exempts the lease and its session from `Cluster.close`, and resumes the renewals that an earlier `close` stopped."""
+        with self._cluster._guard:
+            self.has_block = True
+        for lease in (self.session, self):
+            if lease and lease._is_stopped and not lease.loss():
+                lease.stop_renewing()
+                with self._cluster._guard:
+                    if lease._is_stopped:
+                        lease._waiter, lease._is_stopped = _Waiter(self._cluster, outlasts_close=True), False
+                        lease.begin()
 
     def end(self, why: str) -> str | None:
         """Stops the renewals. Returns why it was lost before, if it was."""
@@ -2353,7 +2390,7 @@ class Session(_Renewed):
         is_open = self._opener is threading.current_thread() and self._opened.get(os.getpid()) is self._last
         if not is_open or self._last.has_block:
             self.open()
-        self._last.has_block = True
+        self._last.enter_block()
         return self
 
     def __exit__(self, kind: Any, *_: Any) -> None:
@@ -2611,7 +2648,7 @@ class Lock(_Renewed):
         # In `with lock.acquire():` this thread holds it already.
         if grant is None or grant.is_inherited or grant.has_block:
             self.acquire()
-        self._local.grant.has_block = True
+        self._local.grant.enter_block()
         self._blocks.add(threading.current_thread())
         return self
 
@@ -2995,8 +3032,11 @@ def _lease_time() -> float:
     return time.monotonic() if clock is None else time.clock_gettime(clock)
 
 
-def _join(thread: threading.Thread, timeout: float | None = None) -> None:
-    """Waits for a thread, unless it is the calling one or has not started."""
+def _join(thread: threading.Thread, timeout: float = _GRACE) -> None:
+    """Waits for a thread, unless it is the calling one or has not started.
+
+    The wait is bounded, because the thread may need a mutex that the caller held when a signal handler interrupted it.
+    """
     with suppress(RuntimeError):
         thread.join(timeout)
 
