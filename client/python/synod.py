@@ -66,7 +66,7 @@ __all__ = ["Cluster", "Lock", "Session", "Watch", "Election", "Entry", "Event", 
 __all__ += ["Barrier", "Queue", "Item", "Service", "Level", "Keys", "KeyOptions", "Files", "Board"]
 __all__ += ["SynodError", "DefiniteError", "IndefiniteError", "Unavailable", "Forbidden", "Conflict", "NotFound"]
 __all__ += ["Exists", "HistoryLost", "LockBusy", "LockLost", "Fenced", "SessionLost", "ResultEvicted", "OtherCluster"]
-__all__ += ["Retired", "Cancelled"]
+__all__ += ["Retired", "Cancelled", "raise_for_errors"]
 
 _T = TypeVar("_T")
 _Duration = Union[float, timedelta]
@@ -108,7 +108,7 @@ _GROUP_BYTES = 1 << 20
 class SynodError(Exception):
     """What all errors of this module are. `code` is the number of the fault or HTTP status, if there was one.
 
-    Among the results of `put_many` and `propose_many`, an error is false until it is raised.
+    Among the results of `put_many` and `propose_many`, an error is false until it is raised: see `raise_for_errors`.
     """
 
     _is_result = False
@@ -1270,7 +1270,11 @@ class Cluster:
     ) -> list[Decision | SynodError]:
         """Proposes concurrently, given a dict or pairs of instance and value.
 
-        Order, errors and timeouts are as for `kv.put_many`. A result is also false if another value was chosen.
+        Order, errors and timeouts are as for `kv.put_many`. Every `Decision` is true, even if another value was chosen,
+        so read its `outcome` to learn who won. Equal values all get 'yours': each claimant must propose a unique value.
+
+            results = cluster.propose_many({job: my_name for job in jobs})
+            won = [job for job, decision in zip(jobs, raise_for_errors(results)) if decision.outcome == "yours"]
         """
         rows = self._many("propose", _pairs(proposals), {}, timeout, None)
         return [row if isinstance(row, SynodError) else Decision(row["value"], row["outcome"], row["ballot"]) for row in rows]
@@ -1453,7 +1457,7 @@ class Cluster:
                 break
         results = [call.answer for call in calls]
         results += [Unavailable("no node served the preceding calls; nothing was sent; retry") for _ in unsent]
-        return [result._as_result() if isinstance(result, SynodError) else result for result in results]
+        return _as_results(method, results)
 
     def _client(self) -> _Client:
         self._mind_fork()
@@ -1778,6 +1782,25 @@ def _write_options(
     return options, identity
 
 
+def _as_results(method: str, results: list[Any]) -> list[Any]:
+    """Makes the errors of a batch false, and logs a warning, because a program may overlook them."""
+    if errors := [result._as_result() for result in results if isinstance(result, SynodError)]:
+        text = "%d of %d %s calls in a batch failed (raise_for_errors checks the results); the first error: %s"
+        logging.getLogger("synod").warning(text, len(errors), len(results), method, errors[0].message)
+    return results
+
+
+def raise_for_errors(results: Iterable[_T | SynodError]) -> list[_T]:
+    """Returns the results of `put_many` or `propose_many` if all calls succeeded, and otherwise raises an error of theirs.
+
+    That is the first `IndefiniteError`, or else the first error. It describes one call: the others may have taken effect.
+    """
+    rows = list(results)
+    if errors := [row for row in rows if isinstance(row, SynodError)]:
+        raise next((error for error in errors if isinstance(error, IndefiniteError)), errors[0])
+    return [row for row in rows if not isinstance(row, SynodError)]
+
+
 def _pairs(entries: Mapping[str, Any] | Iterable[tuple[str, Any]]) -> list[tuple[str, Any]]:
     pairs = list(entries.items() if isinstance(entries, Mapping) else entries)
     if any(isinstance(pair, str) for pair in pairs):
@@ -1941,7 +1964,8 @@ class Keys:
     ) -> builtins.list[int | SynodError]:
         """Sets many keys concurrently. Returns the version or the error of each put, in order: errors are not raised.
 
-        An error is false, so `all(results)` checks for success.
+        Pass the results to `raise_for_errors`. An error among them is false, so `if error:` misses it. A batch with
+        errors logs a warning to the logger `synod`.
 
         Puts of one key take effect in their order, and the others in any; `txn` is atomic. They start in groups of up to
         64 puts or about 1 MiB, each with a new timeout. If a whole group times out, the remaining puts fail unsent. So do
@@ -1951,7 +1975,7 @@ class Keys:
         try:
             options, identity = _write_options(fence, session, ttl, keep_ttl, None)
         except SynodError as error:
-            return [error._as_result()] * len(pairs)
+            return _as_results("kv.put", [error] * len(pairs))
         rows = self._cluster._many("kv.put", pairs, options, timeout, identity)
         return [row if isinstance(row, SynodError) else int(row["version"]) for row in rows]
 
@@ -2280,9 +2304,19 @@ class _Renewed:
         self.ttl, self._cluster = _seconds(ttl), cluster
         self._process = os.getpid()
         self._was_entered = False
+        # Whether `if` would read as a question about the outcome, as in `if election.campaign():`.
+        self._is_attempt = False
 
     def __bool__(self) -> bool:
-        """Whether it has begun; `is_lost` says whether it still lasts. Raises `ValueError` if it was never entered."""
+        """Whether it has begun; `is_lost` says whether it still lasts.
+
+        Before it is first entered, a lock or session is true, with a `RuntimeWarning`. A campaign or an item raises
+        `ValueError`.
+        """
+        if not self._was_entered and not self._is_attempt:
+            text = f"{self!r} is true although it was never entered: use 'with' to enter it, or 'is None' to test for it"
+            warnings.warn(text, RuntimeWarning, stacklevel=2)
+            return True
         self._check_entered()
         return self._lease.has_begun
 
@@ -2703,7 +2737,9 @@ class Queue:
 
     def take(self, ttl: _Duration = 10.0, *, wait: _Duration | None = None, owner: str | None = None) -> Item:
         """The next item, to be taken by `with`. It waits for one as long as it takes, or for `wait` seconds."""
-        return Item(self._cluster, self.name, ttl, wait, owner or _own_name())
+        item = Item(self._cluster, self.name, ttl, wait, owner or _own_name())
+        item._is_attempt = True
+        return item
 
     def list(self) -> Iterator[dict[str, Any]]:
         """The items: `id`, `value`, `deliveries`, and `owner` and `token` if a client has it. Fetched as needed."""
@@ -2772,7 +2808,9 @@ class Election:
 
     def campaign(self, candidate: str | None = None, *, wait: _Duration | None = None) -> Lock:
         """Leads during a `with` block, once no other candidate does. What it gives is a `Lock`."""
-        return self._cluster.lock(self.name, self._ttl, wait=wait, owner=candidate)
+        lock = self._cluster.lock(self.name, self._ttl, wait=wait, owner=candidate)
+        lock._is_attempt = True
+        return lock
 
     def leader(self) -> str | None:
         """The candidate that leads, if one does."""

@@ -1,5 +1,7 @@
 """Calls that share a request keep their own request IDs and outcomes."""
 
+import inspect
+import textwrap
 import unittest
 from unittest import mock
 
@@ -53,6 +55,27 @@ class ManyCalls(unittest.TestCase):
         self.assertEqual(list(map(type, results)), [int, DefiniteError, DefiniteError, DefiniteError, int])
         self.cluster.retire("old")
         self.assertEqual(list(map(type, self.cluster.propose_many({"old-1": 1, "new": 2}))), [Retired, Decision])
+
+    def test_a_batch_with_errors_logs_a_warning(self) -> None:
+        with self.assertLogs("synod", "WARNING") as logs:
+            self.cluster.kv.put_many({"a": 1})
+            self.cluster.kv.put_many({"a": 1, "nil": None})
+            self.cluster.propose_many({"nil": None})
+        counts = [record.getMessage().partition(" calls")[0] for record in logs.records]
+        self.assertEqual(counts, ["1 of 2 kv.put", "1 of 1 propose"])
+
+    def test_the_check_of_a_batch_prefers_an_unknown_outcome(self) -> None:
+        results = self.cluster.kv.put_many({"checked": 1, "nil": None})
+        self.assertEqual(synod.raise_for_errors(iter(results[:1])), results[:1])
+        self.assertRaises(DefiniteError, synod.raise_for_errors, results)
+        self.assertRaises(IndefiniteError, synod.raise_for_errors, [*results, IndefiniteError("lost")])
+
+    def test_the_example_in_the_help_tells_who_won(self) -> None:
+        example = inspect.getdoc(Cluster.propose_many).rpartition("\n\n")[2]
+        self.cluster.propose("bob", "job/1")
+        names = {**vars(synod), "cluster": self.cluster, "jobs": ["job/1", "job/2"], "my_name": "ann"}
+        exec(textwrap.dedent(example), names)  # noqa: S102
+        self.assertEqual(names["won"], ["job/2"])
 
     def test_puts_are_fenced(self):
         with self.cluster.lock("fence", ttl=600) as lock:

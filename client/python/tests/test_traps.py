@@ -39,11 +39,15 @@ class Traps(unittest.TestCase):
     def assert_no_thread(self):
         self.assertEqual(set(threading.enumerate()) - self.threads, set())
 
-    def test_a_recipe_that_was_never_entered_has_no_truth_value(self):
+    def test_a_recipe_that_was_never_entered_raises_or_warns(self):
         cluster = self.cluster
         rival, item = cluster.election("boss").campaign("b", wait=0), cluster.queue("q").take()
-        for recipe in [rival, item, cluster.lock("l"), cluster.barrier("b", 2), cluster.session()]:
+        for recipe in [rival, item]:
             self.assertRaisesRegex(ValueError, "use 'with'", bool, recipe)
+        for recipe in [cluster.lock("l"), cluster.barrier("b", 2), cluster.session()]:
+            with self.assertWarnsRegex(RuntimeWarning, "use 'with'") as caught:
+                self.assertTrue(bool(recipe))
+            self.assertEqual(caught.filename, __file__)
         self.assertRaisesRegex(ValueError, "use 'with'", lambda: item.value)
         with cluster.election("boss", MINUTE).campaign("a") as leadership:
             self.assertRaises(LockBusy, rival.acquire)
