@@ -46,6 +46,7 @@ from base64 import b64encode
 from collections import UserList, UserString, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
 from enum import Enum
@@ -2284,17 +2285,37 @@ class _Lease:
                 due = _lease_time() + min(0.2, self.ttl / 10)
 
 
+_CALLER: ContextVar[tuple[threading.Thread]] = ContextVar("synod.caller")
+
+
+def _caller() -> object:
+    """The identity of the calling thread in its context. Each `asyncio.to_thread` call has a new one, even in a reused thread."""
+    caller = _CALLER.get(None)
+    if caller is None or caller[0] is not threading.current_thread():
+        caller = (threading.current_thread(),)
+        _CALLER.set(caller)
+    return caller
+
+
 class _Grant(_Lease):
     """One acquisition of a lock, from its first request."""
 
     def __init__(self, cluster: Cluster, ttl: float, session: _Lease | None = None) -> None:
         super().__init__(cluster, ttl, session)
-        self.thread = threading.current_thread()
+        self.thread, self._caller = threading.current_thread(), _caller()
         # The queue knows a client by the name of its requests.
         self.client = _Client("")
         # Whether the cluster may have a queue position or a grant for that name.
         self.may_exist = False
         self.item: dict[str, Any] = {"value": None, "id": 0, "deliveries": 0}
+        # Whether the program has read the item.
+        self.was_shown = False
+
+    @property
+    def is_callers(self) -> bool:
+        """Whether the caller made this acquisition, or runs its `with` block."""
+        is_in_block = self.has_block and self.number is not None and self.thread is threading.current_thread()
+        return is_in_block or self._caller is _caller()
 
 
 class _Renewed:
@@ -2447,8 +2468,12 @@ class Lock(_Renewed):
     must not happen then: they are refused, with `Fenced`. Other programs can be given `lock.token`. In a long block,
     call `lock.check()` now and then. If the lock was not held to the end, the block ends with `LockLost`.
 
-    Threads may share the object: each `acquire` waits for a grant of its own, and `token`, `check` and `release` refer
-    to the calling thread's. A thread that never called `acquire` may use or release the holder's. It is not reentrant.
+    Create one object for each holder. Any thread may then acquire, use and release it, as `asyncio.to_thread` requires.
+
+    Threads may also share the object: each `acquire` waits for a grant of its own. Once two acquisitions have overlapped,
+    and during a `with` block, `token`, `check` and `release` refer to the calling thread's own. A thread that never called
+    `acquire` may use or release the holder's. It is not reentrant.
+
     A forked child may pass its parent's token as a fence, but does not hold, renew or release that grant.
     """
 
@@ -2478,19 +2503,25 @@ class Lock(_Renewed):
         # The threads in a `with` block.
         self._blocks: set[threading.Thread] = set()
         self._acquiring: set[_Grant] = set()
-        # Whether an acquisition has ever failed, or overlapped with another.
+        # Whether two acquisitions have ever overlapped. Until then the object has one holder, in whichever thread.
         self._is_contended = False
+        # Whether the program has read an item that it could mistake for an unreleased one.
+        self._has_shown = False
 
     def __repr__(self) -> str:
         return f"Lock({self.name!r}, token={self._lease.number})"
 
     def _candidates(self) -> list[_Grant]:
         """The grants that the calling thread may mean: its own, or else the unreleased ones, or else the latest."""
-        # A single holder may call `acquire` and `release` from changing threads of a pool, as `asyncio.to_thread` does.
-        grants = self._grants.copy()
-        if hasattr(self._local, "grant") and (self._is_contended or self._blocks):
-            return [self._local.grant]
-        return list(grants.values()) or [self._last]
+        grants, own = list(self._grants.copy().values()), self._own_grant()
+        if own and (self._is_contended or self._blocks or not grants):
+            return [own]
+        return grants or [self._last]
+
+    def _own_grant(self) -> _Grant | None:
+        """The calling thread's latest acquisition. One that has ended counts only for the caller that made it."""
+        grant: _Grant | None = getattr(self._local, "grant", None)
+        return grant if grant and (grant.number is not None or grant.is_callers) else None
 
     @property
     def _lease(self) -> _Grant:
@@ -2500,8 +2531,15 @@ class Lock(_Renewed):
     def _only_grant(self) -> _Grant:
         grant, *others = self._candidates()
         if others:
-            raise ValueError(f"several other threads hold {self.name!r} through this object; create one for each holder")
+            raise self._ambiguous()
         return grant
+
+    def _ambiguous(self) -> ValueError:
+        # No caller can ever tell two grants of finished threads apart, and so none can release them.
+        orphans = [grant for grant in self._grants.copy().values() if not grant.thread.is_alive()]
+        for grant in orphans if len(orphans) > 1 else ():
+            grant.end("its thread has finished, and no other thread can release it")
+        return ValueError(f"several other threads hold {self.name!r} through this object; create one for each holder")
 
     def _not_acquired(self) -> ValueError:
         return ValueError(f"lock {self.name!r} is not acquired: use 'with', or acquire()")
@@ -2553,9 +2591,9 @@ class Lock(_Renewed):
         try:
             wait.retry(self._request, grant, self._session.id if self._session is not None else None, wait)
             grant.begin()
+            self._has_shown = self._has_shown and self._is_contended
             self._last = self._grants[grant.thread] = grant
         except BaseException as error:
-            self._is_contended = True
             grant.end("it was not acquired")
             if grant.may_exist:
                 self._withdraw(grant, min(_GRACE, wait.limit - time.monotonic()))
@@ -2644,9 +2682,9 @@ class Lock(_Renewed):
         """
         self._end("lock.release", self.name, self.owner)
 
-    def _end(self, method: str, *args: str, **options: Any) -> None:
+    def _end(self, method: str, *args: str, grant: _Grant | None = None, **options: Any) -> None:
         """Ends the grant by this method, whose last argument is the token. With options, it then waits for the others."""
-        grant = self._only_grant()
+        grant = grant or self._only_grant()
         token = grant.number
         if token is None or self._grants.pop(grant.thread, None) is None:
             raise self._not_acquired()
@@ -2753,7 +2791,7 @@ class Queue:
 
 
 class _ItemField:
-    """An attribute of the item that the calling thread has taken."""
+    """An attribute of the item that the caller holds, or held last."""
 
     def __set_name__(self, _: type, name: str) -> None:
         self._name = name
@@ -2770,6 +2808,9 @@ class Item(Lock):
 
     When the block ends, the item is removed. If the block ends with an error, or the program dies, the item goes to the
     next client; so it may be delivered more than once. `fence=item` guards writes, as with a `Lock`.
+
+    Call `Queue.take` for each job. Any thread may then acquire, read and acknowledge the item. If holders share one object,
+    an item belongs to the thread that acquired it, and `ack` raises `ValueError` where the caller may mean another item.
     """
 
     _method = "queue.take"
@@ -2782,15 +2823,28 @@ class Item(Lock):
     def _fields(self) -> dict[str, Any]:
         """A thread keeps its own item after its block, whatever the other threads have taken since."""
         self._check_entered()
-        grant: _Grant = getattr(self._local, "grant", None) or self._only_grant()
+        own = self._own_grant()
+        grant = own if own and own.has_block else self._certain_grant()
+        grant.was_shown = self._has_shown = True
         return grant.item
+
+    def _certain_grant(self) -> _Grant:
+        """Items are not interchangeable, so a pool's thread does not choose among several by having acquired one."""
+        grant = self._only_grant()
+        if not grant.is_callers and len(self._grants) > 1:
+            raise self._ambiguous()
+        return grant
 
     def ack(self) -> None:
         """Removes the item: the work is done. Raises `LockLost` if it went to another client before.
 
         Raises `Unavailable` or `IndefiniteError` if the cluster does not confirm the call.
         """
-        self._end("queue.ack", self.name)
+        grant = self._certain_grant()
+        if grant.number is not None and self._has_shown and not (grant.was_shown or grant.is_callers):
+            text = f"item {grant.item['id']} of queue {self.name!r} was never read, but another item of this object was"
+            raise ValueError(f"{text}; nothing was acknowledged; release() it, and call take() for each job")
+        self._end("queue.ack", self.name, grant=grant)
 
     def __exit__(self, kind: Any, *_: Any) -> None:
         self._leave_block(kind, self.ack if kind is None else self.release)
