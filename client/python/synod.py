@@ -629,6 +629,8 @@ class _Waiter:
         *,
         outlasts_close: bool = False,
     ) -> None:
+        _expect(not cancel or hasattr(cancel, "is_set"), "cancel", "a threading.Event", cancel)
+        _expect(not on_connection or callable(on_connection), "on_connection", "a function", on_connection)
         self.cluster, self.cancel, self._on_connection = cluster, cancel or threading.Event(), on_connection
         self._closings = None if outlasts_close else cluster._closings
         self._failing_since: float | None = None
@@ -663,9 +665,9 @@ class _Waiter:
 class _Wait:
     """Repeats calls through outages, for `duration` or forever, until it is cancelled."""
 
-    def __init__(self, waiter: _Waiter, duration: _Duration | None) -> None:
+    def __init__(self, waiter: _Waiter, duration: _Duration | None, name: str = "wait") -> None:
         self.waiter, cluster = waiter, waiter.cluster
-        seconds = None if duration is None else _seconds(duration)
+        seconds = None if duration is None else _seconds(duration, name)
         self._ends = time.monotonic() + (float("inf") if seconds is None else max(0.0, seconds))
         # No call lasts beyond this time. A wait of zero is an ordinary call.
         self.limit = self._ends + (_GRACE if seconds is None or seconds > 0 else _seconds(cluster.timeout))
@@ -904,6 +906,9 @@ class _Call:
         return args
 
     def message(self, span: float) -> bytes:
+        for position, arg in enumerate(self.args, 1):
+            if arg is None:
+                raise TypeError(f"argument {position} of {self.method}: None cannot be sent: pass a value, or delete the key")
         message = _encode(self.method, self.params(span))
         if len(message) > _MAX_REQUEST_BYTES:
             text = f"the request is too large: {len(message)} bytes, and the limit is {_MAX_REQUEST_BYTES}"
@@ -1118,7 +1123,11 @@ class Cluster:
         ca: str | os.PathLike[str] | ssl.SSLContext | None = None,
         timeout: _Duration = 10.0,
     ) -> None:
-        given = [text.strip() for text in (addresses.split(",") if isinstance(addresses, str) else addresses)]
+        given = addresses.split(",") if isinstance(addresses, str) else _listed(addresses, "addresses")
+        for text in given:
+            _expect(isinstance(text, str), "each of addresses", "a string such as '127.0.0.1:8000'", text)
+        given = [text.strip() for text in given]
+        _expect(ca is None or isinstance(ca, (str, bytes, os.PathLike, ssl.SSLContext)), "ca", "a path or an SSLContext", ca)
         self._given = [_Address.of(text, ca is not None) for text in given]
         if not self._given:
             raise ValueError("expected at least one node address, such as '127.0.0.1:8000'")
@@ -1132,7 +1141,8 @@ class Cluster:
                 raise ValueError(f"missing secret for {user!r}: pass secret= or set SYNOD_SECRET or SYNOD_SECRET_FILE")
             self._head = f"Authorization: Basic {b64encode(f'{user}:{secret}'.encode()).decode()}\r\n"
         self._tls = _context(ca) if ca is not None or any(node.tls for node in self._given) else None
-        self.timeout = _seconds(timeout)
+        # A program may give each call its own timeout, so None is refused only when a call needs this one.
+        self.timeout = timeout if timeout is None else _seconds(timeout)
         # The options that fence writes to keys and files by default.
         self._fence: dict[str, Any] = {}
         # How often it was closed. Each time ends the waits that began before.
@@ -1243,6 +1253,8 @@ class Cluster:
         If an answer is lost, reads are sent again, and so are writes that a request id makes safe. Others are not.
         Revisions, versions, tokens and IDs are integers of any size.
         """
+        _expect(isinstance(method, str), "method", "a string", method)
+        _expect(node is None or isinstance(node, str), "node", "a string such as '127.0.0.1:8000'", node)
         at = None if node is None else _Address.of(node, self._given[0].tls)
         if method in _WRITES:
             return self._write(method, args, timeout=timeout, node=at)
@@ -1277,7 +1289,7 @@ class Cluster:
             results = cluster.propose_many({job: my_name for job in jobs})
             won = [job for job, decision in zip(jobs, raise_for_errors(results)) if decision.outcome == "yours"]
         """
-        rows = self._many("propose", _pairs(proposals), {}, timeout, None)
+        rows = self._many("propose", _pairs(proposals, "proposals"), {}, timeout, None)
         return [row if isinstance(row, SynodError) else Decision(row["value"], row["outcome"], row["ballot"]) for row in rows]
 
     def decided(self, instance: str = "default", *, linearizable: bool = False, wait: _Duration = 0.0) -> Any:
@@ -1375,7 +1387,7 @@ class Cluster:
         During an outage this call waits too, for at most `idle`. Setting `cancel` ends it, like `Watch.cancel` later.
         The waiting thread calls `on_connection(False)` when it has lost the cluster, and `on_connection(True)` when it is back.
         """
-        options: dict[str, Any] = {"also": [also] if isinstance(also, str) else builtins.list(also)} if also else {}
+        options: dict[str, Any] = {"also": [also] if isinstance(also, str) else _listed(also, "also")} if also else {}
         if previous:
             options["prev"] = True
         since = None if since is None else str(_cursor(since))
@@ -1802,11 +1814,16 @@ def raise_for_errors(results: Iterable[_T | SynodError]) -> list[_T]:
     return [row for row in rows if not isinstance(row, SynodError)]
 
 
-def _pairs(entries: Mapping[str, Any] | Iterable[tuple[str, Any]]) -> list[tuple[str, Any]]:
-    pairs = list(entries.items() if isinstance(entries, Mapping) else entries)
+def _listed(items: Iterable[_T], name: str) -> list[_T]:
+    _expect(isinstance(items, Iterable) or hasattr(items, "__getitem__"), name, "a list or another iterable", items)
+    return list(items)
+
+
+def _pairs(entries: Mapping[str, Any] | Iterable[tuple[str, Any]], argument: str) -> list[tuple[str, Any]]:
+    pairs = _listed(entries.items() if isinstance(entries, Mapping) else entries, argument)
     if any(isinstance(pair, str) for pair in pairs):
         raise ValueError("expected a dict or pairs of name and value, but got strings; nothing was sent")
-    return [(name, value) for name, value in pairs]
+    return [(name, value) for name, value in (_listed(pair, f"each of {argument}") for pair in pairs)]
 
 
 def _read_text(path: str | os.PathLike[str]) -> str:
@@ -1943,7 +1960,7 @@ class Keys:
         self, key: str, *, at: int | None = None, max_behind: _Duration | None = None, timeout: _Duration | None = None
     ) -> Entry | None:
         """A key with its version, for `cas`; None if there is no such key."""
-        options: dict[str, Any] = {} if max_behind is None else {"read": "local", "max_behind_ms": _ms(max_behind)}
+        options: dict[str, Any] = {} if max_behind is None else {"read": "local", "max_behind_ms": _ms(max_behind, "max_behind")}
         if at is not None:
             options["at"] = at
         answer = self._cluster.call("kv.get", key, options, timeout=timeout)
@@ -1972,7 +1989,7 @@ class Keys:
         64 puts or about 1 MiB, each with a new timeout. If a whole group times out, the remaining puts fail unsent. So do
         the later puts of a key after one with an unknown outcome.
         """
-        pairs = _pairs(entries)
+        pairs = _pairs(entries, "entries")
         try:
             options, identity = _write_options(fence, session, ttl, keep_ttl, None)
         except SynodError as error:
@@ -2004,7 +2021,12 @@ class Keys:
         nothing is done. A put may have `ttl` or `session`, as `put` has them; all puts that name a session must name the same.
         A put may have `keep_ttl` instead. The operation `delete_prefix` returns `deleted`, the number of keys.
         """
-        args = [builtins.list(compare), *([_with_life(**row) for row in rows] for rows in (then, otherwise))]
+        args = [_listed(compare, "compare")]
+        for name, operations in (("then", then), ("otherwise", otherwise)):
+            rows = _listed(operations, name)
+            for row in rows:
+                _expect(hasattr(row, "keys"), f"each of {name}", "a dict", row)
+            args.append([_with_life(**row) for row in rows])
         answer = self._cluster._write("kv.txn", args, **options)
         return Transaction(answer["succeeded"], answer["results"])
 
@@ -2322,7 +2344,7 @@ class _Renewed:
     """What lasts for a time to live, and is renewed in the background."""
 
     def __init__(self, cluster: Cluster, ttl: _Duration) -> None:
-        self.ttl, self._cluster = _seconds(ttl), cluster
+        self.ttl, self._cluster = _seconds(ttl, "ttl"), cluster
         self._process = os.getpid()
         self._was_entered = False
         # Whether `if` would read as a question about the outcome, as in `if election.campaign():`.
@@ -2360,7 +2382,7 @@ class _Renewed:
 
     def wait_until_lost(self, timeout: _Duration | None = None) -> bool:
         """Returns True once it is lost, released or closed, or False after `timeout` seconds."""
-        lease, wait = self._lease, _Wait(_Waiter(self._cluster), timeout)
+        lease, wait = self._lease, _Wait(_Waiter(self._cluster), timeout, "timeout")
         while not lease.loss() and wait.left():
             lease.over.wait(min(_LEASE_TICK, wait.left(), lease.remaining(), (lease.session or lease).remaining()))
         return lease.loss() is not None
@@ -2491,7 +2513,8 @@ class Lock(_Renewed):
         session: Session | None = None,
     ) -> None:
         super().__init__(cluster, ttl)
-        self.name, self.owner, self.wait = name, owner, None if wait is None else _seconds(wait)
+        self.name, self.owner, self.wait = name, owner, None if wait is None else _seconds(wait, "wait")
+        _expect(session is None or hasattr(session, "_lease"), "session", "a Session", session)
         self._share, self._session = share or {}, session
         self._default_owner = _own_name()
         self._cancel = threading.Event()
@@ -2902,6 +2925,7 @@ class Service:
     """
 
     def __init__(self, cluster: Cluster, name: str) -> None:
+        _expect(isinstance(name, str), "name", "a string", name)
         self.name, self._cluster, self._prefix = name, cluster, "/".join(("service", name, ""))
 
     def register(self, id: str, address: Any, **options: Unpack[KeyOptions]) -> None:
@@ -3017,7 +3041,7 @@ class Watch:
 
     def _start(self, step: Callable[..., _T], *args: Any) -> _T:
         """Makes one of the first calls. Each has its own deadline, because a long listing is not idleness."""
-        wait = _Wait(self._waiter, self._idle)
+        wait = _Wait(self._waiter, self._idle, "idle")
         return wait.retry(step, *args, wait=wait)
 
     def _list(self, prefix: str) -> Iterator[Entry]:
@@ -3044,7 +3068,7 @@ class Watch:
 
     def __next__(self) -> Event:
         self._cluster._mind_fork()
-        wait, is_idle = _Wait(self._waiter, self._idle), False
+        wait, is_idle = _Wait(self._waiter, self._idle, "idle"), False
         while not is_idle:
             wait.check()
             with self._cluster._guard:
@@ -3109,7 +3133,7 @@ def _with_life(
     if session is not None:
         members.update(session=session.id if isinstance(session, Session) else session)
     if ttl is not None:
-        members.update(ttl_ms=_ms(ttl))
+        members.update(ttl_ms=_ms(ttl, "ttl"))
     if keep_ttl:
         members.update(keep_ttl=keep_ttl)
     return members
@@ -3133,9 +3157,18 @@ def _join(thread: threading.Thread, timeout: float = _GRACE) -> None:
         thread.join(timeout)
 
 
-def _seconds(duration: _Duration) -> float:
-    return duration.total_seconds() if isinstance(duration, timedelta) else duration
+def _expect(is_valid: bool, name: str, wanted: str, value: object) -> None:
+    """Refuses an argument of the wrong type. The message omits the value, which may be secret."""
+    if not is_valid:
+        raise TypeError(f"{name} must be {wanted}, not {'None' if value is None else type(value).__name__}")
 
 
-def _ms(duration: _Duration) -> int:
-    return max(0, round(1000 * _seconds(duration)))
+def _seconds(duration: _Duration, name: str = "timeout") -> float:
+    if isinstance(duration, timedelta):
+        return duration.total_seconds()
+    _expect(hasattr(duration, "__float__"), name, "a number of seconds or a timedelta", duration)
+    return duration
+
+
+def _ms(duration: _Duration, name: str = "timeout") -> int:
+    return max(0, round(1000 * _seconds(duration, name)))

@@ -115,6 +115,40 @@ class Traps(unittest.TestCase):
         self.assert_no_thread()
         held.release()
 
+    def test_an_argument_of_the_wrong_type_is_named(self) -> None:
+        cluster, kv = self.cluster, self.cluster.kv
+        for name, call in [
+            ("timeout", lambda: Cluster(self.nodes.addresses, timeout=None).kv.get("k")),
+            ("timeout", lambda: Cluster(self.nodes.addresses, timeout=None).lock("l").acquire()),
+            ("timeout", lambda: Cluster(self.nodes.addresses, timeout="5")),
+            ("timeout", lambda: kv.put_many({"k": 1}, timeout="5")),
+            ("timeout", lambda: cluster.lock("l").wait_until_lost("5")),
+            ("addresses", lambda: Cluster(8000)),
+            ("addresses", lambda: Cluster([("127.0.0.1", 8000)])),
+            ("ca", lambda: Cluster(self.nodes.addresses, ca=True)),
+            ("ttl", lambda: cluster.lock("l", None)),
+            ("ttl", lambda: cluster.session("5")),
+            ("ttl", lambda: kv.put("k", 1, ttl="5")),
+            ("wait", lambda: cluster.queue("q").take(wait="5")),
+            ("wait", lambda: cluster.decided(wait="5")),
+            ("idle", lambda: cluster.watch(idle="5")),
+            ("max_behind", lambda: kv.get("k", max_behind="5")),
+            ("session", lambda: cluster.lock("l", session=5)),
+            ("cancel", lambda: cluster.watch(cancel=True)),
+            ("on_connection", lambda: cluster.watch(on_connection=True)),
+            ("also", lambda: cluster.watch(also=5)),
+            ("node", lambda: cluster.status(node=8000)),
+            ("method", lambda: cluster.call(None)),
+            ("name", lambda: cluster.service(5)),
+            ("entries", lambda: kv.put_many(None)),
+            ("proposals", lambda: cluster.propose_many([1, 2])),
+            ("compare", lambda: kv.txn(None, [])),
+            ("then", lambda: kv.txn([], {"put": "k", "value": 1})),
+        ]:
+            with self.subTest(name):
+                self.assertRaisesRegex(TypeError, f"^(each of )?{name} must be", call)
+        self.assertRaisesRegex(TypeError, "argument 2 of kv.put", kv.put, "k", None)
+
     def test_every_duration_may_be_a_timedelta(self):
         cluster, brief = self.cluster, timedelta(milliseconds=50)
         cluster.kv.put("lasting", 1, ttl=MINUTE, timeout=MINUTE)
