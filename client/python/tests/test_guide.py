@@ -17,7 +17,7 @@ class Guide(unittest.TestCase):
     def test_the_examples(self):
         chapter = (ROOT / "docs/how-to/python.md").read_text()
         examples = re.findall(r"```python\n(.*?)```", chapter, re.DOTALL)
-        self.assertEqual(len(examples), 9)
+        self.assertEqual(len(examples), 11)
         with Nodes() as nodes, Cluster(nodes.addresses) as other:
             over = threading.Event()
 
@@ -38,8 +38,8 @@ class Guide(unittest.TestCase):
                 over.set()
                 thread.join()
                 names["cluster"].close()
-            wanted = ["blue", "1", "the key exists already", "claimed", "ann 1", "host-1", "{'7': '10.0.0.7:80'}",
-                      "all are here", "put app/stop True"]
+            wanted = ["blue", "1", "the key exists already", "won job/1", "claimed", "ann 1", "bob", "host-1",
+                      "{'7': '10.0.0.7:80'}", "all are here", "put app/stop True"]
             self.assertEqual(said.getvalue().splitlines(), wanted)
 
     def test_the_standard_client(self):
