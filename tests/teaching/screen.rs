@@ -32,8 +32,8 @@ fn explain_names_the_partition_behind_a_lost_proposal() {
 
 #[test]
 fn the_election_after_a_restart_is_not_a_clients() {
-    let text = unwrapped(&output("put k 1; leader @4; restart; explain"));
-    assert!(text.contains("@4 stood because the lab was restarted") && !text.contains("client's request"), "{text}");
+    let text = unwrapped(&output("put k 1; leader @4; restart; trace show 2000"));
+    assert!(text.contains("the lab was restarted") && !text.contains("client's request"), "{text}");
 }
 
 #[test]

@@ -14,7 +14,8 @@ use crate::trace::{CLIENT, Event, Family, Gap, Kind, Name, Trace, is_reset};
 const LOCKS: &str = "Lock requests and releases are entries of the replicated log, so all nodes agree on the holder \
                      and the queue. Each grant has a higher fencing token, and expires unless it is renewed.";
 const RESTART: &str = "The lab is empty: the restart has discarded every promise, and every accepted and learned value, so \
-                       any value can be chosen. Only a lab may do that. The restart has also healed all links.";
+                       any value can be chosen. Only a lab may do that. The restart has also healed all links. \
+                       Only 'restart --all' deletes keys, files, boards and locks.";
 const RESET: &str = "The instance 'default' is empty: the reset has discarded its promises, and its accepted and learned \
                      values, so any value can be chosen. Only a lab may do that.";
 const LOCAL: &str = "An account belongs to one node, which changes it without consensus.";

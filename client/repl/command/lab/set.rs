@@ -144,9 +144,10 @@ fn propose(lab: &mut Lab, (value, on): &(Literal, Port)) -> Ended {
     let notation = Notation::of([&value, &proposed.value]);
     let (yours, chosen, ballot) = (notation.quoted(&value), notation.quoted(&proposed.value), proposed.ballot);
     let history = lab.whole_trace().ok().map(|record| history::of(&record, Instance::DEFAULT));
-    let is_violated = history.as_ref().is_some_and(|history| !rules::check(history).is_empty());
+    let has_two_values =
+        history.as_ref().is_some_and(|history| rules::check(history).iter().any(|it| *it.rule == rules::AGREEMENT));
     let why = match proposed.is_adopted_by(on.node()).then(|| first_majority(&history?, ballot)) {
-        _ if is_violated => {
+        _ if has_two_values => {
             format!("{on} returned {chosen} (ballot {ballot}), but a client has broken a rule, which 'explain' names")
         }
         None => format!("{chosen} was already chosen (ballot {ballot}), and a chosen value never changes"),

@@ -19,8 +19,9 @@ pub(crate) const COMMAND: Definition = Definition {
     help: "\
 After a proposal or a race: which ballots ran, which nodes promised, why a
 proposer had to adopt a value, which majority chose it, and how the other value
-could have won, verified by simulation. If your own 'accept' or 'commit' broke a
-rule, that comes first. After 'start' or 'heal': how the nodes learned the value.
+could have won, verified by simulation. If your own 'accept' or 'commit' broke
+a rule, that comes first. After 'start' or 'heal': how a node learned the
+value.
 
 After a leader failure: which nodes detected it, why the new leader won, and
 what it had to recover. For the eventual board: which updates to an entry were
