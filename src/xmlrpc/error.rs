@@ -97,6 +97,13 @@ impl DecodeError {
         Self::params(format!("expected {expected}, found {found}"))
     }
 
+    /// Prefixes the place in the document.
+    #[cold]
+    pub(super) fn at(mut self, place: &str) -> Self {
+        self.0.message = format!("{place}: {}", self.0.message);
+        self
+    }
+
     /// Prefixes the location of an invalid value. Errors of other kinds concern the whole message and stay unchanged.
     #[cold]
     pub(super) fn within(mut self, location: impl Display) -> Self {

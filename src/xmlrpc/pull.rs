@@ -36,6 +36,8 @@ pub(super) enum Tag {
 pub(super) const TYPES: &str = "a value type (int, i1, i2, i4, i8, biginteger, boolean, double, ex:float, string, \
                                 dateTime.iso8601, ex:dateTime, base64, array, struct, nil)";
 
+const BARE_AMPERSAND: &str = "a bare &; write it as &amp;";
+
 /// The type tags within a `<value>`; tags with the same meaning share one variant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Type {
@@ -172,12 +174,14 @@ impl<'de> Pull<'de> {
             Event::CData(text) if inside => {
                 Ok(Some(Token::Text(&self.text[self.at + "<![CDATA[".len()..][..text.len()])))
             }
-            Event::GeneralRef(name) if inside => resolve(name).map(Token::Char).map(Some),
+            Event::GeneralRef(name) if inside => {
+                resolve(name).map(Token::Char).map(Some).map_err(|error| error.at(&self.place()))
+            }
             Event::Text(text) if is_whitespace(text) => Ok(None),
             Event::Comment(_) | Event::PI(_) => Ok(None),
             Event::Decl(_) if self.at == 0 => Ok(None),
-            Event::Decl(_) => Err(DecodeError::not_well_formed("the XML declaration must come first")),
-            Event::DocType(_) => Err(DecodeError::not_well_formed("a DOCTYPE is not allowed")),
+            Event::Decl(_) => Err(self.ill_formed("the XML declaration must come first")),
+            Event::DocType(_) => Err(self.ill_formed("a DOCTYPE is not allowed")),
             Event::Eof => self.end_of_input().map(Some),
             _ => Err(self.stray_text()),
         }
@@ -214,6 +218,7 @@ impl<'de> Pull<'de> {
             Error::IllFormed(IllFormedError::MismatchedEndTag { .. } | IllFormedError::UnmatchedEndTag(_)) => {
                 "unmatched end tag".to_owned()
             }
+            Error::IllFormed(IllFormedError::UnclosedReference) => BARE_AMPERSAND.to_owned(),
             Error::IllFormed(cause) => format!("ill-formed XML: {cause}"),
             Error::Syntax(cause) => format!("syntax error: {cause}"),
             _ => error.to_string(),
@@ -224,9 +229,24 @@ impl<'de> Pull<'de> {
     /// implementation that ignores an error could get the document accepted.
     #[cold]
     fn stop(&mut self, message: String) -> DecodeError {
+        let error = self.ill_formed(&message);
         self.reader = Reader::from_str("");
-        self.failure = Some(message.clone());
-        DecodeError::not_well_formed(message)
+        self.failure = Some(error.message().to_owned());
+        error
+    }
+
+    /// The error for the last token.
+    #[cold]
+    fn ill_formed(&self, message: &str) -> DecodeError {
+        DecodeError::not_well_formed(message).at(&self.place())
+    }
+
+    /// The line and column of the last token, both counted from 1.
+    #[cold]
+    fn place(&self) -> String {
+        let before = self.text.get(..self.at).unwrap_or(self.text);
+        let column = before.chars().rev().take_while(|c| *c != '\n').count() + 1;
+        format!("line {}, column {column}", before.matches('\n').count() + 1)
     }
 
     fn end_of_input(&self) -> Result<Token<'de>, DecodeError> {
@@ -237,14 +257,14 @@ impl<'de> Pull<'de> {
             return Err(DecodeError::not_well_formed("the document is empty"));
         }
         if self.open > 0 {
-            return Err(DecodeError::not_well_formed("the document ends inside an element"));
+            return Err(self.ill_formed("the document ends inside an element"));
         }
         Ok(Token::End)
     }
 
     #[cold]
     fn stray_text(&self) -> DecodeError {
-        DecodeError::not_well_formed(if self.has_root {
+        self.ill_formed(if self.has_root {
             "text after the root element"
         } else {
             "text before the root element; not XML"
@@ -432,7 +452,7 @@ fn resolve(name: &str) -> Result<char, DecodeError> {
         "quot" => return Ok('"'),
         "apos" => return Ok('\''),
         _ => match name.strip_prefix('#') {
-            None => return Err(DecodeError::not_well_formed("an unknown entity")),
+            None => return Err(DecodeError::not_well_formed(format!("an unknown entity, or {BARE_AMPERSAND}"))),
             Some(number) => match number.strip_prefix('x') {
                 Some(digits) => (digits, 16),
                 None => (number, 10),

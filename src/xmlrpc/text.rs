@@ -12,7 +12,7 @@ use super::escape::illegal_char;
 /// The text of a body, borrowed if its bytes are already UTF-8.
 ///
 /// The encoding is that of the byte order mark (UTF-8, UTF-16), else the one in the XML declaration (UTF-8, US-ASCII,
-/// ISO-8859-1), else UTF-8. The mark is not part of the text.
+/// ISO-8859-1, windows-1252; for a body of only ASCII, any encoding that contains ASCII), else UTF-8. The mark is not part of the text.
 ///
 /// # Errors
 ///
@@ -56,8 +56,10 @@ fn decode_as_declared(body: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
             Some(byte) => Err(DecodeError::character(format!("byte 0x{byte:02X} is not US-ASCII"))),
         },
         "iso-8859-1" | "iso8859-1" | "iso_8859-1" | "latin1" => Ok(latin1(body)),
+        "windows-1252" | "cp1252" => windows_1252(body),
         // The declaration was readable as single bytes, so the document cannot really be UTF-16.
         "utf-16" | "utf-16le" | "utf-16be" => Err(encoding_error("UTF-16 needs a byte order mark")),
+        name if body.is_ascii() && contains_ascii(name) => utf8(body),
         _ => Err(encoding_error("unsupported encoding; use UTF-8")),
     }
 }
@@ -102,4 +104,23 @@ fn latin1(bytes: &[u8]) -> Cow<'_, str> {
 pub(super) fn is_method_name(name: &str) -> bool {
     !name.is_empty()
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'.' | b':' | b'/'))
+}
+
+/// Windows-1252 differs from ISO-8859-1 only in the bytes 0x80 to 0x9F. It leaves five of them undefined.
+fn windows_1252(bytes: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
+    const FROM_0X80: &str = "€\0‚ƒ„…†‡ˆ‰Š‹Œ\0Ž\0\0‘’“”•–—˜™š›œ\0žŸ";
+    let decode = |&byte: &u8| match byte {
+        0x80..=0x9f => FROM_0X80.chars().nth(usize::from(byte - 0x80)).filter(|c| *c != '\0').ok_or(byte),
+        _ => Ok(char::from(byte)),
+    };
+    let text: Result<String, u8> = bytes.iter().map(decode).collect();
+    text.map(Cow::Owned).map_err(|byte| DecodeError::character(format!("byte 0x{byte:02X} is not windows-1252")))
+}
+
+/// Whether the bytes below 0x80 are ASCII in the encoding with this lower-case name.
+fn contains_ascii(name: &str) -> bool {
+    const FAMILIES: &str = "iso8859 latin windows125 windows874 cp125 cp437 cp85 cp866 cp874 cp932 cp936 cp949 cp950 ibm437 \
+                            ibm85 ibm866 koi8 mac tis620 euc gb big5 shiftjis sjis windows31j ansix3.4 iso646us";
+    let name = name.replace(['-', '_'], "");
+    FAMILIES.split(' ').any(|family| name.starts_with(family))
 }

@@ -91,7 +91,7 @@ fn document_errors_take_precedence_over_type_errors() {
 #[test]
 fn unsupported_encodings_and_illegal_characters_are_refused() {
     let declared = |name: &str| format!("<?xml version=\"1.0\" encoding=\"{name}\"?>{M}");
-    check(-32701, &[&declared("windows-1252"), &declared("EBCDIC"), &declared("UTF-16"), &declared("")]);
+    check(-32701, &[&declared("IBM037"), &declared("EBCDIC"), &declared("UTF-16"), &declared("")]);
     let utf16: Vec<u8> = M.encode_utf16().flat_map(u16::to_le_bytes).collect();
     assert_eq!(code(&utf16), -32701);
     let unpaired = [0xff, 0xfe, b'<', 0, 0x00, 0xd8, b'>', 0];
@@ -281,5 +281,33 @@ fn skipping_parameters_still_validates_the_document() {
         let body = call_with(value);
         let result = Call::parse(&body, &Limits::default()).unwrap().skip();
         assert_eq!(result.err().map(|error| error.kind().code()), expected, "{value}");
+    }
+}
+
+#[test]
+fn windows_1252_is_read_and_so_is_ascii_in_any_encoding_that_contains_it() {
+    let read = |encoding: &str, content: &[u8]| {
+        let body = [format!("<?xml version='1.0' encoding='{encoding}'?>").as_bytes(), content].concat();
+        let text = text(&body, &Limits::default()).map_err(|error| error.kind().code())?;
+        Ok::<_, i32>(text.split_once("?>").unwrap().1.to_owned())
+    };
+    assert_eq!(read("Windows-1252", b"\x80 \x93a\x94 \x9f \xe9").unwrap(), "€ “a” Ÿ é");
+    assert_eq!(read("windows-1252", b"\x81"), Err(-32702));
+    for encoding in ["ISO-8859-15", "windows-1251", "KOI8-R", "Shift_JIS", "EUC-KR", "GBK", "IBM437", "macintosh"] {
+        assert_eq!((read(encoding, b"plain").unwrap().as_str(), read(encoding, b"\xe9")), ("plain", Err(-32701)));
+    }
+}
+
+#[test]
+fn ill_formed_xml_is_reported_with_its_place() {
+    for (value, expected) in [
+        ("é R&D", "line 2, column 11: a bare &; write it as &amp;"),
+        ("a & b; c", "line 2, column 10: an unknown entity, or a bare &; write it as &amp;"),
+        ("<int>1</i4>", "line 2, column 14: unmatched end tag"),
+        ("a<!-- -- -->", "line 2, column 9: "),
+    ] {
+        let body = format!("<methodResponse><params><param>\n<value>{value}</value></param></params></methodResponse>");
+        let error = from_response::<Value>(body.as_bytes(), &Limits::default()).unwrap_err();
+        assert!(error.message().starts_with(expected) && error.kind().code() == -32700, "{value}: {error}");
     }
 }

@@ -115,7 +115,7 @@ fn ill_formed_documents_have_their_messages() {
         ("<a>", "the document ends inside an element"),
         ("<a></b>", "unmatched end tag"),
         ("<a/></a>", "unmatched end tag"),
-        ("<a>b & c</a>", "ill-formed XML: entity or character reference not closed"),
+        ("<a>b & c</a>", "line 1, column 6: a bare &"),
         ("<a><!-- </a>", "syntax error: comment not closed"),
         ("<a/><a/>", "a second root element"),
         ("<a/>&#32;", "text after the root element"),
