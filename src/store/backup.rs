@@ -87,7 +87,7 @@ pub struct Head {
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     /// The file is not a backup, or has a later format version.
-    #[error("{0} is not a backup that this version of synod can read")]
+    #[error("{0} is not a backup that this version of synod can read; it may be from a newer release")]
     Foreign(PathBuf),
     /// The file is corrupt.
     #[error("{file} is corrupt: {what}")]
@@ -114,6 +114,9 @@ pub enum BackupError {
     /// The directory to back up belongs to no node, or is in use.
     #[error(transparent)]
     Source(#[from] VerifyError),
+    /// The file is intact, but holds the state of a cluster whose version is later than this release's.
+    #[error("{0} has the format of a newer release of synod; read it with that release")]
+    Newer(PathBuf),
 }
 
 impl Head {

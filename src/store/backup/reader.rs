@@ -10,7 +10,7 @@ use synod_protocol::leaderless::{Row, Supplement};
 use synod_protocol::service::Services;
 use synod_protocol::service::chunks::{self, FilePosition};
 use synod_protocol::service::reply::Position;
-use synod_protocol::service::snapshot::Builder;
+use synod_protocol::service::snapshot::{Builder, RestoreError};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{BackupError, Contents, HEAD, Head, LEADERLESS, MAGIC, STATE, STDIO, StoredHead, VERSION, io_error};
@@ -44,8 +44,10 @@ pub fn read_contents(path: &Path) -> Result<Contents, BackupError> {
 
 pub(super) fn read_all(path: &Path) -> Result<(Contents, Supplement), BackupError> {
     let (mut builder, mut leaderless, mut supplement) = (Builder::default(), Vec::new(), Supplement::default());
+    // A chunk is decoded only if its checksum matches, so a version that is unknown here is no corruption.
+    let mut is_newer = false;
     let head = scan(path, &mut |kind, rows| match kind {
-        STATE => builder.add(rows).map_err(bad_data),
+        STATE => builder.add(rows).inspect_err(|error| is_newer = *error == RestoreError::Version).map_err(bad_data),
         _ => {
             let (rows, Supplement { times, retired }): (Vec<Row>, _) = Supplement::decode(rows).map_err(bad_data)?;
             leaderless.extend(rows);
@@ -53,9 +55,13 @@ pub(super) fn read_all(path: &Path) -> Result<(Contents, Supplement), BackupErro
             supplement.retired.extend(retired);
             Ok(())
         }
-    })?;
+    });
+    let head = head.map_err(|error| if is_newer { BackupError::Newer(path.to_owned()) } else { error })?;
     let corrupt = |what: String| BackupError::Damaged { file: path.to_owned(), what };
-    let state = builder.finish().map_err(|error| corrupt(error.to_string()))?;
+    let state = builder.finish().map_err(|error| match error {
+        RestoreError::Version => BackupError::Newer(path.to_owned()),
+        error => corrupt(error.to_string()),
+    })?;
     if state.applied() != head.at || state.is_part() {
         return Err(corrupt(format!("the state at entry {} does not match the header", state.applied())));
     }

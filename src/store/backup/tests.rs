@@ -39,6 +39,17 @@ fn backup_round_trips_the_state() {
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "nothing else is left");
 }
 
+#[test]
+fn intact_backup_of_a_newer_release_is_not_called_corrupt() {
+    let dir = TempDir::new().unwrap();
+    let mut writer = Writer::create(&dir.path().join("backup")).unwrap();
+    // A row of a table that this release does not have.
+    writer.add(&[127, 0, 0]).unwrap();
+    writer.finish(1, Position { epoch: 1, counter: 1 }).unwrap();
+    let error = read(&dir.path().join("backup")).unwrap_err();
+    assert!(matches!(error, BackupError::Newer(_)) && error.to_string().contains("newer release"), "{error}");
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(256))]
     #[test]
