@@ -5,8 +5,8 @@ use std::{io::Write as _, thread};
 
 use serde_json::{Value, json};
 
-use crate::support::nodes::Nodes;
-use crate::support::wait_for;
+use crate::support::nodes::{Nodes, retry_unavailable};
+use crate::support::{until, wait_for};
 
 fn request(calls: &[(&str, Value)]) -> Value {
     calls.iter().map(|(method, params)| json!({"methodName": method, "params": params})).collect()
@@ -125,5 +125,31 @@ fn writes_keep_their_order_while_the_leader_changes() {
         });
         let revisions = Vec::from_iter(results.iter().filter_map(|result| result["counter"].as_u64()));
         assert!(revisions.is_sorted(), "{revisions:?}");
+    }
+}
+
+#[test]
+fn writes_with_request_ids_complete_once_and_in_order_after_the_leaders_crash() {
+    for is_applied in [false, true] {
+        let mut nodes = with_leader(Nodes::lab(3));
+        let leader = until("a leader", || nodes.status(0).log?.leader);
+        let leader = nodes.all().find(|&node| u32::from(nodes.ports.at(node)) == leader.number()).unwrap();
+        let (follower, other) = ((leader + 1) % 3, (leader + 2) % 3);
+        let append =
+            |at: usize| ("files.append", json!(["f", at.to_string(), { "request": format!("client-{at}/1") }]));
+        nodes.call::<Value>(follower, "files.create", &("f",));
+        // Either the writes never reach the leader, or its results never reach the follower.
+        let (from, method, to) =
+            if is_applied { (leader, "log.answer", follower) } else { (follower, "log.forward", leader) };
+        nodes.hold(from, method, [to]);
+        let (client, calls) = (nodes.client_as(follower, None), request(&Vec::from_iter((0..20).map(append))));
+        let rows = thread::spawn(move || client.call::<_, Vec<Value>>("system.multicall", &(calls,)).unwrap());
+        wait_for("the messages to be held", || nodes.gates(from).iter().any(|gate| gate.held >= 20));
+        nodes.kill(leader);
+        let rows = rows.join().unwrap();
+        assert!(rows.iter().all(Value::is_array), "{rows:?}");
+        let text =
+            retry_unavailable(|| nodes.client(other).call::<_, Value>("files.read", &("f",))).unwrap()["text"].clone();
+        assert_eq!(text, Vec::from_iter((0..20).map(|at| at.to_string())).join("\n"));
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The calls of a [`Run`] take effect in order, also if the leader changes between them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use super::{Failure, Message, Replica, finish_call};
 use crate::Out;
 use crate::ask::{ClientResult, Run};
 use crate::log::members::Change;
-use crate::service::command::{SessionKey, stamp};
+use crate::service::command::{Command, SessionKey, stamp};
 use crate::service::legacy::required_version;
 use crate::service::reply::{Refusal, Reply};
 use crate::service::sessions::SessionIds;
@@ -45,8 +45,9 @@ pub(super) struct Call {
     orphaned_ticks: Option<u64>,
     stage: CallStage,
     run: Option<Run>,
-    /// Whether a later call of the run has been applied, so that this one must not be submitted again.
-    is_overtaken: bool,
+    /// The next call of the run, if that went to the same leader. This call is then not submitted again until
+    /// [`Replica::settle_runs`] has found that this cannot change their order.
+    follower: Option<RequestId>,
 }
 
 impl Call {
@@ -61,7 +62,7 @@ impl Call {
             orphaned_ticks: None,
             stage: CallStage::Waiting,
             run: None,
-            is_overtaken: false,
+            follower: None,
         }
     }
 
@@ -100,6 +101,15 @@ enum CallStage {
     Waiting,
     /// At the leader of this epoch, which may be this node.
     SentTo(Ballot),
+}
+
+/// Whether a call that went to a former leader has taken effect. Of several calls, the greatest counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Fate {
+    NotApplied,
+    MayBeApplied,
+    /// A leader may still respond.
+    Open,
 }
 
 /// A client's read, on the node that received it.
@@ -382,9 +392,7 @@ impl Replica {
         match reply.map(|bytes| Reply::decode(&bytes)) {
             Some(Ok(Reply::Refused(Refusal::NoRoom))) => self.on_leader_disk_full(from, request, out),
             Some(Ok(reply)) => {
-                if let Some(run) = self.calls.remove(&request).and_then(|call| call.run) {
-                    self.calls.range_mut(..request).for_each(|(_, call)| call.is_overtaken |= call.run == Some(run));
-                }
+                self.calls.remove(&request);
                 finish_call(request, Ok(reply), out);
             }
             Some(Err(_)) => out.ignore(from, "the response cannot be decoded"),
@@ -490,6 +498,7 @@ impl Replica {
     pub(super) fn resubmit(&mut self, out: &mut Out) {
         let leader = self.log.leads().or_else(|| self.leader().map(|(_, epoch)| epoch));
         let Some(leader) = leader else { return };
+        self.settle_runs(leader, out);
         let mut unknown = Vec::new();
         let mut again = Vec::new();
         for (&request, call) in &mut self.calls {
@@ -623,20 +632,57 @@ impl Replica {
     /// earlier leader may have applied a call after it.
     fn take_turn(&mut self, request: RequestId) -> bool {
         mutant!(RunOvertakes => return true);
-        let Some(&Call { run: run @ Some(_), is_overtaken, .. }) = self.calls.get(&request) else { return true };
+        let Some(&Call { run: run @ Some(_), follower, .. }) = self.calls.get(&request) else { return true };
         let current = self.log.leads().or_else(|| self.leader().map(|(_, epoch)| epoch)).map(CallStage::SentTo);
         match self.calls.range_mut(..request).rfind(|(_, call)| call.run == run) {
-            _ if is_overtaken => false,
-            Some((_, earlier)) => {
-                let is_sent = Some(earlier.stage) == current;
-                // If only this call arrives, a second leader would append the earlier one after it.
-                earlier.keyed &= !is_sent;
-                is_sent
+            _ if follower.is_some() => false,
+            Some((_, earlier)) if Some(earlier.stage) == current => {
+                earlier.follower = Some(request);
+                true
             }
-            None => {
-                let mut later = self.calls.range((Excluded(request), Unbounded)).filter(|(_, call)| call.run == run);
-                later.all(|(_, call)| call.stage == CallStage::Waiting)
+            earlier => earlier.is_none(),
+        }
+    }
+
+    /// Lets the calls of runs go to a new leader, unless that could change their order.
+    ///
+    /// A former leader may have received only some of the calls. Once this node has applied an entry of the new epoch, no
+    /// earlier entry can be committed any more, and the services know which request IDs they have applied. A call may be
+    /// submitted again if they would deduplicate it, or if they have applied no later call of its run.
+    fn settle_runs(&mut self, leader: Ballot, out: &mut Out) {
+        let is_blocked = |call: &Call| call.follower.is_some() && call.stage != CallStage::SentTo(leader);
+        if self.services.applied().epoch < leader.round || !self.calls.values().any(is_blocked) {
+            return;
+        }
+        // For each pending call, the fate of that call and of the following ones together.
+        let (mut fates, mut overtaken) = (BTreeMap::new(), Vec::new());
+        for (&request, call) in self.calls.iter_mut().rev().filter(|(_, call)| call.run.is_some()) {
+            let fate_of = |follower| fates.get(&follower).copied().unwrap_or(Fate::MayBeApplied);
+            let later = call.follower.map_or(Fate::NotApplied, fate_of);
+            let own = match (call.stage, &call.submission) {
+                (CallStage::SentTo(epoch), _) if epoch == leader || epoch.node == self.id || !call.keyed => Fate::Open,
+                (_, Submission::Command(command)) if call.exposed => {
+                    let key = Command::decode(command).ok().and_then(|command| command.request);
+                    if key.is_none_or(|key| self.services.is_retry(&key)) {
+                        Fate::MayBeApplied
+                    } else {
+                        Fate::NotApplied
+                    }
+                }
+                _ => Fate::NotApplied,
+            };
+            match (own, later) {
+                (Fate::Open, _) | (_, Fate::Open) => {}
+                (Fate::NotApplied, Fate::MayBeApplied) => {
+                    overtaken.push((request, call.failure(Failure::Unavailable { leader: Some(leader.node) })))
+                }
+                _ => (call.follower, call.stage) = (None, CallStage::Waiting),
             }
+            fates.insert(request, own.max(later));
+        }
+        for (request, failure) in overtaken {
+            self.calls.remove(&request);
+            finish_call(request, Err(failure), out);
         }
     }
 

@@ -1,6 +1,8 @@
 //! Tests of which failures are definite, and which indefinite.
 
 use super::*;
+use crate::service::command::{Action, RequestKey};
+use crate::service::reply::Position;
 use crate::strong::snapshots::tests::SingleNode;
 use crate::{Effect, Event};
 
@@ -109,7 +111,7 @@ pub(crate) fn a_command_does_not_overtake_an_earlier_one_of_its_run() {
     strong.return_call(Origin::Local(first), None, &mut out);
     strong.resubmit(&mut out);
     assert_eq!(appended(&strong), [other, first, second].map(Origin::Local));
-    assert!(!strong.calls[&first].may_forward_again());
+    assert_eq!(strong.calls[&first].follower, Some(second));
 }
 
 /// A leader has handed back the first call, but appended the second.
@@ -121,13 +123,50 @@ fn a_returned_command_is_not_resubmitted_after_a_later_one_of_its_run() {
         strong.insert_call_sent_to(request, &[peer]);
         strong.calls.entry(request).and_modify(|call| call.run = Some(Run(1)));
     }
-    let applied = Reply::Members { at: crate::service::reply::Position { epoch: 1, counter: 1 } };
+    strong.calls.entry(first).and_modify(|call| call.follower = Some(second));
+    let applied = Reply::Members { at: Position { epoch: 1, counter: 1 } };
     for (request, reply) in [(first, None), (second, Some(applied.encode()))] {
         strong.on_answer(peer, request, None, reply, &mut out);
-        strong.resubmit(&mut out);
-        assert!(strong.slots.is_empty());
     }
-    assert_eq!(Vec::from_iter(strong.calls.iter().map(|(request, call)| (*request, call.exposed))), [(first, false)]);
+    strong.resubmit(&mut out);
+    assert!(strong.slots.is_empty() && strong.calls.is_empty());
+    let failure = out.drain().find_map(|effect| match effect {
+        Effect::Notify(Event::Done { request, done }) if request == first => done.applied().err(),
+        _ => None,
+    });
+    assert_eq!(failure, Some(Failure::Unavailable { leader: Some(strong.id) }));
+}
+
+/// A former leader has got three commands with request IDs, and has applied any subset of them.
+#[test]
+fn a_run_goes_to_a_new_leader_unless_that_changes_its_order() {
+    let command = |at: u64| {
+        let (client, action) = (format!("client{at}"), Action::KvPut { key: "k", value: "<int>1</int>", fence: None });
+        Command { request: Some(RequestKey { client: &client, sequence: 1 }), time_ms: 0, author: 1, action }.encode()
+    };
+    for applied in 0..8 {
+        let (mut strong, mut out) = (SingleNode::new().strong, Out::default());
+        let is_applied = |at: &u64| applied >> at & 1 == 1;
+        for at in 0..3 {
+            let position = Position { epoch: strong.log.leads().unwrap().round, counter: 10 + at };
+            let filler =
+                Command { request: None, time_ms: 0, author: 1, action: Action::KvDelete { key: "x", fence: None } };
+            strong.services.apply(
+                position,
+                &if is_applied(&at) { command(at) } else { filler.encode() },
+                &mut Vec::new(),
+            );
+            let mut call = Call::new(Submission::Command(command(at).into()), true, 100);
+            call.mark_sent(epoch(0, 2));
+            (call.run, call.follower) = (Some(Run(1)), (at < 2).then_some(RequestId(at + 1)));
+            strong.calls.insert(RequestId(at), call);
+        }
+        strong.resubmit(&mut out);
+        let may_repeat = |at: &u64| is_applied(at) || applied >> at == 0;
+        let expected = Vec::from_iter((0..3).filter(may_repeat).map(|at| Origin::Local(RequestId(at))));
+        assert_eq!(Vec::from_iter(strong.slots.values().map(|(_, origin)| *origin)), expected, "{applied:03b}");
+        assert_eq!(strong.calls.len(), expected.len(), "the others have failed");
+    }
 }
 
 /// The requests for the first two read indexes were lost.
