@@ -31,13 +31,12 @@ use crate::admin::report::{self, ReportArgs};
 use crate::admin::verify::{self, VerifyArgs};
 use crate::bench;
 use crate::bench::args::BenchArgs;
-use crate::cluster::args::LocalArgs;
 use crate::grade::{GradeArgs, LabAction};
 use crate::repl::ShellArgs;
 use crate::repl::command::shell::help;
 use crate::repl::status::{self, StatusArgs};
 use crate::serve;
-use crate::serve::args::ServeArgs;
+use crate::serve::args::{ServeArgs, UpArgs};
 use crate::simulate;
 use crate::simulate::args::SimArgs;
 use crate::simulate::explore::{self, ExploreArgs, MuseumArgs};
@@ -110,7 +109,7 @@ pub(crate) enum Action {
     Config(Box<ConfigArgs>),
     /// Run a local cluster without a shell, until Ctrl-C or SIGTERM.
     #[command(after_help = serve::args::UP_EXAMPLES)]
-    Up(LocalArgs),
+    Up(UpArgs),
     /// Run deterministic simulations with fault injection, and check invariants.
     #[command(after_help = simulate::args::EXAMPLES)]
     Sim(SimArgs),
@@ -231,7 +230,7 @@ impl Args {
                 args.shell.connection.unless_local(&matches).map_err(usage_error)?;
                 args.shell.local.record_given(&matches);
             }
-            Some(Action::Up(local)) => {
+            Some(Action::Up(UpArgs { local, .. })) => {
                 if let Some(matches) = matches.subcommand_matches("up") {
                     local.record_given(matches);
                 }
@@ -275,7 +274,7 @@ impl Args {
                 | Action::Completions { .. }
                 | Action::Help { .. },
             ) => {}
-            Some(Action::Up(local)) => check_ports(local.base_port, local.nodes)?,
+            Some(Action::Up(UpArgs { local, .. })) => check_ports(local.base_port, local.nodes)?,
             Some(Action::Bench(bench)) => check_ports(bench.own().base_port, bench.own().nodes)?,
             Some(Action::Serve(serve)) => serve.check_members().map_err(usage_error)?,
         }

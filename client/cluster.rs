@@ -8,6 +8,7 @@ pub(crate) mod caller;
 pub(crate) mod diagnosis;
 mod error;
 pub(crate) mod failed;
+mod free_ports;
 mod processes;
 mod resize;
 pub(crate) mod routes;
@@ -28,6 +29,7 @@ use std::time::Duration;
 use args::LocalArgs;
 use diagnosis::why;
 pub(crate) use error::ClusterError;
+use free_ports::FreePorts;
 use log::debug;
 use processes::Process;
 pub(crate) use processes::Processes;
@@ -112,6 +114,8 @@ pub(crate) struct Cluster {
     /// This shell's lock as a user of the local lab: see [`sharing`].
     users: Option<File>,
     keeper: Option<Child>,
+    /// What `--base-port 0` has chosen. It is released after the nodes have stopped.
+    free_ports: Option<FreePorts>,
 }
 
 /// The mode in which nodes are started.
@@ -183,6 +187,7 @@ impl Cluster {
             is_new: false,
             users: None,
             keeper: None,
+            free_ports: None,
             options: Vec::new(),
         };
         cluster.nodes = ports.iter().map(|&port| (port, cluster.member_at(port, &address_of(port)))).collect();
@@ -219,7 +224,14 @@ impl Cluster {
         ports.iter().try_for_each(|&port| self.spawn(port))?;
         self.is_new = false;
         ports.iter().try_for_each(|&port| self.wait_until_up(port))?;
+        self.align_restarts();
         self.start_joined()
+    }
+
+    fn align_restarts(&self) {
+        if self.mode == Mode::Lab {
+            self.processes.align_restarts();
+        }
     }
 
     /// Whether the nodes are children of this process, so that they can be crashed and started.
@@ -361,7 +373,7 @@ impl Cluster {
     pub(crate) fn start_again(&mut self, port: Port) -> Result<(), ClusterError> {
         self.own_member(port)?;
         self.spawn(port)?;
-        self.wait_until_up(port)
+        self.wait_until_up(port).map(|()| self.align_restarts())
     }
 
     /// Sends a signal to a node, to suspend or resume its process.

@@ -9,6 +9,8 @@ mod inherited;
 #[cfg(test)]
 mod tests;
 
+use std::env;
+use std::num::NonZeroU16;
 use std::path::PathBuf;
 
 use clap::parser::ValueSource;
@@ -23,8 +25,18 @@ use crate::cluster::args::LocalArgs;
 use crate::cluster::{Cluster, ClusterError, TIMEOUT};
 use crate::tls;
 
-/// The default address of the first node of the shell's local cluster.
-pub(crate) const LOCAL: &str = "127.0.0.1:8000";
+/// The address of the first node of the shell's local cluster.
+pub(crate) fn local_address() -> Result<Given<String>, ClusterError> {
+    let Some(text) = env::var_os("SYNOD_BASE_PORT").filter(|text| !text.is_empty()) else {
+        return Ok(Given { value: "127.0.0.1:8000".to_owned(), origin: Origin::Default });
+    };
+    match text.to_str().and_then(|text| text.parse::<NonZeroU16>().ok()) {
+        Some(port) => Ok(Given { value: format!("127.0.0.1:{port}"), origin: Origin::Environment }),
+        None => Err(ClusterError::Settings(
+            "SYNOD_BASE_PORT names no lab; set it to the port of the lab's first node, or use --connect".to_owned(),
+        )),
+    }
+}
 
 /// A setting's value and its origin.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -191,8 +203,8 @@ impl Connection {
     /// Like [`Self::find`], for read-only commands: without an address, it selects the shell's local cluster.
     pub(crate) fn find_or_local(args: &ConnectArgs) -> Result<Self, ClusterError> {
         let found = Self::find(args, true)?;
-        let local = || Given { value: vec![LOCAL.to_owned()], origin: Origin::Default };
-        Ok(Self { connect: found.connect.or_else(|| Some(local())), ..found })
+        let local = || local_address().map(|Given { value, origin }| Given { value: vec![value], origin });
+        Ok(Self { connect: Some(found.connect.map_or_else(local, Ok)?), ..found })
     }
 
     /// Connects to the cluster that [`Self::find_or_local`] finds.

@@ -103,7 +103,7 @@ fn run_source(args: &ShellArgs, source: Source, console: Console, interrupted: &
     let cluster = connection.and_then(|connection| match connection.addresses()? {
         Some(addresses) => Cluster::connect(addresses, &connection.calling()?),
         None if source.needs_nodes(&args.command, args.file.as_deref(), args.keep_going) => {
-            Cluster::open(&args.local, !args.no_start)
+            Cluster::open(&args.local, !args.no_start, matches!(source, Source::Command(_)) || !args.command.is_empty())
         }
         None => Ok(Cluster::unstarted(&args.local)),
     });

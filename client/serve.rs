@@ -7,20 +7,23 @@ mod notify;
 pub(crate) mod reload;
 mod running;
 
-use std::io::{self, IsTerminal, Read};
+use std::io::{self, BufRead, BufReader, IsTerminal, Read, Write as _};
 use std::net::{TcpListener, ToSocketAddrs};
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
-use std::thread;
 use std::time::Duration;
+use std::{env, thread};
 
-use args::ServeArgs;
+use args::{ServeArgs, UpArgs};
 use cluster_file::Listed;
 pub(crate) use cluster_file::members_in;
 use log::error;
 use reload::ReloadSocket;
+use rustix::process::{Pid, Signal, kill_process};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGUSR1};
 use signal_hook::iterator::Signals;
 use synod::lab::parent::Parent;
@@ -37,6 +40,7 @@ use crate::cluster::args::LocalArgs;
 use crate::cluster::{Cluster, ClusterError};
 use crate::data_dir::{self, DataDir};
 use crate::output;
+use crate::process::this_program;
 use crate::status::Status;
 use crate::tls::authorities;
 
@@ -163,7 +167,7 @@ fn socket_failure(path: &Path, why: &impl ToString) -> Failure {
 /// Gives a lab node the defect that `SYNOD_MUTANT` names, so that tests can show that the grader finds it.
 #[cfg(debug_assertions)]
 fn switch_mutant_on(args: &ServeArgs) -> Result<(), String> {
-    let Some(name) = std::env::var("SYNOD_MUTANT").ok().filter(|name| !name.is_empty()) else { return Ok(()) };
+    let Some(name) = env::var("SYNOD_MUTANT").ok().filter(|name| !name.is_empty()) else { return Ok(()) };
     if !args.lab {
         return Err("SYNOD_MUTANT is for lab nodes only: add --lab, or unset it".to_owned());
     }
@@ -255,24 +259,51 @@ fn requests(signals: &[i32], until_stdin_closes: bool) -> io::Result<Receiver<Re
 }
 
 /// Runs a local cluster until SIGINT or SIGTERM.
-pub(crate) fn up(local: &LocalArgs) -> Status {
-    try_up(local).unwrap_or_else(|text| {
+pub(crate) fn up(args: &UpArgs) -> Status {
+    if args.detach { detach() } else { try_up(&args.local) }.unwrap_or_else(|text| {
         error!("{text}");
         Status::Unavailable
     })
 }
 
+/// Runs `synod up` in the background, and repeats its output until its lab is ready.
+fn detach() -> Result<Status, String> {
+    let failed = |error: io::Error| format!("cannot start the lab in the background: {error}");
+    let (output, input) = io::pipe().map_err(failed)?;
+    let mut command = Command::new(this_program().map_err(failed)?);
+    command.args(env::args_os().skip(1).filter(|word| word != "--detach")).process_group(0).stdin(Stdio::null());
+    let mut child = command.stdout(input.try_clone().map_err(failed)?).stderr(input).spawn().map_err(failed)?;
+    // The command holds this process's ends of the pipe, which must be closed for the child's exit to end the output.
+    drop(command);
+    let mut nodes = String::new();
+    for line in BufReader::new(output).lines().map_while(Result::ok) {
+        if line.starts_with("node ") {
+            nodes = nodes + &line + "\n";
+        } else if line.starts_with("ready") {
+            let Err(error) = output::write(&format!("{nodes}ready; stop it with: kill {}\n", child.id())) else {
+                return Ok(Status::Done);
+            };
+            _ = kill_process(Pid::from_child(&child), Signal::TERM);
+            return Ok(output::failed(&error, "; the nodes are stopped"));
+        } else {
+            _ = writeln!(output::stderr(), "{line}");
+        }
+    }
+    let is_usage = child.wait().map_err(failed)?.code() == Some(Status::Usage.code().into());
+    Ok(if is_usage { Status::Usage } else { Status::Unavailable })
+}
+
 fn try_up(local: &LocalArgs) -> Result<Status, String> {
     let stop =
         requests(&[SIGINT, SIGTERM], false).map_err(|error| format!("cannot install signal handlers: {error}"))?;
-    let data = local.data_dir().path().to_owned();
-    let mut cluster = match Cluster::start_lab(local) {
+    let mut cluster = match Cluster::start_alone(local) {
         Err(ClusterError::Settings(text)) => {
             error!("{text}");
             return Ok(Status::Usage);
         }
         started => started.map_err(|error| error.to_string())?,
     };
+    let data = cluster.data().map(Path::to_owned).unwrap_or_default();
     let nodes = cluster.members().map(|(port, member)| format!("node {port} listens on http://{}\n", member.address));
     let ready = nodes.collect::<String>() + "ready; Ctrl-C stops all\n";
     // The program that started this may not read its output.

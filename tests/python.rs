@@ -8,6 +8,7 @@ use synod_testkit::sample_or_full;
 use tempfile::TempDir;
 
 use crate::support::nodes::Nodes;
+use crate::support::ports::Ports;
 use crate::support::process::Ran;
 use crate::support::shell::Sandbox;
 
@@ -27,8 +28,11 @@ fn example_proposer_from_the_manual_gets_a_value_chosen() {
 #[test]
 fn a_lab_behaves_like_a_sequential_model() {
     for seed in 0..sample_or_full(2, 20) {
-        let nodes = Nodes::lab([5, 3][usize::from(seed % 2)]);
-        run("lab_model.py", [seed, 500].iter().chain(&nodes.ports.all()).map(u16::to_string));
+        // Only the nodes of a shell can be crashed and started by a call.
+        let sandbox = Sandbox { ports: Ports::take([5, 3][usize::from(seed % 2)]), data: TempDir::new().unwrap() };
+        let mut session = sandbox.shell().session();
+        session.send("status", &format!("{0} of {0} nodes are up", sandbox.ports.count()));
+        run("lab_model.py", [seed, 500].iter().chain(&sandbox.ports.all()).map(u16::to_string));
     }
 }
 
@@ -39,6 +43,11 @@ fn the_manuals_test_suite_passes_again_and_again() {
     for _ in 0..sample_or_full(1, 10) {
         run("lab_suite.py", [100].iter().chain(&nodes.ports.all()).map(u16::to_string));
     }
+}
+
+#[test]
+fn the_manuals_fixture_gives_each_process_a_lab() {
+    run("fixture.py", [env!("CARGO_BIN_EXE_synod")]);
 }
 
 #[test]

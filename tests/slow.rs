@@ -54,6 +54,7 @@ mod shell {
     mod proposer;
     mod sessions;
     mod startup;
+    mod suites;
     mod terminal;
 }
 

@@ -3,6 +3,7 @@
 use synod::guide::CHAPTERS;
 
 use super::*;
+use crate::cluster::args::LocalArgs;
 use crate::output::Output;
 use crate::serve::args::MemberArg;
 
@@ -89,7 +90,7 @@ fn usage_errors_exit_with_2_and_name_the_cause() {
     for (line, expected) in [
         ("--nodes 0", "0 is not in 1..=9"),
         ("--nodes 10", "10 is not in 1..=9"),
-        ("--base-port 0", "0 is not in 1..=65535"),
+        ("--base-port 65536", "65536 is not in 0..=65535"),
         ("--base-port 65532", "ports up to 65536, but the maximum is 65535"),
         ("up --base-port 65535", "ports up to 65539, but the maximum is 65535"),
         ("--connect localhost:8000 --nodes 3", "cannot be used with"),

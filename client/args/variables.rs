@@ -20,12 +20,13 @@ const SHARED: [&str; 6] = ["connect", "user", "tls-ca", "client-cert", "context"
 
 /// The options that have no environment variable, by subcommand. These options are meant for a single run, and a
 /// leftover variable would silently apply them to later runs.
-const SINGLE_RUN_OPTIONS: [(&str, &[&str]); 11] = [
+const SINGLE_RUN_OPTIONS: [(&str, &[&str]); 12] = [
     // The commands and programs to run.
     ("", &["command", "file"]),
     ("grade", &["start", "client", "value", "build", "count"]),
     // Only a node's first start bootstraps its cluster, and only a node that a shell started exits with that shell.
     ("serve", &["new", "until-stdin-closes", "parent-on-stdout"]),
+    ("up", &["detach"]),
     // Options by which the user consents to losing or replacing data.
     ("recover", &["yes", "new-cluster", "discard", "highest"]),
     ("import", &["format", "replace"]),

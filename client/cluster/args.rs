@@ -21,8 +21,9 @@ pub(crate) struct LocalArgs {
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_NODES)))]
     pub(crate) nodes: u32,
 
-    /// The port of the first node; the others use the following ports.
-    #[arg(long, value_name = "PORT", default_value_t = 8000, value_parser = clap::value_parser!(u32).range(1..=65535))]
+    /// The port of the first node; the others use the following ports. With 0, a new lab starts on free ports, and unless
+    /// --data is given, in a temporary directory.
+    #[arg(long, value_name = "PORT", default_value_t = 8000, value_parser = clap::value_parser!(u32).range(0..=65535))]
     pub(crate) base_port: u32,
 
     /// The parent of the nodes' data directories, which are named after their ports [default: `data` in a checkout of

@@ -19,10 +19,12 @@ use std::time::{Duration, Instant};
 use log::{debug, info, warn};
 use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
+use serde::{Deserialize, Serialize};
 use synod::api::Version;
 use synod::lab::links;
 use synod::lab::parent::{self, Request};
 use synod::lab::trace::record::Files;
+use synod::protocol::host::{Era, Extent};
 use synod::rpc::client::Client;
 use synod_base::clock::unix_us;
 
@@ -79,6 +81,33 @@ impl Processes {
         self.0.lock().values().filter_map(id).collect()
     }
 
+    /// Has the running nodes of a lab follow a restart or reset that they have missed while they were down. They would do
+    /// so at their first message from another node, but a client's call could come first, and get the earlier value.
+    pub(super) fn align_restarts(&self) {
+        /// The part that matters here of the result of `lab.restart_local`, and its argument.
+        #[derive(Deserialize)]
+        struct Report {
+            era: Era,
+        }
+        #[derive(Serialize)]
+        struct Order {
+            era: Era,
+            extent: Extent,
+        }
+        let all = Vec::from_iter(self.0.lock().values().filter_map(Weak::upgrade));
+        let era_of = |process: &Process| process.client.call("lab.restart_local", &()).ok().map(|it: Report| it.era);
+        let running = all.iter().filter(|process| process.is_up() && !process.is_paused());
+        let eras = Vec::from_iter(running.filter_map(|process| Some((process, era_of(process)?))));
+        let Some(era) = eras.iter().map(|(_, era)| *era).max() else { return };
+        for (process, _) in eras.into_iter().filter(|(_, own)| *own < era) {
+            // The era determines what is deleted. This extent starts no election, and keeps the link faults set since.
+            let order = Order { era, extent: Extent::DefaultInstance };
+            if let Err(error) = process.client.call::<_, Report>("lab.restart_local", &(order,)) {
+                debug!("node {} has not followed the last restart: {error}", process.port);
+            }
+        }
+    }
+
     fn perform(&self, Request { node, up }: Request) -> Result<(), ClusterError> {
         // Hold the lock until the node is dead, so that two concurrent requests cannot kill the last two nodes.
         let all = self.0.lock();
@@ -89,7 +118,7 @@ impl Processes {
         })?;
         if up {
             drop(all);
-            return process.spawn(false).and_then(|()| process.wait_until_up());
+            return process.spawn(false).and_then(|()| process.wait_until_up()).map(|()| self.align_restarts());
         }
         if !all.values().filter_map(Weak::upgrade).any(|other| other.port != process.port && other.is_up()) {
             let text = format!("{node} is the last node that is up, and 'start' needs one; start another node first");

@@ -27,7 +27,7 @@ const POLL: Duration = Duration::from_millis(20);
 
 impl Cluster {
     /// Starts the stored lab that these options name, or else a new one.
-    pub(crate) fn start_lab(local: &LocalArgs) -> Result<Self, ClusterError> {
+    pub(super) fn start_lab(local: &LocalArgs) -> Result<Self, ClusterError> {
         let dirs = Directories::read(&local.data_dir().log_choice());
         let Some(lab) = dirs.lab(local)? else {
             return Self::start(&local.ports(), &dirs.data, Mode::Lab, &Calling::plain(TIMEOUT), Vec::new());

@@ -16,7 +16,7 @@ use synod_client::hedge::{self, First};
 use synod_client::monitored::Monitored;
 
 use super::{ClusterError, QUICK_TIMEOUT};
-use crate::connection::LOCAL;
+use crate::connection::local_address;
 use crate::port::Port;
 
 /// The number of probe connections used to detect a load balancer. A balancer that picks randomly between two nodes is
@@ -42,7 +42,8 @@ pub(crate) fn first<T: DeserializeOwned + Send + 'static>(
     explain: impl Fn(&str, &CallError) -> String,
 ) -> Result<First<T>, ClusterError> {
     // The default address is not a load balancer.
-    let patience = if addresses == [LOCAL] { Duration::ZERO } else { QUICK_TIMEOUT };
+    let patience =
+        if local_address().is_ok_and(|local| addresses == [local.value]) { Duration::ZERO } else { QUICK_TIMEOUT };
     hedge::first(addresses, connect, method, patience, Duration::MAX).map_err(|failures| {
         ClusterError::NoNode(failures.iter().map(|(address, error)| explain(address, error)).collect())
     })

@@ -1,6 +1,7 @@
 //! Lets concurrent shells share the lab that one of them starts, through two lock files in the data directory.
 //!
-//! `lab-PORT.start` is locked while a shell looks for the lab and starts it. `lab-PORT.users` is locked shared by each
+//! `lab-PORT.start` is locked while a shell or `synod up` looks for the lab and starts it. It is not empty if the lab was
+//! started only for the commands on a command line. `lab-PORT.users` is locked shared by each
 //! shell that uses the lab, and exclusively while the lab stops. The nodes inherit their shell's descriptor of it, so the
 //! exclusive lock lasts until they have exited.
 //!
@@ -12,13 +13,14 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use log::{debug, warn};
 use rustix::io::{FdFlags, fcntl_setfd};
 
 use super::args::LocalArgs;
+use super::free_ports::FreePorts;
 use super::{Cluster, ClusterError};
 use crate::interrupt;
 use crate::process::this_program;
@@ -26,10 +28,40 @@ use crate::process::this_program;
 /// The only argument of a `synod` process that is a keeper.
 pub(crate) const ARGUMENT: &str = "--keep-lab";
 const POLL: Duration = Duration::from_millis(20);
+/// How long `synod up` waits for the end of a lab that a command has started for itself.
+const BRIEF_LAB_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Cluster {
-    /// Connects to the nodes on these ports. If nothing listens there, starts them or fails.
-    pub(crate) fn open(local: &LocalArgs, may_start: bool) -> Result<Self, ClusterError> {
+    /// Starts a lab for `synod up`. A command that runs at the same time waits for this lab. If the command was first, and
+    /// has started a lab for itself, this waits until that has stopped.
+    pub(crate) fn start_alone(local: &LocalArgs) -> Result<Self, ClusterError> {
+        if local.base_port == 0 {
+            return Self::start_on_free_ports(local);
+        }
+        let start = lock(local, "start", true, File::try_lock)?;
+        let is_brief = start.as_ref().and_then(|file| file.metadata().ok()).is_some_and(|file| file.len() > 0);
+        let deadline = Instant::now() + BRIEF_LAB_TIMEOUT;
+        while is_brief && !Self::listening(local).is_empty() && Instant::now() < deadline {
+            thread::sleep(POLL);
+        }
+        // This waits until the nodes of a lab that is stopping have exited.
+        drop(lock(local, "users", true, File::try_lock_shared)?);
+        Self::start_lab(local).inspect(|_| mark(start.as_ref(), false))
+    }
+
+    fn start_on_free_ports(local: &LocalArgs) -> Result<Self, ClusterError> {
+        let (local, free_ports) = FreePorts::choose(local)?;
+        let mut cluster = Self::start_lab(&local)?;
+        cluster.free_ports = Some(free_ports);
+        Ok(cluster)
+    }
+
+    /// Connects to the nodes on these ports. If nothing listens there, starts them or fails. `is_brief` says that the
+    /// shell has its commands from the command line.
+    pub(crate) fn open(local: &LocalArgs, may_start: bool, is_brief: bool) -> Result<Self, ClusterError> {
+        if local.base_port == 0 && may_start {
+            return Self::start_on_free_ports(local);
+        }
         let creates = may_start && Self::listening(local).is_empty();
         let start = lock(local, "start", creates, File::try_lock)?;
         let users = lock(local, "users", creates, File::try_lock_shared)?;
@@ -40,6 +72,7 @@ impl Cluster {
         } else if may_start {
             let set_flags = |flags| _ = users.as_ref().map(|file| fcntl_setfd(file, flags));
             set_flags(FdFlags::empty());
+            mark(start.as_ref(), is_brief);
             Self::start_lab(local).inspect(|_| set_flags(FdFlags::CLOEXEC))?
         } else {
             return Err(ClusterError::NotOurs(format!(
@@ -92,6 +125,11 @@ pub(crate) fn keep() -> io::Result<()> {
     io::copy(&mut io::stdin(), &mut io::sink())?;
     let users = File::from(io::stdout().as_fd().try_clone_to_owned()?);
     users.unlock().and_then(|()| users.lock())
+}
+
+/// Records in the locked file `lab-PORT.start` whether the lab is only for the commands on a command line.
+fn mark(start: Option<&File>, is_brief: bool) {
+    _ = start.map(|file| file.set_len(is_brief.into()));
 }
 
 /// Waits for a lock; `None` if the file cannot be locked. Safety does not depend on it: each node locks its directory.

@@ -977,8 +977,8 @@ class _Call:
         else:
             text += f"; {self.method} may have taken effect: check before retrying"
         self.doubt = self.doubt or IndefiniteError(text, code, self.request)
-        # A restarted lab has forgotten the request id, too: the write would be done in its new life.
-        if not self.may_repeat or (self.request is not None and code == _RESTARTED):
+        # After a lab's restart, a repeated write or proposal would act on the next run.
+        if not self.may_repeat or (code == _RESTARTED and (self.request is not None or self.method == "propose")):
             raise self.doubt
 
     def ended(self) -> SynodError:

@@ -267,7 +267,19 @@ Examples:
   synod serve --id 8005 --listen 127.0.0.1:8005 --join --member 8000=127.0.0.1:8000
       (then, at a member: cluster.add(8005, '127.0.0.1:8005'), or in its shell: members add 8005)";
 
+/// The arguments of `synod up`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct UpArgs {
+    #[command(flatten)]
+    pub(crate) local: crate::cluster::args::LocalArgs,
+
+    /// Return once the lab is ready, and leave it running. The last word of the output is the ID of the process to kill.
+    #[arg(long)]
+    pub(crate) detach: bool,
+}
+
 pub(crate) const UP_EXAMPLES: &str = "\
 Examples:
   synod up
-  synod up --nodes 3 --base-port 9000 --data /tmp/synod";
+  synod up --nodes 3 --base-port 9000 --data /tmp/synod
+  synod up --base-port 0 --detach";

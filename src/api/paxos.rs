@@ -17,7 +17,8 @@ method! {
     /// Proposes a value of any type but nil, and waits until a value is chosen. Returns instance, value (the chosen
     /// one), outcome ('yours' or 'another's'), ballot, attempts (int) and message. Options: deadline_ms (int, default
     /// 5000, at most 60000), i8 (boolean: false for a response without i8). Faults: 100 and 101 (not written), 102
-    /// (outcome unknown: propose again until a call returns the chosen value), 135 (retired); see synod.faults().
+    /// (outcome unknown: propose again until a call returns the chosen value), 135 (retired); see synod.faults(). The
+    /// outcome is 'yours' for every caller that proposed an equal value, so to claim something, propose a unique value.
     writes(Instance instance) "propose" as Propose(value: Value, instance: Option<Instance>; options: ProposeOptions) -> Proposed
 }
 

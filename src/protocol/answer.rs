@@ -67,6 +67,13 @@ pub struct Answer {
     pub accepted_ballot: Option<Ballot>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub accepted_value: Option<Value>,
+    /// For clients: the two ballots as round and proposer, which compare correctly in any language.
+    #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
+    #[doc(hidden)]
+    pub promised_pair: Option<[u64; 2]>,
+    #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
+    #[doc(hidden)]
+    pub accepted_pair: Option<[u64; 2]>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub learned: Option<learner::Answer>,
     #[serde(skip_serializing_if = "Option::is_none")]

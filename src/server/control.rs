@@ -74,10 +74,10 @@ pub enum Scope {
 /// line.
 ///
 /// # Errors
-/// No node is up, or one refuses or does not respond; the others are still restarted.
+/// No node is up, or one refuses; the others are still restarted.
 pub fn restart(nodes: &impl Nodes, scope: Scope) -> Result<Vec<String>, Error> {
     let options = RestartOptions { all: scope == Scope::All };
-    let (mut restarted, mut failure) = (BTreeSet::new(), None);
+    let (mut restarted, mut unreached, mut failures) = (BTreeSet::new(), BTreeSet::new(), BTreeMap::new());
     // A node that hangs must not get the call, because it would restart the lab whenever it continues.
     for (node, version) in call_each::<IgnoredAny>(nodes, "synod.version", &()) {
         // One call restarts all nodes, except those of earlier releases and those that the called node does not know.
@@ -86,12 +86,19 @@ pub fn restart(nodes: &impl Nodes, scope: Scope) -> Result<Vec<String>, Error> {
         }
         let call = |_| nodes.call(node, "restart", &(options,)).map_err(|error| Error::Call(node, error));
         match version.and_then(call) {
-            Ok(Restarted { restarted: reached, .. }) => restarted.extend(reached.into_iter().chain([node])),
+            Ok(result @ Restarted { .. }) => {
+                restarted.extend(result.restarted.into_iter().chain([node]));
+                unreached.extend(result.unreached);
+            }
             Err(Error::Call(_, CallError::Unreachable(_))) => {}
-            Err(error) => failure = failure.or(Some(error)),
+            Err(error) => _ = failures.insert(node, error),
         }
     }
-    failure.map_or(Ok(()), Err)?;
+    // A node that the restart has not reached follows it later, as a node that is down does.
+    failures.retain(|node, _| !restarted.contains(node));
+    let silent = BTreeSet::from_iter(failures.extract_if(.., |node, _| unreached.contains(node)).map(|(node, _)| node));
+    failures.into_values().next().map_or(Ok(()), Err)?;
+    let (all, nodes) = (nodes.all(), &Except(nodes, &silent));
     if restarted.is_empty() {
         return Err(Error::Unavailable("unavailable: no node is reachable; nothing was reset".to_owned()));
     }
@@ -106,12 +113,32 @@ pub fn restart(nodes: &impl Nodes, scope: Scope) -> Result<Vec<String>, Error> {
     }
     let line = |node: NodeId| match restarted.contains(&node) {
         true => confirmation(node),
+        false if silent.contains(&node) => {
+            format!("Node on port {node} does not respond; it will be reset when it does.")
+        }
         false => format!("Node on port {node} is down; it will be reset when it is started."),
     };
-    let mut lines: Vec<String> = nodes.all().into_iter().map(line).collect();
-    let which = if nodes.all().iter().all(|node| restarted.contains(node)) { "" } else { " that are up" };
+    let mut lines: Vec<String> = all.iter().copied().map(line).collect();
+    let which = match all.iter().all(|node| restarted.contains(node)) {
+        true => "",
+        false if silent.is_empty() => " that are up",
+        false => " that respond",
+    };
     lines.push(format!("All nodes{which} are restarted and their states reset."));
     Ok(lines)
+}
+
+/// The nodes of a lab without some of them.
+struct Except<'a, N>(&'a N, &'a BTreeSet<NodeId>);
+
+impl<N: Nodes> Nodes for Except<'_, N> {
+    fn all(&self) -> Vec<NodeId> {
+        self.0.all().into_iter().filter(|node| !self.1.contains(node)).collect()
+    }
+
+    fn call<P: Serialize, T: DeserializeOwned>(&self, node: NodeId, method: &str, params: &P) -> Result<T, CallError> {
+        self.0.call(node, method, params)
+    }
 }
 
 /// Heals all links and opens all gates.

@@ -261,7 +261,9 @@ fn guest_proposers_can_call_prepare_and_accept_directly() {
     let nodes = Nodes::lab(3);
     // A ballot may be a string, a struct, or a number, which is a guest's round.
     let first: Struct = nodes.call(0, "prepare", &(5,));
-    assert_eq!(first, BTreeMap::from([("promised".into(), true.into()), ("promised_ballot".into(), "5.0".into())]));
+    let pair = Value::Array(vec![5.into(), 0.into()]);
+    let members = [("promised", true.into()), ("promised_ballot", "5.0".into()), ("promised_pair", pair)];
+    assert_eq!(first, BTreeMap::from(members.map(|(name, value)| (name.into(), value))));
     let lower: Struct = nodes.call(0, "prepare", &("4.7",));
     assert_eq!((&lower["promised"], &lower["promised_ballot"]), (&false.into(), &"5.0".into()));
     let as_struct = value(&[("round", Value::Int(5)), ("node", Value::Int(0))]);

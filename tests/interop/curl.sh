@@ -156,11 +156,13 @@ echo 'nil is refused'
 
 # --- the phases by hand ---
 hand=$(s 'curl hand') five=$(s 5.0)
-gives "$(struct promised "$(b 1)" promised_ballot "$five")" prepare "$five" "$hand"
-gives "$(struct promised "$(b 0)" promised_ballot "$five")" prepare "$(struct round "$(i 4)" node "$(i 9)")" "$hand"
-gives "$(struct accepted "$(b 1)" promised_ballot "$five")" accept "$(i 5)" "$(d 1.5)" "$hand"
-gives "$(struct accepted "$(b 0)" promised_ballot "$five")" accept "$(s 4.9)" "$(d 2.5)" "$hand"
-gives "$(struct promised "$(b 1)" promised_ballot "$(s 6.0)" accepted_ballot "$five" accepted_value "$(d 1.5)")" \
+pair() { array "$(i "$1")" "$(i 0)"; }
+gives "$(struct promised "$(b 1)" promised_ballot "$five" promised_pair "$(pair 5)")" prepare "$five" "$hand"
+gives "$(struct promised "$(b 0)" promised_ballot "$five" promised_pair "$(pair 5)")" prepare "$(struct round "$(i 4)" node "$(i 9)")" "$hand"
+gives "$(struct accepted "$(b 1)" promised_ballot "$five" promised_pair "$(pair 5)")" accept "$(i 5)" "$(d 1.5)" "$hand"
+gives "$(struct accepted "$(b 0)" promised_ballot "$five" promised_pair "$(pair 5)")" accept "$(s 4.9)" "$(d 2.5)" "$hand"
+gives "$(struct promised "$(b 1)" promised_ballot "$(s 6.0)" accepted_ballot "$five" accepted_value "$(d 1.5)" \
+  promised_pair "$(pair 6)" accepted_pair "$(pair 5)")" \
   prepare "$(s 6.0)" "$hand"
 gives "$(struct committed "$(b 1)")" commit "$(i 5)" "$(d 1.5)" "$hand"
 gives "$(struct decided "$(b 1)" value "$(d 1.5)" ballot "$five")" decided "$hand"

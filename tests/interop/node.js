@@ -105,11 +105,11 @@ async function nil() {
 
 async function phases() {
   const hand = "node hand";
-  same(await call("prepare", "5.0", hand), { promised: true, promised_ballot: "5.0" });
-  same(await call("prepare", { round: 4, node: 9 }, hand), { promised: false, promised_ballot: "5.0" });
-  same(await call("accept", 5, 1.5, hand), { accepted: true, promised_ballot: "5.0" });
-  same(await call("accept", "4.9", 2.5, hand), { accepted: false, promised_ballot: "5.0" });
-  const wanted = { promised: true, promised_ballot: "6.0", accepted_ballot: "5.0", accepted_value: 1.5 };
+  same(await call("prepare", "5.0", hand), { promised: true, promised_ballot: "5.0", promised_pair: [5, 0] });
+  same(await call("prepare", { round: 4, node: 9 }, hand), { promised: false, promised_ballot: "5.0", promised_pair: [5, 0] });
+  same(await call("accept", 5, 1.5, hand), { accepted: true, promised_ballot: "5.0", promised_pair: [5, 0] });
+  same(await call("accept", "4.9", 2.5, hand), { accepted: false, promised_ballot: "5.0", promised_pair: [5, 0] });
+  const wanted = { promised: true, promised_ballot: "6.0", promised_pair: [6, 0], accepted_ballot: "5.0", accepted_pair: [5, 0], accepted_value: 1.5 };
   same(await call("prepare", "6.0", hand), wanted);
   same(await call("commit", 5, 1.5, hand), { committed: true });
   same(await call("decided", hand), { decided: true, value: 1.5, ballot: "5.0" });

@@ -131,13 +131,13 @@ sub nil {
 sub phases {
     my $hand = text('perl hand');
     my ($five, $yes, $no) = (text('5.0'), boolean(1), boolean(0));
-    same(call('prepare', $five, $hand), record(promised => $yes, promised_ballot => $five));
+    same(call('prepare', $five, $hand), record(promised => $yes, promised_ballot => $five, promised_pair => array(int_(5), int_(0))));
     same(call('prepare', record(round => int_(4), node => int_(9)), $hand),
-        record(promised => $no, promised_ballot => $five));
-    same(call('accept', int_(5), double(1.5), $hand), record(accepted => $yes, promised_ballot => $five));
-    same(call('accept', text('4.9'), double(2.5), $hand), record(accepted => $no, promised_ballot => $five));
-    same(call('prepare', text('6.0'), $hand), record(promised => $yes, promised_ballot => text('6.0'),
-            accepted_ballot => $five, accepted_value => double(1.5)));
+        record(promised => $no, promised_ballot => $five, promised_pair => array(int_(5), int_(0))));
+    same(call('accept', int_(5), double(1.5), $hand), record(accepted => $yes, promised_ballot => $five, promised_pair => array(int_(5), int_(0))));
+    same(call('accept', text('4.9'), double(2.5), $hand), record(accepted => $no, promised_ballot => $five, promised_pair => array(int_(5), int_(0))));
+    same(call('prepare', text('6.0'), $hand), record(promised => $yes, promised_ballot => text('6.0'), promised_pair => array(int_(6), int_(0)),
+            accepted_ballot => $five, accepted_pair => array(int_(5), int_(0)), accepted_value => double(1.5)));
     same(call('commit', int_(5), double(1.5), $hand), record(committed => $yes));
     same(call('decided', $hand), record(decided => $yes, value => double(1.5), ballot => $five));
     return 'the phases by hand';

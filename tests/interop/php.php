@@ -141,11 +141,11 @@ $parts[] = function () use ($ports): string {
 
 $parts[] = function (): string {
     $hand = 'php hand';
-    same(call('prepare', '5.0', $hand), ['promised' => true, 'promised_ballot' => '5.0']);
-    same(call('prepare', ['round' => 4, 'node' => 9], $hand), ['promised' => false, 'promised_ballot' => '5.0']);
-    same(call('accept', 5, 1.5, $hand), ['accepted' => true, 'promised_ballot' => '5.0']);
-    same(call('accept', '4.9', 2.5, $hand), ['accepted' => false, 'promised_ballot' => '5.0']);
-    $wanted = ['promised' => true, 'promised_ballot' => '6.0', 'accepted_ballot' => '5.0', 'accepted_value' => 1.5];
+    same(call('prepare', '5.0', $hand), ['promised' => true, 'promised_ballot' => '5.0', 'promised_pair' => [5, 0]]);
+    same(call('prepare', ['round' => 4, 'node' => 9], $hand), ['promised' => false, 'promised_ballot' => '5.0', 'promised_pair' => [5, 0]]);
+    same(call('accept', 5, 1.5, $hand), ['accepted' => true, 'promised_ballot' => '5.0', 'promised_pair' => [5, 0]]);
+    same(call('accept', '4.9', 2.5, $hand), ['accepted' => false, 'promised_ballot' => '5.0', 'promised_pair' => [5, 0]]);
+    $wanted = ['promised' => true, 'promised_ballot' => '6.0', 'promised_pair' => [6, 0], 'accepted_ballot' => '5.0', 'accepted_pair' => [5, 0], 'accepted_value' => 1.5];
     same(call('prepare', '6.0', $hand), $wanted);
     same(call('commit', 5, 1.5, $hand), ['committed' => true]);
     same(call('decided', $hand), ['decided' => true, 'value' => 1.5, 'ballot' => '5.0']);

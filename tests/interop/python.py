@@ -113,11 +113,11 @@ def nil():
 
 
 def phases():
-    same(call("prepare", "5.0", "python hand"), {"promised": True, "promised_ballot": "5.0"})
-    same(call("prepare", {"round": 4, "node": 9}, "python hand"), {"promised": False, "promised_ballot": "5.0"})
-    same(call("accept", 5, 1.5, "python hand"), {"accepted": True, "promised_ballot": "5.0"})
-    same(call("accept", "4.9", 2.5, "python hand"), {"accepted": False, "promised_ballot": "5.0"})
-    wanted = {"promised": True, "promised_ballot": "6.0", "accepted_ballot": "5.0", "accepted_value": 1.5}
+    same(call("prepare", "5.0", "python hand"), {"promised": True, "promised_ballot": "5.0", "promised_pair": [5, 0]})
+    same(call("prepare", {"round": 4, "node": 9}, "python hand"), {"promised": False, "promised_ballot": "5.0", "promised_pair": [5, 0]})
+    same(call("accept", 5, 1.5, "python hand"), {"accepted": True, "promised_ballot": "5.0", "promised_pair": [5, 0]})
+    same(call("accept", "4.9", 2.5, "python hand"), {"accepted": False, "promised_ballot": "5.0", "promised_pair": [5, 0]})
+    wanted = {"promised": True, "promised_ballot": "6.0", "promised_pair": [6, 0], "accepted_ballot": "5.0", "accepted_pair": [5, 0], "accepted_value": 1.5}
     same(call("prepare", "6.0", "python hand"), wanted)
     same(call("commit", 5, 1.5, "python hand"), {"committed": True})
     same(call("decided", "python hand"), {"decided": True, "value": 1.5, "ballot": "5.0"})

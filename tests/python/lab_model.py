@@ -96,8 +96,8 @@ class Lab:
             self.instances[name] = Instance()
             self.eras[name].append(self.instances[name])
 
-    def restart(self, port, options, result):
-        assert (result["restarted"], result["unreached"]) == (PORTS, [])
+    def restart(self, port, options, result, down=()):
+        assert (result["restarted"], result["unreached"]) == ([it for it in PORTS if it not in down], list(down))
         assert result["message"] == f"Node on port {port} has been restarted."
         self.delete(*(["default"] if options.get("only_default") else self.eras))
         if options.get("all"):
@@ -173,7 +173,21 @@ def paxos_call(port, is_after_reset):
     return call("prepare", [spelled(ballot)], ballot)
 
 
+def miss_a_restart():
+    """A node is down during a restart or reset, and is called as soon as it has been started."""
+    down, port = rng.sample(PORTS, 2)
+    NODES[port].lab.node.crash(down)
+    options = rng.choice([{}, {"all": True}, {"only_default": True}])
+    lab.restart(port, options, NODES[port].restart(options), [down])
+    NODES[port].lab.node.start(down)
+    NODES[down] = ServerProxy(f"http://127.0.0.1:{down}")
+    value = next(fresh)
+    lab.instances["default"].propose(down, value, NODES[down].propose(value))
+
+
 def step():
+    if rng.random() < 0.02:
+        return miss_a_restart()
     port, is_multicall = rng.choice(PORTS), rng.random() < 0.25
     calls, is_after_reset = [], False
     for _ in range(rng.randint(2, 6) if is_multicall else 1):

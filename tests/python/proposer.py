@@ -23,7 +23,7 @@ def propose(instance):
 assert propose("fresh") == "red"
 
 # The proposer must outbid round 10, and compare ballots as numbers: as strings, "9.2" is the higher one.
-assert nodes[0].accept("9.2", "green", "used") == {"accepted": True, "promised_ballot": "9.2"}
+assert nodes[0].accept("9.2", "green", "used") == {"accepted": True, "promised_ballot": "9.2", "promised_pair": [9, 2]}
 for node in nodes[1:3]:
     assert node.accept("10.2", "blue", "used")["accepted"]
 assert propose("used") == "blue"
@@ -38,8 +38,15 @@ for sent, promised in [
     ([1_800_000_000_001.0, 3], "1800000000001.3"),
 ]:
     for node in nodes[:3]:
-        assert node.prepare(sent, "forms") == {"promised": True, "promised_ballot": promised}
+        pair = [int(number) for number in promised.split(".")]
+        assert node.prepare(sent, "forms") == {"promised": True, "promised_ballot": promised, "promised_pair": pair}
 assert nodes[3].propose("late", "forms")["value"] == "late"
+
+# The text of the earlier time is the greater decimal number, so only the pairs compare correctly.
+for node, time in zip(nodes, [1_800_000_000.05, 1_800_000_000.25]):
+    node.accept(time, "x", "times")
+early, late = (node.prepare(1_800_000_001, "times") for node in nodes[:2])
+assert float(early["accepted_ballot"]) > float(late["accepted_ballot"]) and early["accepted_pair"] < late["accepted_pair"]
 
 for sent, code, words in [
     (3.8000, -32602, 'a string such as "3.8000", a pair [round, node], or an integer'),

@@ -111,10 +111,10 @@ def refusals():
 def phases_by_hand():
     for node in NODES[:3]:
         answer = node.prepare("7.0", "hand")
-        assert answer == {"promised": True, "promised_ballot": "7.0"}, answer
+        assert answer == {"promised": True, "promised_ballot": "7.0", "promised_pair": [7, 0]}, answer
     for node in NODES[:3]:
         answer = node.accept(7, "by hand", "hand")
-        assert answer == {"accepted": True, "promised_ballot": "7.0"}, answer
+        assert answer == {"accepted": True, "promised_ballot": "7.0", "promised_pair": [7, 0]}, answer
     answer = NODES[0].prepare({"round": 6, "node": 0}, "hand")
     assert (answer["promised"], answer["promised_ballot"]) == (False, "7.0"), answer
     answer = NODES[0].prepare("8.0", "hand")

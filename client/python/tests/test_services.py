@@ -265,6 +265,24 @@ class Services(unittest.TestCase):
                 next(watch)
             self.assertEqual(caught.exception.code, 132)
 
+    def test_a_proposal_is_not_repeated_after_a_restart(self):
+        with Nodes(lab=True) as nodes, Cluster(nodes.addresses, timeout=30) as cluster:
+            first = nodes.addresses[0]
+            for member in cluster.status(node=first)["members"]:
+                if member["address"] != first:
+                    cluster.call("lab.link.cut", member["node"], node=first)
+
+            def restart():
+                until("the proposal", lambda: cluster.status(node=first)["counters"]["proposals"] > 0)
+                cluster.call("restart", node=first)
+
+            thread = threading.Thread(target=restart)
+            thread.start()
+            with self.assertRaises(synod.IndefiniteError) as caught:
+                cluster.call("propose", "old", node=first)
+            thread.join()
+            self.assertEqual((caught.exception.code, cluster.propose("new").value), (103, "new"))
+
     def test_a_lock_guards_writes(self):
         kv = self.cluster.kv
         with self.cluster.lock("job", ttl=60) as lock:

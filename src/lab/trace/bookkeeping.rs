@@ -31,6 +31,16 @@ impl Era {
         Self { generation: durable.generation, restarts: count.restarts.into(), resets: count.resets.into() }
     }
 
+    /// Whether a restart or reset since the era `earlier` has deleted this Paxos instance, or with `None` all other state.
+    #[must_use]
+    pub fn has_deleted(self, earlier: Self, instance: Option<&str>) -> bool {
+        match instance {
+            None => self.generation != earlier.generation,
+            Some(Instance::DEFAULT) => self != earlier,
+            Some(_) => self.at_last_restart() != earlier.at_last_restart(),
+        }
+    }
+
     /// The era of all instances but `default`, which alone is deleted by a reset.
     pub(super) const fn at_last_restart(self) -> Self {
         Self { resets: 0, ..self }

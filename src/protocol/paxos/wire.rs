@@ -18,8 +18,8 @@ pub const CALLS: [Entry; 5] = [
     Entry {
         name: "accept",
         help: "Runs phase 2 of Paxos on this acceptor: accepts the value unless a higher ballot was promised. \
-               Returns accepted (boolean) and promised_ballot. The ballot has the same forms as in prepare. The \
-               value may have any type but nil.",
+               Returns accepted (boolean), promised_ballot and promised_pair. Ballots have the same forms as in \
+               prepare. The value may have any type but nil.",
         parameters: &[parameter("ballot", &[BALLOT]), parameter("value", &[ANY]), INSTANCE],
         ..CALL
     },
@@ -47,9 +47,10 @@ pub const CALLS: [Entry; 5] = [
     Entry {
         name: "prepare",
         help: "Runs phase 1 of Paxos on this acceptor: promises to accept no lower ballot, unless a higher one was \
-               already promised. Returns promised (boolean), promised_ballot and, if a value was accepted, \
-               accepted_ballot and accepted_value. The ballot is a string such as '3.8000', a pair [round, node], or a \
-               round alone: an integer, or a Unix time in seconds or milliseconds.",
+               already promised. Returns promised (boolean), promised_ballot, promised_pair and, if a value was \
+               accepted, accepted_ballot, accepted_pair and accepted_value. The ballot is a string such as '3.8000', a \
+               pair [round, node], or a round alone: an integer, or a Unix time in seconds or milliseconds. The string \
+               is two integers, and no decimal number: '3.10' is higher than '3.9'. So compare the pairs.",
         parameters: &[parameter("ballot", &[BALLOT]), INSTANCE],
         ..CALL
     },

@@ -195,7 +195,7 @@ mod tests {
     }
 
     fn call(ask: ClientRequest, deadline_ticks: u64) -> Input {
-        Input::Ask { ask, deadline_ticks, run: None, end: Box::new(|_, _| ()) }
+        Input::Ask { ask, deadline_ticks, run: None, arrived: None, end: Box::new(|_, _| ()) }
     }
 
     /// Begins a turn whose time does not run out.

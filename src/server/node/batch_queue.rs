@@ -8,6 +8,8 @@
 
 use std::sync::Arc;
 
+use synod_lab::trace::Era;
+
 use super::Problem;
 use super::input::Input;
 use crate::sync::{Mutex, race};
@@ -72,6 +74,8 @@ pub(crate) struct BatchQueues {
     /// A description of the state that this node has lost. It is set while the loss keeps the node from voting in a
     /// protocol.
     pub(crate) lost_state: Mutex<Option<Arc<str>>>,
+    /// The node's last restart or reset.
+    pub(crate) era: Mutex<Era>,
     /// Problems that need an operator.
     pub(crate) problems: Mutex<Vec<Problem>>,
     /// The cluster's ID, once this node knows it.

@@ -39,8 +39,8 @@ use std::time::{Duration, Instant};
 
 use synod_base::{clock, info, warn};
 use synod_lab::links::FaultAction;
-use synod_lab::trace::Kind;
 use synod_lab::trace::ring::Ring;
+use synod_lab::trace::{Era, Kind};
 use synod_protocol::ask::{ClientRequest, ClientResult, Run};
 use synod_protocol::clock::{Clocks, Stamp};
 use synod_protocol::cluster::ClusterId;
@@ -53,8 +53,8 @@ use synod_protocol::paxos::{Outcome, Proposal};
 use synod_protocol::recovery::Identity;
 use synod_protocol::recovery::state::Record as RecoveryRecord;
 use synod_protocol::register::Register;
-use synod_protocol::strong::Replica;
 use synod_protocol::strong::snapshots::Due;
+use synod_protocol::strong::{Failure, Replica};
 use synod_protocol::types::{Ballot, Instance, NodeId, RequestId};
 use synod_protocol::{Effect, Event, Out, Record};
 use synod_store::{Decision, Store, StoreError, local_time};
@@ -235,6 +235,7 @@ impl Driver {
         };
         driver.host.addresses().into_iter().for_each(|addresses| driver.peers.set_peers(addresses));
         driver.publish_cluster_id();
+        *driver.batch_queues.era.lock() = Era::of(&driver.host);
         driver
     }
 
@@ -485,7 +486,12 @@ impl Driver {
             Input::Arrived(messages) => {
                 messages.into_iter().for_each(|arrival| self.receive(arrival, None));
             }
-            Input::Ask { ask, deadline_ticks, run, end } => self.ask(ask, deadline_ticks, run, end),
+            Input::Ask { ask, deadline_ticks, run, arrived, end } => {
+                match arrived.and_then(|arrived| self.refusal_after_restart(&ask, arrived)) {
+                    Some(refusal) => self.actions.push(Action::End(end, refusal)),
+                    None => self.ask(ask, deadline_ticks, run, end),
+                }
+            }
             Input::Act(act) => {
                 self.last_work_ticks = self.now_ticks;
                 let then = act(Some((&mut self.host, &mut self.out)));
@@ -533,6 +539,19 @@ impl Driver {
         }
         self.snapshot_writer.free(old, compacted);
         self.collect(None);
+    }
+
+    /// The result of a call that was still queued when a lab's restart deleted the state that it would change. Such a call
+    /// must not act on the new state.
+    fn refusal_after_restart(&self, ask: &ClientRequest, arrived: Era) -> Option<ClientResult> {
+        let (instance, refusal) = match ask {
+            ClientRequest::Propose(it) => (Some(it.instance.as_str()), ClientResult::Chosen(Outcome::Restarted)),
+            ClientRequest::Command { .. } | ClientRequest::Registered(_) => {
+                (None, ClientResult::Applied { result: Err(Failure::Restarted), entry: None })
+            }
+            _ => return None,
+        };
+        Era::of(&self.host).has_deleted(arrived, instance).then_some(refusal)
     }
 
     /// Starts a client's call under a new request ID.
@@ -658,7 +677,10 @@ impl Driver {
                         self.tracer.record_event(&mut self.clocks, &event);
                         match &event {
                             Event::Decided { instance, .. } => self.watches.on_decided(instance.as_str()),
-                            Event::Restarted { .. } | Event::Reset { .. } => self.tracer.observe_era(&self.host),
+                            Event::Restarted { .. } | Event::Reset { .. } => {
+                                *self.batch_queues.era.lock() = Era::of(&self.host);
+                                self.tracer.observe_era(&self.host);
+                            }
                             _ => {}
                         }
                         Self::notify(

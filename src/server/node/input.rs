@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
 
 use synod_lab::links::FaultAction;
+use synod_lab::trace;
 use synod_protocol::ask::{ClientRequest, ClientResult, Run};
 use synod_protocol::clock::Stamp;
 use synod_protocol::delivery::{Arrival, Outgoing};
@@ -35,7 +36,8 @@ pub(crate) type MutateFn = Box<dyn FnOnce(Option<(&mut Host, &mut Out)>) -> Resp
 /// An input of the driver.
 pub(crate) enum Input {
     /// A client's call that involves other nodes.
-    Ask { ask: ClientRequest, deadline_ticks: u64, run: Option<Run>, end: Completion },
+    /// In a lab, `arrived` is the node's era when the call was queued.
+    Ask { ask: ClientRequest, deadline_ticks: u64, run: Option<Run>, arrived: Option<trace::Era>, end: Completion },
     /// A client's call that changes only this node.
     Act(MutateFn),
     /// A client reads this node's state.

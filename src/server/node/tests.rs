@@ -165,7 +165,13 @@ impl SingleNode {
         let command = Command { request: None, time_ms: 0, author: 1, action }.encode();
         let end: Completion = Box::new(move |_, done| _ = reply.send(done.applied()));
         let ask = ClientRequest::Command { command, keyed: false };
-        self.wake(self.batch_queues.commands.push(Input::Ask { ask, deadline_ticks: 500, run: None, end }));
+        self.wake(self.batch_queues.commands.push(Input::Ask {
+            ask,
+            deadline_ticks: 500,
+            run: None,
+            arrived: None,
+            end,
+        }));
         answer
     }
 
@@ -176,6 +182,7 @@ impl SingleNode {
             ask: ClientRequest::Read,
             deadline_ticks: 500,
             run: None,
+            arrived: None,
             end,
         }));
         answer.recv().unwrap()
@@ -197,7 +204,10 @@ fn local_read_never_sees_unsaved_state() {
     let (read, put) = (single.has_key(), single.put());
     let (instance, value) = (Instance::default(), Value::new("<int>5</int>"));
     let ask = ClientRequest::Propose(Proposal { instance, value, impatient: 0, ballot_ticks: None });
-    single.inputs.send(Input::Ask { ask, deadline_ticks: 500, run: None, end: Box::new(|_, _| ()) }).unwrap();
+    single
+        .inputs
+        .send(Input::Ask { ask, deadline_ticks: 500, run: None, arrived: None, end: Box::new(|_, _| ()) })
+        .unwrap();
     let (reply, status) = sync_channel(1);
     single.inputs.send(Input::Status { from: None, limit: 9, reply }).unwrap();
     *single.mode.lock() = Mode::Fails;
@@ -217,7 +227,7 @@ fn bounded_stale_read_never_sees_unsaved_state() {
     let end: Completion = Box::new(move |host, _| _ = reply.send(host.is_some_and(has_key)));
     single
         .inputs
-        .send(Input::Ask { ask: ClientRequest::ReadWithin(60_000), deadline_ticks: 500, run: None, end })
+        .send(Input::Ask { ask: ClientRequest::ReadWithin(60_000), deadline_ticks: 500, run: None, arrived: None, end })
         .unwrap();
     let put = single.put();
     *single.mode.lock() = Mode::DiskFull;
@@ -291,7 +301,10 @@ fn status_counts_unwritten_file_of_a_new_decision_as_pending() {
     let open = single.block_driver();
     let (instance, value) = (Instance::default(), Value::new("<int>5</int>"));
     let ask = ClientRequest::Propose(Proposal { instance, value, impatient: 0, ballot_ticks: None });
-    single.inputs.send(Input::Ask { ask, deadline_ticks: 500, run: None, end: Box::new(|_, _| ()) }).unwrap();
+    single
+        .inputs
+        .send(Input::Ask { ask, deadline_ticks: 500, run: None, arrived: None, end: Box::new(|_, _| ()) })
+        .unwrap();
     let (reply, status) = sync_channel(1);
     single.inputs.send(Input::Status { from: None, limit: 9, reply }).unwrap();
     open.send(()).unwrap();

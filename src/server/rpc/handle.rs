@@ -116,7 +116,7 @@ impl Handle {
             ClientRequest::Propose(_) => Some(&self.batch_queues.proposals),
             _ => None,
         };
-        let input = Input::Ask { ask, deadline_ticks, run, end };
+        let input = Input::Ask { ask, deadline_ticks, run, arrived: self.lab_era(), end };
         let Some(queue) = queue else {
             _ = self.inputs.send(input);
             return;
@@ -126,6 +126,11 @@ impl Handle {
             // calls when it ends.
             _ = self.inputs.send(Input::Waiting);
         }
+    }
+
+    /// The node's last restart or reset; `None` in production, which has none.
+    pub(crate) fn lab_era(&self) -> Option<synod_lab::trace::Era> {
+        self.node_info.lab.then(|| *self.batch_queues.era.lock())
     }
 
     /// Runs `look` on the protocols' state once all of it is durable.

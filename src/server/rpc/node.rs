@@ -336,8 +336,8 @@ method! {
 }
 
 method! {
-    /// Starts a stopped node of this lab and waits until it responds. The shell or 'synod up' that started the nodes
-    /// does this. Returns up (boolean).
+    /// Starts a stopped node of this lab, and waits until it responds and has followed any restart or reset that it
+    /// missed. The shell or 'synod up' that started the nodes does this. Returns up (boolean).
     lab admin(Node node) "lab.node.start" as Start(node: NodeId) -> ProcessState
 }
 

@@ -17,6 +17,7 @@ use synod_protocol::answer::{self, Answer, Refusal};
 use synod_protocol::delivery::Arrival;
 use synod_protocol::faults::{FORBIDDEN, IGNORED, NOT_A_LAB, UNAVAILABLE};
 use synod_protocol::host::Sender;
+use synod_protocol::types::Ballot;
 use synod_protocol::values::check_size;
 use synod_xmlrpc::{self as xmlrpc, Call, Fault, I8, Limits};
 
@@ -369,7 +370,11 @@ pub(super) fn wire_response(refusal: Refusal, is_peer: bool, response: PeerRespo
         refusal(&mut answer);
     }
     answer.instance.take_if(|_| !is_peer);
-    if is_peer {
+    if !is_peer {
+        let pair = |ballot: Ballot| [ballot.round, ballot.node.number().into()];
+        (answer.promised_pair, answer.accepted_pair) =
+            (answer.promised_ballot.map(pair), answer.accepted_ballot.map(pair));
+    } else {
         answer.generation = Some(response.generation);
         answer.clock = Some(response.clock);
         (answer.from, answer.cluster) = (Some(response.from), wire::cluster_of(&response.identity));

@@ -13,13 +13,25 @@ pub(crate) const COMMAND: Definition = Definition {
     ],
     help: "\
 Every node discards its promises and its accepted and learned values, so that
-you can try another run. Link faults and holds are cleared, and the nodes hold
-a new leader election. A node that is down is reset when it next starts. A
-production cluster must never do this: if an acceptor loses a promise, two
-different values can be chosen.
+you can try another run. A production cluster must never do this: if an
+acceptor loses a promise, two different values can be chosen.
 
-Keys, files, boards, locks and members are kept. --all wipes those too; in a
-terminal it prompts for confirmation, unless you add --yes.
+                                  lab.reset  restart  restart --all
+  the instance 'default'          deleted    deleted  deleted
+  the other Paxos instances       kept       deleted  deleted
+  link faults and holds           kept       cleared  cleared
+  the leader                      kept       elected  elected
+  keys, files, boards, locks,
+  sessions, queues and registers  kept       kept     deleted
+  added and removed members       kept       kept     as at first
+
+Each race begins with the method lab.reset. In a terminal, --all prompts for
+confirmation, unless you add --yes.
+
+A call that is waiting to change something deleted fails with fault 103, so it
+cannot act on the next run. Other calls continue. A node that is down is reset
+before 'start' returns. A paused node is reset soon after it resumes, but keeps
+its link faults and holds, and may then handle the calls that were sent to it.
 
 Examples:
   restart

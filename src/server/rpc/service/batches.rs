@@ -13,9 +13,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use synod_api::locks::LockMethods;
 use synod_api::method::{MAX_DEADLINE, Role};
 use synod_base::clock;
+use synod_lab::trace::Era;
 use synod_protocol::acl::Space;
 use synod_protocol::ask::{ClientRequest, Run};
-use synod_protocol::faults::FORBIDDEN;
+use synod_protocol::faults::{FORBIDDEN, RESTARTED};
+use synod_protocol::types::Instance;
 use synod_xmlrpc::{Fault, I8};
 
 use super::{DecoderGuard, Pending, Prepared, Progress, Service, catch_panic};
@@ -52,6 +54,8 @@ const PLAIN_WRITES: [&str; 20] = [
     "lock.release",
     "lock.steal",
 ];
+
+const RESTARTS: [&str; 2] = ["restart", "lab.reset"];
 
 /// Calls that may share a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -129,12 +133,32 @@ impl Profile {
     }
 }
 
+/// Refuses a call if another client's restart has deleted the state that the call would change. `eras` are the node's era
+/// when the multicall arrived and its present one, if they differ.
+fn unless_outdated(call: (Profile, Prepared<'_>), eras: Option<(Era, Era)>) -> Result<(Profile, Prepared<'_>), Fault> {
+    let Some((arrived, now)) = eras else { return Ok(call) };
+    let instance = match &call {
+        (_, Prepared::Message(message, ..)) => message.arrival.message.about().instance,
+        (profile, _) if profile.method.role != Role::Client => return Ok(call),
+        (_, Prepared::Call(planned)) => match &planned.plan {
+            Plan::Ask { ask: ClientRequest::Propose(proposal), .. } => Some(proposal.instance.clone()),
+            _ => None,
+        },
+    };
+    if now.has_deleted(arrived, instance.as_ref().map(Instance::as_str)) {
+        return Err(RESTARTED.fault("the lab was restarted during this multicall, so this call was not started"));
+    }
+    Ok(call)
+}
+
 #[derive(Default)]
 struct Batch {
     /// `None` while no call has started, and in an independent multicall.
     class: Option<Class>,
     names: BTreeSet<String>,
     fetches: usize,
+    /// Whether a call restarts or resets the lab.
+    restarts: bool,
     /// The indexes of the calls that the next batch waits for.
     awaited: Vec<usize>,
 }
@@ -175,8 +199,9 @@ impl Service {
         // The fault replaces all calls that have not started.
         let mut caller = Ok(auth.clone());
         let (mut started, mut calls) = (Vec::with_capacity(calls.len()), calls.into_iter().peekable());
-        let mut next = None;
+        let (mut next, mut arrived) = (None, self.handle.lab_era());
         loop {
+            let eras = arrived.zip(self.handle.lab_era()).filter(|(arrived, now)| arrived != now);
             let prepare = |call: Result<OneCall, Fault>| {
                 let (call, auth) = (call?, caller.as_ref().map_err(Fault::clone)?);
                 let profile = Profile::of(&call, is_independent);
@@ -193,12 +218,14 @@ impl Service {
                     && let Some(call) =
                         next.take().or_else(|| calls.next_if(|call| batch.may_prepare(call)).map(prepare))
                 {
+                    let call = call.and_then(|call| unless_outdated(call, eras));
                     if !is_independent && call.as_ref().is_ok_and(|(profile, call)| !batch.admit(profile, call)) {
                         next = Some(call);
                         break;
                     }
                     let fetches = call.as_ref().is_ok_and(|(profile, _)| profile.fetches);
                     batch.fetches += usize::from(fetches);
+                    batch.restarts |= call.as_ref().is_ok_and(|(profile, _)| RESTARTS.contains(&profile.method.name));
                     batch.awaited.extend((fetches || !is_independent).then_some(started.len()));
                     started.push(Some(self.launch(call, &budget, run)));
                 }
@@ -211,6 +238,10 @@ impl Service {
             for &index in batch.awaited.iter().rev() {
                 let result = started[index].take().map(|call| self.wait(call));
                 started[index] = result.map(|(i8, outcome)| Progress::Done(i8, outcome));
+            }
+            // The calls after the multicall's own restart belong to the new state.
+            if batch.restarts {
+                arrived = self.handle.lab_era();
             }
             // A disconnect cancels a wait for a lock, and the following calls must not run without that lock.
             let may_be_cancelled =
