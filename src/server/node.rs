@@ -49,6 +49,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod_lab::links::FaultAction;
+use synod_lab::trace::Era;
 use synod_protocol::delivery::Outgoing;
 use synod_protocol::host::Problem;
 use synod_protocol::types::NodeId;

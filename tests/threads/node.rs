@@ -23,6 +23,7 @@ use self::input::{Call, Input};
 use crate::sync::Race;
 use crate::{assert_detects, explore};
 
+type Era = ();
 type Problem = ();
 
 mod input {

@@ -8,10 +8,8 @@
 
 use std::sync::Arc;
 
-use synod_lab::trace::Era;
-
-use super::Problem;
 use super::input::Input;
+use super::{Era, Problem};
 use crate::sync::{Mutex, race};
 
 /// A queue of calls of one kind.
