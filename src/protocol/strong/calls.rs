@@ -637,7 +637,8 @@ impl Replica {
         match self.calls.range_mut(..request).rfind(|(_, call)| call.run == run) {
             _ if follower.is_some() => false,
             Some((_, earlier)) if Some(earlier.stage) == current => {
-                earlier.follower = Some(request);
+                // A follower that has completed meanwhile stays: it is the evidence that a later call was applied.
+                earlier.follower.get_or_insert(request);
                 true
             }
             earlier => earlier.is_none(),

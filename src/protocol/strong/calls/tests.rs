@@ -137,6 +137,21 @@ fn a_returned_command_is_not_resubmitted_after_a_later_one_of_its_run() {
     assert_eq!(failure, Some(Failure::Unavailable { leader: Some(strong.id) }));
 }
 
+/// The first call was lost on its way to the leader, which applied the second, and handed the third back.
+#[test]
+fn a_lost_command_stays_overtaken_when_a_later_one_is_submitted_again() {
+    let (mut strong, [first, second, third]) = (SingleNode::new().strong, [1, 2, 3].map(RequestId));
+    let leader = strong.log.leads().unwrap();
+    for (request, follower) in [(first, Some(second)), (third, None)] {
+        let mut call = Call::new(Submission::Command(Vec::new().into()), true, 100);
+        call.mark_sent(leader);
+        strong.calls.insert(request, Call { run: Some(Run(1)), follower, ..call });
+    }
+    strong.calls.entry(third).and_modify(Call::mark_returned);
+    assert!(strong.take_turn(third));
+    assert_eq!(strong.calls[&first].follower, Some(second));
+}
+
 /// A former leader has got three commands with request IDs, and has applied any subset of them.
 #[test]
 fn a_run_goes_to_a_new_leader_unless_that_changes_its_order() {
