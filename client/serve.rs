@@ -296,7 +296,7 @@ fn detach() -> Result<Status, String> {
 fn try_up(local: &LocalArgs) -> Result<Status, String> {
     let stop =
         requests(&[SIGINT, SIGTERM], false).map_err(|error| format!("cannot install signal handlers: {error}"))?;
-    let mut cluster = match Cluster::start_alone(local) {
+    let mut cluster = match Cluster::start_alone(local, || stop.try_recv().is_ok()) {
         Err(ClusterError::Settings(text)) => {
             error!("{text}");
             return Ok(Status::Usage);

@@ -33,17 +33,25 @@ const BRIEF_LAB_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Cluster {
     /// Starts a lab for `synod up`. A command that runs at the same time waits for this lab. If the command was first, and
-    /// has started a lab for itself, this waits until that has stopped.
-    pub(crate) fn start_alone(local: &LocalArgs) -> Result<Self, ClusterError> {
+    /// has started a lab for itself, this waits until that has stopped, or until `is_cancelled` returns `true`.
+    pub(crate) fn start_alone(local: &LocalArgs, is_cancelled: impl Fn() -> bool) -> Result<Self, ClusterError> {
         if local.base_port == 0 {
             return Self::start_on_free_ports(local);
         }
-        let start = lock(local, "start", true, File::try_lock)?;
-        let is_brief = start.as_ref().and_then(|file| file.metadata().ok()).is_some_and(|file| file.len() > 0);
         let deadline = Instant::now() + BRIEF_LAB_TIMEOUT;
-        while is_brief && !Self::listening(local).is_empty() && Instant::now() < deadline {
+        let start = loop {
+            let start = lock(local, "start", true, File::try_lock)?;
+            let is_brief = start.as_ref().and_then(|file| file.metadata().ok()).is_some_and(|file| file.len() > 0);
+            if !is_brief || Self::listening(local).is_empty() || Instant::now() >= deadline {
+                break start;
+            }
+            // The command may be waiting for another command, which needs this lock to join the lab.
+            drop(start);
+            if is_cancelled() {
+                return Err(interrupted());
+            }
             thread::sleep(POLL);
-        }
+        };
         // This waits until the nodes of a lab that is stopping have exited.
         drop(lock(local, "users", true, File::try_lock_shared)?);
         Self::start_lab(local).inspect(|_| mark(start.as_ref(), false))
@@ -154,5 +162,9 @@ fn lock(
             locked => return Ok(locked.map_err(|error| debug!("{}: {error}", path.display())).ok().map(|()| file)),
         }
     }
-    Err(ClusterError::NotOurs("interrupted while waiting for the lab".to_owned()))
+    Err(interrupted())
+}
+
+fn interrupted() -> ClusterError {
+    ClusterError::NotOurs("interrupted while waiting for the lab".to_owned())
 }
