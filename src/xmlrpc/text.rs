@@ -55,7 +55,7 @@ fn decode_as_declared(body: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
             None => utf8(body),
             Some(byte) => Err(DecodeError::character(format!("byte 0x{byte:02X} is not US-ASCII"))),
         },
-        "iso-8859-1" | "iso8859-1" | "iso_8859-1" | "latin1" => Ok(latin1(body)),
+        "iso-8859-1" | "iso8859-1" | "iso_8859-1" | "latin1" | "latin-1" => Ok(latin1(body)),
         "windows-1252" | "cp1252" => windows_1252(body),
         // The declaration was readable as single bytes, so the document cannot really be UTF-16.
         "utf-16" | "utf-16le" | "utf-16be" => Err(encoding_error("UTF-16 needs a byte order mark")),

@@ -8,7 +8,7 @@ use serde_json::{Value as Json, json};
 use synod::rpc::client::{CallError, Client};
 use synod_testkit::sample_or_full;
 
-use crate::support::nodes::{Nodes, address_of};
+use crate::support::nodes::{Nodes, SYNOD, address_of};
 use crate::support::process::{Process, Ran};
 use crate::support::shell::{Sandbox, Shell};
 use crate::support::{MAX_WAIT, wait_for};
@@ -49,6 +49,42 @@ fn up_and_a_concurrent_command_leave_one_lab() {
         up.signal("TERM");
         assert!(up.wait_exit().success());
     }
+}
+
+/// `synod up` waits for the outer command's lab, and must not keep the inner command from joining it.
+#[test]
+fn a_waiting_up_lets_a_nested_command_finish() {
+    let sandbox = Sandbox::new();
+    let (port, data) = (sandbox.port(0).to_string(), sandbox.data.path().display().to_string());
+    let lab = ["--base-port", &port, "--data", &data];
+    let inner = format!("touch {data}/began; read go; {SYNOD} {} put k v", lab.join(" "));
+    let mut outer = Shell::bare().with(lab).with(["lock", "l", "--", "sh", "-c", &inner]).into_command();
+    let mut outer = Process(outer.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap());
+    wait_for("the outer command", || sandbox.data.path().join("began").exists());
+    let mut up = Process(Shell::bare().with(["up"]).with(lab).into_command().stdout(Stdio::piped()).spawn().unwrap());
+    // The start of a second lab takes longer than `up` needs to begin waiting.
+    Sandbox::new().shell().commands(["status"]).success();
+    drop(outer.0.stdin.take());
+    assert!(outer.wait_exit().success());
+    let mut lines = BufReader::new(up.0.stdout.take().unwrap()).lines().map_while(Result::ok);
+    assert!(lines.any(|line| line.starts_with("ready")), "{:?}", up.wait_exit());
+}
+
+#[test]
+fn a_restart_ends_a_wait_for_a_lock_and_the_faults_that_follow_it() {
+    let nodes = Nodes::lab(2);
+    let (first, second) = (nodes.ports.at(0), nodes.ports.at(1));
+    wait_for("the lock", || call(first, "lock.acquire", json!(["l", "a", 600_000, 0])).is_ok());
+    let calls = json!([[
+        { "methodName": "lock.acquire", "params": ["l", "b", 60_000, 50_000] },
+        { "methodName": "lab.link.cut", "params": [second] },
+    ]]);
+    let waiter = thread::spawn(move || call(first, "system.multicall", calls).unwrap());
+    wait_for("the waiter", || call(first, "lock.list", json!([])).is_ok_and(|locks| locks[0]["queue"] == json!(["b"])));
+    call(second, "restart", json!([{ "all": true }])).unwrap();
+    let rows = waiter.join().unwrap();
+    assert_eq!([&rows[0]["faultCode"], &rows[1]["faultCode"]], [103, 103], "{rows}");
+    assert_eq!(call(first, "lab.link.list", json!([])).unwrap(), json!([]));
 }
 
 #[test]

@@ -42,7 +42,8 @@ impl Era {
     }
 
     /// The era of all instances but `default`, which alone is deleted by a reset.
-    pub(super) const fn at_last_restart(self) -> Self {
+    #[must_use]
+    pub const fn at_last_restart(self) -> Self {
         Self { resets: 0, ..self }
     }
 

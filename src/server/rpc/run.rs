@@ -16,7 +16,7 @@ use synod_base::{debug, error, info};
 use synod_client::node::HEAL;
 use synod_protocol::ask::{ClientRequest, Run};
 use synod_protocol::faults::{
-    DISK_FULL, HALF_WRITTEN, NOT_CONFIRMED, NOT_NOW, NOT_REACHED, START_NODES, STOPPED, UNAVAILABLE, UNKNOWN,
+    DISK_FULL, HALF_WRITTEN, NOT_CONFIRMED, NOT_NOW, NOT_REACHED, RESTARTED, START_NODES, STOPPED, UNAVAILABLE, UNKNOWN,
 };
 use synod_protocol::host::{Host, Problem};
 use synod_xmlrpc::{self as xmlrpc, ArrayResponse, EncodeError, Fault, I8, WithI8};
@@ -28,7 +28,7 @@ use super::http::{DeferredReply, Reply, caller_is_gone, while_blocked};
 use super::in_flight::Admitted;
 use super::traced_call::TracedCall;
 use super::{cluster_id, encoders, size};
-use crate::methods::{Plan, Runner, Watcher};
+use crate::methods::{Plan, Runner, Topic, Watcher};
 use crate::rpc::handle::Handle;
 
 /// How often a waiting thread checks whether its client has disconnected.
@@ -434,9 +434,12 @@ fn execute(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipient)
                 let (own, end) = (Arc::clone(handle), Arc::clone(&end));
                 deferred.if_hurried(Box::new(move || own.end_watch_early(end)));
             }
-            let share = to.share.clone();
+            let (share, is_lock, mut generation) = (to.share.clone(), matches!(topic, Topic::Lock(_)), None);
             let look = move |host: &Host, last| match share.as_ref().and_then(Share::skip) {
                 Some(fault) => Some(Plan::Answer(Err(fault))),
+                None if is_lock && *generation.get_or_insert(host.generation()) != host.generation() => {
+                    Some(Plan::Answer(Err(RESTARTED.fault("the lab was restarted, which deleted the awaited lock"))))
+                }
                 None => watcher.lock().check(host, last),
             };
             handle.watch(&end, topic, ticks, look, Box::new(move |plan| execute(&own, plan, to)));

@@ -22,7 +22,8 @@ acceptor loses a promise, two different values can be chosen.
   link faults and holds           kept       cleared  cleared
   the leader                      kept       elected  elected
   keys, files, boards, locks,
-  sessions, queues and registers  kept       kept     deleted
+  sessions, queues, registers,
+  accounts and overlays' keys     kept       kept     deleted
   added and removed members       kept       kept     as at first
 
 Each race begins with the method lab.reset. In a terminal, --all prompts for

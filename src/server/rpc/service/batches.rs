@@ -56,6 +56,8 @@ const PLAIN_WRITES: [&str; 20] = [
 ];
 
 const RESTARTS: [&str; 2] = ["restart", "lab.reset"];
+/// The methods that inject the faults which a restart clears.
+const FAULTS: [&str; 4] = ["lab.gate.hold", "lab.link.cut", "lab.link.delay", "lab.link.drop"];
 
 /// Calls that may share a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -146,9 +148,13 @@ fn unless_outdated(call: (Profile, Prepared<'_>), eras: Option<(Era, Era)>) -> R
         },
     };
     if now.has_deleted(arrived, instance.as_ref().map(Instance::as_str)) {
-        return Err(RESTARTED.fault("the lab was restarted during this multicall, so this call was not started"));
+        return Err(outdated());
     }
     Ok(call)
+}
+
+fn outdated() -> Fault {
+    RESTARTED.fault("the lab was restarted during this multicall, so this call was not started")
 }
 
 #[derive(Default)]
@@ -207,6 +213,11 @@ impl Service {
                 let profile = Profile::of(&call, is_independent);
                 if profile.fetches && (budget.is_spent() || clock::since(began) > MAX_DEADLINE) {
                     return Err(not_started());
+                }
+                // These calls act while they are prepared, so `unless_outdated` would come too late.
+                let is_fault = FAULTS.contains(&call.method.name);
+                if is_fault && eras.is_some_and(|(arrived, now)| arrived.at_last_restart() != now.at_last_restart()) {
+                    return Err(outdated());
                 }
                 let prepared = catch_panic(&self.panics, || self.prepare(call.method, call.request, auth, &|| None))?;
                 Ok((profile, prepared))
