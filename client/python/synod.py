@@ -2329,9 +2329,12 @@ class _Grant(_Lease):
         self.client = _Client("")
         # Whether the cluster may have a queue position or a grant for that name.
         self.may_exist = False
+        self.has_failed = False
         self.item: dict[str, Any] = {"value": None, "id": 0, "deliveries": 0}
         # Whether the program has read the item.
         self.was_shown = False
+        # Whether the program has read the empty fields of a failed acquisition while this item was held.
+        self.was_hidden = False
 
     @property
     def is_callers(self) -> bool:
@@ -2491,6 +2494,7 @@ class Lock(_Renewed):
     call `lock.check()` now and then. If the lock was not held to the end, the block ends with `LockLost`.
 
     Create one object for each holder. Any thread may then acquire, use and release it, as `asyncio.to_thread` requires.
+    A thread whose `acquire` has failed holds nothing until it acquires again; each `to_thread` call counts as a new thread.
 
     Threads may also share the object: each `acquire` waits for a grant of its own. Once two acquisitions have overlapped,
     and during a `with` block, `token`, `check` and `release` refer to the calling thread's own. A thread that never called
@@ -2537,7 +2541,7 @@ class Lock(_Renewed):
     def _candidates(self) -> list[_Grant]:
         """The grants that the calling thread may mean: its own, or else the unreleased ones, or else the latest."""
         grants, own = list(self._grants.copy().values()), self._own_grant()
-        if own and (self._is_contended or self._blocks or not grants):
+        if own and (own.has_failed or self._is_contended or self._blocks or not grants):
             return [own]
         return grants or [self._last]
 
@@ -2617,6 +2621,7 @@ class Lock(_Renewed):
             self._has_shown = self._has_shown and self._is_contended
             self._last = self._grants[grant.thread] = grant
         except BaseException as error:
+            grant.has_failed = True
             grant.end("it was not acquired")
             if grant.may_exist:
                 self._withdraw(grant, min(_GRACE, wait.limit - time.monotonic()))
@@ -2849,6 +2854,9 @@ class Item(Lock):
         own = self._own_grant()
         grant = own if own and own.has_block else self._certain_grant()
         grant.was_shown = self._has_shown = True
+        if grant.has_failed:
+            for held in self._grants.copy().values():
+                held.was_hidden = True
         return grant.item
 
     def _certain_grant(self) -> _Grant:
@@ -2864,7 +2872,8 @@ class Item(Lock):
         Raises `Unavailable` or `IndefiniteError` if the cluster does not confirm the call.
         """
         grant = self._certain_grant()
-        if grant.number is not None and self._has_shown and not (grant.was_shown or grant.is_callers):
+        may_mean_another = grant.was_hidden or (self._has_shown and not grant.is_callers)
+        if grant.number is not None and may_mean_another and not grant.was_shown:
             text = f"item {grant.item['id']} of queue {self.name!r} was never read, but another item of this object was"
             raise ValueError(f"{text}; nothing was acknowledged; release() it, and call take() for each job")
         self._end("queue.ack", self.name, grant=grant)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import contextvars
+import itertools
 import os
 import random
 import sys
@@ -57,7 +58,8 @@ class Pool(OneNode):
             run(session.open)
             for turn in range(40):
                 lock = rng.choice(locks)
-                if rng.random() < 0.3:
+                # A plain pool's thread that got `LockBusy` is indistinguishable from a rival of the holder.
+                if send == self.to_thread and rng.random() < 0.3:
                     self.assertRaises(LockBusy, run, item.acquire)
                     with cluster.lock("job", 600, wait=0):
                         self.assertRaises(LockBusy, run, rng.choice(locks[:-1]).acquire)
@@ -72,6 +74,22 @@ class Pool(OneNode):
                 run(lock.release)
                 self.assertEqual((self.jobs(), cluster.call("lock.list")), (set(), []))
             run(session.close)
+
+    def test_a_plain_pool_acknowledges_no_unseen_job_after_lock_busy(self) -> None:
+        for taker, reader, finisher in itertools.product(range(3), repeat=3):
+            with self.subTest(taker=taker, reader=reader, finisher=finisher):
+                item = self.queue.take(600, wait=0)
+                self.assertRaises(LockBusy, self.submit, 0, item.acquire)
+                job = self.queue.put("job")
+                self.submit(taker, item.acquire)
+                seen = self.submit(reader, partial(getattr, item, "id"))
+                if taker == 0 or 0 not in (reader, finisher):
+                    self.assertEqual(seen, job)
+                else:
+                    self.assertRaises(ValueError, self.submit, finisher, item.ack)
+                    self.assertEqual(item.id, job)
+                    finisher = taker
+                self.submit(finisher, item.ack)
 
     def test_tasks_that_share_an_item_acknowledge_no_unseen_job(self) -> None:
         rng, acknowledged = random.Random(SEED), 0

@@ -73,6 +73,21 @@ class Release050(OneNode):
             self.assertFalse(lock)
             self.assertRaisesRegex(ValueError, "not acquired", lock.release)
 
+    def test_the_cleanup_after_lock_busy_leaves_a_later_holder_alone(self) -> None:
+        lock, item = self.cluster.lock("job", 600, wait=0), self.cluster.queue("jobs").take(600, wait=0)
+        with ThreadPoolExecutor(1) as rival:
+            with self.cluster.lock("job", 600):
+                for recipe in (lock, item):
+                    self.assertRaises(LockBusy, rival.submit(recipe.acquire).result, 60)
+            self.cluster.queue("jobs").put("a")
+            for recipe in (lock, item):
+                recipe.acquire()
+                self.assertTrue(rival.submit(getattr, recipe, "is_lost").result(60))
+                self.assertRaisesRegex(ValueError, "not acquired", rival.submit(recipe.release).result, 60)
+            self.assertEqual((rival.submit(lambda: item.value).result(60), item.value), (None, "a"))
+        lock.release()
+        item.ack()
+
     def test_a_batch_is_a_list_in_which_only_errors_are_false(self) -> None:
         results = self.cluster.propose_many([("job", "ann"), ("job", "bob"), ("other", None)])
         self.assertIs(type(results), list)
