@@ -49,6 +49,15 @@ class Release040(OneNode):
                 releaser.submit(lock.release).result(60)
         self.assertEqual(self.cluster.call("lock.list"), [])
 
+    def test_a_thread_discards_its_item_while_another_works(self) -> None:
+        queue = self.cluster.queue("jobs")
+        item, ids = queue.take(600), [queue.put(value) for value in "ab"]
+        with ThreadPoolExecutor(1) as worker, ThreadPoolExecutor(1) as discarder:
+            self.assertEqual(worker.submit(lambda: item.acquire().value).result(60), "a")
+            discarder.submit(lambda: item.acquire().ack()).result(60)
+            self.assertEqual([row["id"] for row in queue.list()], ids[:1])
+            worker.submit(item.ack).result(60)
+
     def test_a_duration_is_any_number(self) -> None:
         self.assertEqual(self.cluster.kv.put("key", 1, ttl=Decimal(600), timeout=Fraction(61, 2)), 1)
 
