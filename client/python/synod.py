@@ -1147,6 +1147,8 @@ class Cluster:
         self._fence: dict[str, Any] = {}
         # How often it was closed. Each time ends the waits that began before.
         self._closings = 0
+        # The threads at the end of `with cluster:`.
+        self._exiting: set[threading.Thread] = set()
         self._identity = _Identity()
         self._members: list[_Address] = []
         # The addresses that have answered a call. A member's may be internal, and lead nowhere or elsewhere from here.
@@ -1215,7 +1217,11 @@ class Cluster:
         return self
 
     def __exit__(self, *_: Any) -> None:
-        self.close()
+        self._exiting.add(threading.current_thread())
+        try:
+            self.close()
+        finally:
+            self._exiting.discard(threading.current_thread())
 
     def close(self) -> None:
         """Closes the connections, ends all watches and waits with `Cancelled`, and stops renewals.
@@ -1223,19 +1229,30 @@ class Cluster:
         A lock, item or session whose `with` block is still running stays renewed, and so does the session of such a lock.
         Any other that is not released expires with its TTL. A later call opens new connections.
 
+        `wait_until_lost` returns True instead of raising, also in a running block. The end of `with cluster:` does not
+        affect it in the blocks of the same thread.
+
         A signal handler may call this method.
         """
         self._mind_fork()
         with self._guard:
+            # A function's `with cluster:` is no shutdown of its caller's blocks.
+            if threading.current_thread() in self._exiting:
+                for lease in self._leases_in_blocks(threading.current_thread()):
+                    lease.closings += 1
             self._closings, self._refresh_at = self._closings + 1, 0.0
-            leases = self._renewed.copy()
-            leases -= {kept for lease in leases if lease.has_block for kept in (lease, lease.session)}
+            leases = self._renewed.copy() - self._leases_in_blocks()
             for lease in leases:
                 lease.stop_renewing(0.0)
         until = time.monotonic() + _GRACE
         for lease in leases:
             lease.stop_renewing(until - time.monotonic())
         self._close_idle()
+
+    def _leases_in_blocks(self, thread: threading.Thread | None = None) -> set[_Lease]:
+        """The leases of the running `with` blocks, in one thread or in all, and their sessions."""
+        blocks = [lease for lease in self._renewed.copy() if lease.has_block and thread in (None, lease.thread)]
+        return {kept for lease in blocks for kept in (lease, lease.session) if kept}
 
     def _close_idle(self) -> None:
         with self._guard:
@@ -2198,7 +2215,7 @@ class _Lease:
     def __init__(self, cluster: Cluster, ttl: float, session: _Lease | None = None) -> None:
         self.ttl, self._cluster, self.session = ttl, cluster, session
         self.identity: _Identity = session.identity if session else cluster._identity
-        self._process = os.getpid()
+        self._process, self.thread = os.getpid(), threading.current_thread()
         # The token or the session ID, until it is released.
         self.number: int | None = None
         # The method that renews it, and its arguments.
@@ -2211,6 +2228,10 @@ class _Lease:
         self._is_stopped = False
         # Whether a `with` block will end it.
         self.has_block = False
+        # How many of the cluster's closings do not concern this lease.
+        self.closings = cluster._closings
+        # Whether `wait_until_lost` has reported a `close` as its loss. It is still renewed while a block needs it.
+        self._is_given_up = False
 
     @property
     def is_inherited(self) -> bool:
@@ -2221,12 +2242,17 @@ class _Lease:
         return self._renewer is not None
 
     def loss(self) -> str | None:
-        """Why it may have ended; None while it certainly lasts. A lost lease stays lost."""
+        """Why the program must treat it as ended; None while it certainly lasts. A lost lease stays lost."""
+        is_given_up = any(lease and lease._is_given_up for lease in (self, self.session))
+        return self.lapse() or ("its Cluster was closed" if is_given_up else None)
+
+    def lapse(self) -> str | None:
+        """Why it may have ended in the cluster."""
         if self.is_inherited:
             return f"it belongs to process {self._process}, from which this one was forked"
         if not self.until:
             return "it has not begun"
-        if not self.why and self.session and self.session.loss():
+        if not self.why and self.session and self.session.lapse():
             self.why = "its session has ended"
         if not self.why and _lease_time() >= self.until:
             self.why = f"it could not be renewed within {self.ttl} s"
@@ -2267,6 +2293,13 @@ class _Lease:
                         lease._waiter, lease._is_stopped = _Waiter(self._cluster, outlasts_close=True), False
                         lease.begin()
 
+    def give_up_if_closed(self) -> None:
+        """Makes it count as lost if it has outlasted a `close`. A lease that `close` has stopped expires by itself."""
+        with self._cluster._guard:
+            for lease in (self.session, self):
+                if lease and lease.closings < self._cluster._closings and not lease._is_stopped:
+                    lease._is_given_up = True
+
     def end(self, why: str) -> str | None:
         """Stops the renewals. Returns why it was lost before, if it was."""
         loss = self.loss()
@@ -2288,8 +2321,10 @@ class _Lease:
 
     def _renew_until_lost(self, wait: _Wait) -> None:
         cluster, due, probe = self._cluster, self._renewal_time(), None
-        while not self._waiter.cancel.wait(max(0.0, min(_LEASE_TICK, due - _lease_time()))) and not self.loss():
+        while not self._waiter.cancel.wait(max(0.0, min(_LEASE_TICK, due - _lease_time()))) and not self.lapse():
             wait.check()
+            if self._is_given_up and self not in cluster._leases_in_blocks():
+                return
             # All members may be replaced between two renewals. Repeating a wrong secret gets this address blocked.
             is_stale = time.monotonic() >= cluster._refresh_at + _IDLE_REFRESH - _REFRESH
             if is_stale and not (probe and probe.is_rejected) and cluster._claim_refresh():
@@ -2324,7 +2359,7 @@ class _Grant(_Lease):
 
     def __init__(self, cluster: Cluster, ttl: float, session: _Lease | None = None) -> None:
         super().__init__(cluster, ttl, session)
-        self.thread, self._caller = threading.current_thread(), _caller()
+        self._caller = _caller()
         # The queue knows a client by the name of its requests.
         self.client = _Client("")
         # Whether the cluster may have a queue position or a grant for that name.
@@ -2384,9 +2419,16 @@ class _Renewed:
         return self._lease.loss() is not None
 
     def wait_until_lost(self, timeout: _Duration | None = None) -> bool:
-        """Returns True once it is lost, released or closed, or False after `timeout` seconds."""
+        """Returns True once it is lost, released or closed, or False after `timeout` seconds.
+
+        After `Cluster.close` it also returns True in a running `with` block. The block then stays renewed, but counts as
+        lost: it ends with `LockLost` or `SessionLost`.
+        """
         lease, wait = self._lease, _Wait(_Waiter(self._cluster), timeout, "timeout")
-        while not lease.loss() and wait.left():
+        while not lease.loss():
+            lease.give_up_if_closed()
+            if lease.loss() or not wait.left():
+                break
             lease.over.wait(min(_LEASE_TICK, wait.left(), lease.remaining(), (lease.session or lease).remaining()))
         return lease.loss() is not None
 
@@ -2407,7 +2449,6 @@ class Session(_Renewed):
         self._last = _Lease(cluster, self.ttl)
         # By process ID, from the start of `open`, so that only one thread opens it.
         self._opened: dict[int, _Lease] = {}
-        self._opener: threading.Thread | None = None
 
     @property
     def _lease(self) -> _Lease:
@@ -2444,7 +2485,7 @@ class Session(_Renewed):
             del self._opened[os.getpid()]
             raise
         lease.renewal, lease.until = ("session.renew", lease.number), begun + self.ttl
-        self._last, self._opener = lease, threading.current_thread()
+        self._last = lease
         lease.begin()
         return self
 
@@ -2467,7 +2508,7 @@ class Session(_Renewed):
 
     def __enter__(self) -> Session:
         # In `with session.open():` it is open already.
-        is_open = self._opener is threading.current_thread() and self._opened.get(os.getpid()) is self._last
+        is_open = self._last.thread is threading.current_thread() and self._opened.get(os.getpid()) is self._last
         if not is_open or self._last.has_block:
             self.open()
         self._last.enter_block()
@@ -2693,7 +2734,7 @@ class Lock(_Renewed):
                         self._send(grant, "lock.release", (self.name, self.owner, token), {})
                     return
                 except SynodError as error:
-                    if not _is_outage(error) or not grant.session or grant.session.loss():
+                    if not _is_outage(error) or not grant.session or grant.session.lapse():
                         return
                 time.sleep(4 * _PAUSE)
 
@@ -2718,7 +2759,7 @@ class Lock(_Renewed):
             raise self._not_acquired()
         grant.number = None
         loss = grant.end("it was released")
-        if loss and grant.session and not grant.session.loss():
+        if loss and grant.session and not grant.session.lapse():
             self._withdraw(grant, 0.0, token)
         self._raise_if(loss)
         request = {"request": grant.client.next()}

@@ -19,7 +19,7 @@ from unittest import mock
 
 import synod
 from nodes import until
-from synod import LockBusy
+from synod import LockBusy, LockLost, SessionLost
 from test_sharing import OneNode, spawn
 
 SEED = int(os.environ.get("SYNOD_SEED", "1"))
@@ -169,6 +169,20 @@ class Close(OneNode):
             until("more than a TTL to pass", lambda: self.cluster.kv.get("clock") is None)
             self.assertFalse(lock.is_lost)
         session.close()
+
+    def test_a_block_stays_renewed_after_close_has_ended_its_wait(self) -> None:
+        session = self.cluster.session(3).open()
+        with self.assertRaisesRegex(LockLost, "Cluster was closed"), self.cluster.lock("job", 3, session=session) as lock:
+            self.cluster.close()
+            self.assertFalse(lock.is_lost)
+            self.assertTrue(lock.wait_until_lost(0))
+            self.cluster.kv.put("clock", 1, ttl=4)
+            until("more than a TTL to pass", lambda: self.cluster.kv.get("clock") is None)
+            self.cluster.kv.put("cleanup", 1, fence=lock)
+        until("the session to expire", lambda: not self.cluster.call("session.list")["entries"])
+        self.assertRaises(SessionLost, session.close)
+        with self.cluster.lock("job", 600) as later:
+            self.assertFalse(later.wait_until_lost(0))
 
     def test_close_may_interrupt_any_line_as_a_signal_handler_does(self) -> None:
         # No cleanup closes this client, because it would hang after a deadlock.

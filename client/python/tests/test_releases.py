@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import contextvars
+import os
+import signal
 import threading
 import warnings
 from concurrent.futures import ThreadPoolExecutor
@@ -12,7 +14,7 @@ from decimal import Decimal
 from fractions import Fraction
 
 from nodes import until
-from synod import Cluster, LockBusy, SynodError
+from synod import Cluster, Lock, LockBusy, LockLost, Session, SessionLost, SynodError
 from test_sharing import OneNode, spawn
 
 
@@ -28,6 +30,15 @@ class Release040(OneNode):
                 until("more than a TTL to pass", lambda: cluster.kv.get("clock") is None)
                 self.assertEqual([each.is_lost for each in (lock, own, item, bound)], [False] * 4)
             self.assertRaises(LockBusy, cluster.lock("job", wait=0).acquire)
+        session.close()
+
+    def test_a_function_that_closes_the_cluster_ends_no_wait_for_its_callers_lock(self) -> None:
+        session = self.cluster.session(600).open()
+        with self.cluster.lock("job", 600, session=session) as lock:
+            watchdog = spawn(lock.wait_until_lost, 1)
+            with self.cluster:
+                pass
+            self.assertEqual([lock.wait_until_lost(0), session.wait_until_lost(0), watchdog.result(60)], [False] * 3)
         session.close()
 
     def test_an_optional_lock_or_session_is_true(self) -> None:
@@ -68,6 +79,34 @@ class Release050(OneNode):
         self.cluster.close()
         self.assertFalse([thread for thread in threading.enumerate() if thread in [each._lease._renewer for each in leases]])
         self.assertEqual([lease.wait_until_lost(60) for lease in leases], [True, True])
+
+    def test_close_ends_workers_that_wait_for_their_loss(self) -> None:
+        cluster, entered, closed, seen = self.cluster, threading.Barrier(5), threading.Event(), []
+
+        def work(recipe: Lock | Session, is_late: bool) -> None:
+            with recipe:
+                entered.wait(60)
+                if is_late:
+                    closed.wait(60)
+                seen.append((recipe.wait_until_lost(), recipe.is_lost))
+
+        job = cluster.queue("jobs").put(1)
+        with cluster:
+            locks = [cluster.election("boss", 2).campaign(), cluster.queue("jobs").take(2)]
+            workers = [spawn(work, lock, False) for lock in locks] + [spawn(work, cluster.lock("late", 2), True)]
+            workers.append(spawn(work, cluster.session(2), False))
+            entered.wait(60)
+        closed.set()
+        self.assertEqual([type(worker.exception(30)) for worker in workers], [LockLost] * 3 + [SessionLost])
+        self.assertEqual(seen, [(True, True)] * 4)
+        self.assertEqual([row["id"] for row in cluster.queue("jobs").list()], [job])
+        until("the leader to resign", lambda: cluster.election("boss").leader() is None)
+
+    def test_a_signal_handler_ends_the_wait_of_its_own_thread(self) -> None:
+        self.addCleanup(signal.signal, signal.SIGUSR1, signal.signal(signal.SIGUSR1, lambda *_: self.cluster.close()))
+        with self.assertRaises(LockLost), self.cluster.election("boss", 2).campaign() as leadership:
+            threading.Timer(0.1, os.kill, (os.getpid(), signal.SIGUSR1)).start()
+            self.assertTrue(leadership.wait_until_lost(30))
 
     def test_a_campaign_or_a_take_without_with_raises(self) -> None:
         for recipe in (self.cluster.election("boss").campaign("ann"), self.cluster.queue("jobs").take()):
