@@ -227,6 +227,8 @@ _REPEATABLE = {"propose": 2, "lock.renew": 4, "session.renew": 1, "session.renew
 _OPTIONS = {**_READS, **_WRITES, **_REPEATABLE}
 _LAST_DEFAULT: dict[str, Any] = {"kv.incr": 1, "kv.txn": [], "lock.acquire": 0, "propose": "default", "session.open": ""}
 _LAST_DEFAULT.update({"queue.take": 0, "election.campaign": 0})
+# The position of the argument that becomes a key's value, counted from 1.
+_KEY_VALUE = {"kv.put": 2, "kv.cas": 3}
 # Who asks for a lock under the name that was last told its token is taken for its holder.
 _TAKING = {"lock.acquire", "lock.steal", "queue.take", "election.campaign"}
 # By their last word, the others that change nothing.
@@ -441,7 +443,7 @@ class _Marshaller(Marshaller):
         write(f"<value><string>{_escape(value)}</string></value>\n")
 
     def _none(self, value: None, write: Any) -> None:
-        raise TypeError("None cannot be sent: omit the member, or delete the key")
+        raise TypeError("None cannot be sent: omit it, or replace it with a value")
 
     def _struct(self, value: dict[str, Any], write: Any) -> None:
         self.dump_struct(value, write, _escape)
@@ -908,7 +910,8 @@ class _Call:
     def message(self, span: float) -> bytes:
         for position, arg in enumerate(self.args, 1):
             if arg is None:
-                raise TypeError(f"argument {position} of {self.method}: None cannot be sent: pass a value, or delete the key")
+                advice = "pass a value, or delete the key" if _KEY_VALUE.get(self.method) == position else "pass a value"
+                raise TypeError(f"argument {position} of {self.method}: None cannot be sent: {advice}")
         message = _encode(self.method, self.params(span))
         if len(message) > _MAX_REQUEST_BYTES:
             text = f"the request is too large: {len(message)} bytes, and the limit is {_MAX_REQUEST_BYTES}"
@@ -2642,6 +2645,7 @@ class Lock(_Renewed):
 
         Raises `LockBusy` when the time to wait is over, or `Unavailable` or `IndefiniteError` during an outage.
         """
+        _expect(self.name is not None, "name", "a string", self.name)
         for thread, grant in self._grants.copy().items():
             if grant.is_inherited:
                 self._grants.pop(thread, None)

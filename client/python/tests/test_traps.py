@@ -140,6 +140,8 @@ class Traps(unittest.TestCase):
             ("node", lambda: cluster.status(node=8000)),
             ("method", lambda: cluster.call(None)),
             ("name", lambda: cluster.service(5)),
+            ("name", lambda: cluster.lock(None).acquire()),
+            ("name", lambda: cluster.queue(None).take().acquire()),
             ("entries", lambda: kv.put_many(None)),
             ("proposals", lambda: cluster.propose_many([1, 2])),
             ("compare", lambda: kv.txn(None, [])),
@@ -148,6 +150,13 @@ class Traps(unittest.TestCase):
             with self.subTest(name):
                 self.assertRaisesRegex(TypeError, f"^(each of )?{name} must be", call)
         self.assertRaisesRegex(TypeError, "argument 2 of kv.put", kv.put, "k", None)
+
+    def test_only_none_as_the_value_of_a_key_suggests_deleting_it(self) -> None:
+        cluster, kv = self.cluster, self.cluster.kv
+        for call in (lambda: kv.put("k", None), lambda: kv.cas("k", 0, None)):
+            self.assertRaisesRegex(TypeError, "delete the key", call)
+        for call in (lambda: kv.put(None, 1), lambda: cluster.election(None).leader(), lambda: cluster.queue("q").put([None])):
+            self.assertRaisesRegex(TypeError, "None cannot be sent(?!.*key)", call)
 
     def test_every_duration_may_be_a_timedelta(self):
         cluster, brief = self.cluster, timedelta(milliseconds=50)
