@@ -27,6 +27,7 @@ use crate::host::{Host, Message, Out, Screening, bootstrap};
 use crate::recovery::message::Inquiry;
 use crate::recovery::state::Part;
 use crate::recovery::{Identity, Message as Recovery, PreVote};
+use crate::registry;
 use crate::types::NodeId;
 
 /// How often a restarted node repeats its inquiry, in ticks.
@@ -140,9 +141,18 @@ impl Host {
             Message::Recovery(message) => matches!(message, Recovery::Memory { .. } | Recovery::Remember { .. }),
             // The eventual board must learn of a state loss before it handles the sender's messages.
             Message::Registered(_) if sender.life.incarnation != self.recovery.peer(from).life.incarnation => false,
+            // A participant's vote moves money, so its peer must become a witness of that directory. Two-phase commit
+            // needs no majority, however, so it does not wait for a pre-vote that too few members are running to end.
+            Message::Registered(registry::Message::Tpc(_)) => !self.can_end_pre_vote_of(from),
             _ => !self.is_about_votes(message),
         };
         is_harmless.then_some(()).ok_or("the members have not accepted the sender's data directory yet")
+    }
+
+    /// Whether enough members are running to accept the boot ID of this peer.
+    fn can_end_pre_vote_of(&self, peer: NodeId) -> bool {
+        let is_running = |node: &NodeId| [self.id, peer].contains(node) || self.admission.is_running(*node, self.clock);
+        self.current_members().iter().filter(is_running).count() >= self.current_members().blocking()
     }
 
     /// Whether a message requests a vote, casts one, or serves to copy votes to another node.
