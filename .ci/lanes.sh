@@ -126,7 +126,7 @@ install_debian() {
 
 # Installs what tests/slow needs. Its tests kill nodes at a sync with strace.
 install_for_slow_tests() {
-  install_debian strace || return
+  install_debian strace btrfs-progs || return
   command -v cargo-nextest || micromamba create --yes --quiet --prefix "$cache/nextest-$nextest" \
     --override-channels --channel conda-forge "cargo-nextest=$nextest"
 }

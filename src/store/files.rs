@@ -97,6 +97,29 @@ pub(super) fn open_database(file: &Path) -> rusqlite::Result<Connection> {
     with_stable_plans(connection)
 }
 
+/// Creates SQLite's shared-memory file beside this database, exempt from copy-on-write, unless it exists.
+///
+/// SQLite maps that file. On btrfs a write to a mapped page needs a new block, and the process gets SIGBUS if the disk has
+/// none. The exemption can be set only on an empty file. Other file systems refuse it, and overwrite in place anyway.
+pub(super) fn create_shared_memory_file(database: &Path) {
+    #[cfg(target_os = "linux")]
+    {
+        use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+
+        use rustix::fs::{IFlags, ioctl_getflags, ioctl_setflags};
+
+        // Opening an existing file would be harmful: closing it would release this process's locks on it.
+        let mode = fs::metadata(database).map_or(0o600, |metadata| metadata.mode() & 0o777);
+        if let Ok(file) =
+            File::options().write(true).create_new(true).mode(mode).open(database.with_extension("db-shm"))
+        {
+            _ = ioctl_getflags(&file).and_then(|flags| ioctl_setflags(&file, flags | IFlags::NOCOW));
+        }
+    }
+    #[cfg(not(target_os = "linux"))]
+    let _ = database;
+}
+
 /// Enables the query planner stability guarantee. Otherwise SQLite recompiles some prepared statements for each new
 /// parameter.
 pub(super) fn with_stable_plans(connection: Connection) -> rusqlite::Result<Connection> {

@@ -20,7 +20,7 @@ use synod_protocol::mutant;
 use synod_protocol::types::NodeId;
 
 use super::digest::Counts;
-use super::files::{build_database, io_error, open_database, remove, sync_directory};
+use super::files::{build_database, create_shared_memory_file, io_error, open_database, remove, sync_directory};
 use super::loading::{self, Finding};
 use super::migration::{self, IfCorrupt, Migration};
 use super::recovery_tables::DATABASE;
@@ -85,6 +85,7 @@ impl Opening {
             notes.push(finding);
         }
         for _ in 0..ATTEMPTS {
+            create_shared_memory_file(&file);
             let connection = open_database(&file).map_err(failed)?;
             let kind = examine(&connection).map_err(|source| refusal(&file, source))?;
             match kind {

@@ -99,6 +99,30 @@ fn a_full_disk_fails_writes_definitely_and_still_serves_reads() {
     assert_eq!(disk(&nodes, 0), None);
 }
 
+/// On btrfs even an overwrite needs free space, and a write to a mapped file fails with a signal.
+#[test]
+fn a_node_survives_a_full_btrfs() {
+    const MOUNT: &str = "truncate -s 0 \"$0.img\" && truncate -s 200M \"$0.img\" && mkfs.btrfs -q \"$0.img\" >&2 && \
+                         mount -o loop \"$0.img\" \"$0\"";
+    let mut nodes = Nodes::production(1);
+    nodes.kill_all();
+    let data = nodes.data_of(0).display().to_string();
+    // This needs root, a loop device and a kernel with btrfs, which CI may lack too.
+    if !Command::new("unshare").args(["-m", "sh", "-c", MOUNT, &data]).output().is_ok_and(|ran| ran.status.success()) {
+        return eprintln!("SKIPPED: btrfs cannot be mounted here");
+    }
+    let words = format!("{MOUNT} && head -c 30M /dev/urandom > \"$0/filler\" && exec \"$@\"");
+    nodes.run_under(0, ["unshare", "-m", "sh", "-c", &words, &data]);
+    nodes.start_stopped_nodes();
+    leader(&nodes);
+    let acknowledged = write_until_full(&nodes, &[0]);
+    assert_eq!(get(&nodes, &[0], "k").map(|(_, version)| version), Some(acknowledged));
+    remove_filler(&mut nodes, 0);
+    // btrfs frees the blocks of a deleted file at its next commit.
+    assert!(Command::new("sync").arg("-f").arg(path_on_disk(&mut nodes, 0, "node.db")).status().unwrap().success());
+    wait_for("a write to be taken again", || write(&nodes, 0, "k", "there is room").is_ok());
+}
+
 /// With all disks full, a node still leads. Once nodes have free space, one of them leads and writes resume.
 #[test]
 fn reads_continue_on_full_disks_and_a_node_with_free_space_takes_over() {
