@@ -24,7 +24,8 @@ pub struct ClusterId {
 /// The acceptors of Paxos instances and registers, as assigned by one log entry.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct View {
-    /// The log index of the entry that assigned these acceptors.
+    /// Orders the views of a cluster. Until command version 11 this is the log index of the entry that assigned these
+    /// acceptors, and later it derives from that index.
     pub number: u64,
     /// The acceptors; joint during a handoff.
     pub acceptors: Configuration,
@@ -40,6 +41,34 @@ pub struct Cluster {
     pub initial: Option<Members>,
     /// The current acceptors. It is `None` as long as the initial members are the acceptors.
     pub view: Option<View>,
+}
+
+/// A fast ballot has the number of its view in place of a node ID, so that number must fit into 31 bits.
+const BALLOT_NUMBERS: u64 = 1 << 31;
+/// A restore raises the log index to at least this, and releases up to 0.5.0 then numbered the views by that index. The
+/// fast ballots of such a cluster use the high bits of the view's number, from this bit on.
+const RESTORED_NUMBER: u64 = 1 << 40;
+const RESTORED_SHIFT: u32 = 17;
+
+impl View {
+    /// The number of the view after view `previous`, assigned when the log has grown by this many entries since the cluster
+    /// was created or restored.
+    ///
+    /// The number follows the log, so that a view which a forced recovery has dropped from the log is soon outranked. After
+    /// a billion entries it grows more slowly, to stay below [`BALLOT_NUMBERS`].
+    pub(crate) fn next_number(previous: u64, entries: u64) -> u64 {
+        const EXACT: u64 = BALLOT_NUMBERS / 2;
+        if previous >= BALLOT_NUMBERS {
+            return previous + (1 << RESTORED_SHIFT);
+        }
+        (previous + 1).max(entries.min(EXACT) + (entries.saturating_sub(EXACT) >> 16))
+    }
+
+    /// The number of the fast ballot in the view with this number. It grows with every view that [`View::next_number`]
+    /// numbers.
+    pub(crate) const fn ballot_number(number: u64) -> u64 {
+        if number >= RESTORED_NUMBER { number >> RESTORED_SHIFT } else { number }
+    }
 }
 
 impl ClusterId {
@@ -170,6 +199,22 @@ synod_api::types::encoding::as_text!(Cluster);
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Each view may use two fast ballots, and a joint view lies between any two views that have some.
+    #[test]
+    fn fast_ballots_grow_with_the_views_and_fit_into_a_node_id() {
+        for first in [0, 17, (1 << 30) - 3, 1 << 30, (1 << 43) - 1, (1 << 48) - (1 << 44)] {
+            let (mut number, mut entries) = (first, 0);
+            for growth in [1, 1, 5, 1 << 20, 1 << 30, 1, 1, 1 << 33, 1, 1 << 44, 1] {
+                entries += growth;
+                let next = View::next_number(View::next_number(number, entries), entries + 1);
+                assert!(View::ballot_number(next) > View::ballot_number(number) + 1, "{first} {entries}");
+                assert!(View::ballot_number(next) + 1 < BALLOT_NUMBERS, "{first} {entries}");
+                number = next;
+            }
+        }
+        assert_eq!(View::next_number(17, 4711), 4711);
+    }
 
     #[test]
     fn text_form_round_trips() {

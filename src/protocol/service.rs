@@ -84,7 +84,7 @@ use std::sync::Arc;
 
 use acceptors::Acceptors;
 use board::{Board, BoardEvent, Post};
-use command::{Action, Command, Lease, RequestKey, V6, fingerprint};
+use command::{Action, Command, Lease, RequestKey, V6, V11, fingerprint};
 use dedup::{ClientTable, Request, RequestStatus};
 use files::{FileEvent, FileInfo, FileText, Files};
 use instances::InstancePolicy;
@@ -102,6 +102,7 @@ use serde::{Deserialize, Serialize};
 use sessions::{Session, SessionInfo, Sessions};
 pub use synod_api::{calls, elections, endpoints, outcome};
 
+use crate::cluster::View;
 pub use crate::compat::in_service::*;
 
 /// All services of a node. A clone shares its data with the original and is cheap: use one to write a snapshot on
@@ -342,7 +343,12 @@ impl Services {
             Action::Expire => Ok(Reply::Ticked),
             Action::LockSteal { name, owner, ttl_ms } => locks.steal(now, name, owner, ttl_ms, limits),
             Action::Learner { node, address } => ext.learners.set(at, node, address),
-            Action::Acceptors { members, previous } => ext.acceptors.assign(at, members, previous),
+            Action::Acceptors { members, previous } => {
+                let entries = at.counter.saturating_sub(kv.gaps.last().map_or(0, |gap| gap.before));
+                let number =
+                    if ext.version >= V11 { View::next_number(ext.acceptors.number(), entries) } else { at.counter };
+                ext.acceptors.assign(at, number, members, previous)
+            }
             Action::InstanceLimit { instances, limits, history } => {
                 let reply = kv.configure(at, &limits, history.as_ref())?;
                 ext.instance_limit = Some(instances);

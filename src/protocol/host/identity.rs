@@ -9,7 +9,7 @@ use super::{Host, Message, Out, Screening, Sender, State};
 use crate::cluster::{Cluster, ClusterId, Stored};
 use crate::log::members::Membership;
 use crate::recovery::Message as Recovery;
-use crate::service::command::V10;
+use crate::service::command::{V10, V11};
 use crate::types::NodeId;
 
 /// The volatile part of the cluster's identity; the recovery protocol persists the [`Cluster`] itself.
@@ -222,6 +222,9 @@ impl Host {
     pub(super) fn update_paxos(&mut self) {
         if self.has_fast_votes() {
             self.use_fixed_quorum();
+        }
+        if self.strong.as_ref().is_some_and(|strong| strong.services().version() >= V11) {
+            self.paxos.use_ordered_views();
         }
         self.paxos.set_bootstrapping(self.log().is_some_and(|log| log.durable().accepted.is_none()));
         self.strong.iter().for_each(|strong| self.paxos.set_byte_limit(strong.services().instance_byte_limit()));

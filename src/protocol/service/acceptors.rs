@@ -12,7 +12,7 @@ use crate::quorum::Configuration;
 /// The latest assignment of acceptors. Until there is one, the initial members are the acceptors.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Acceptors {
-    /// The log index of the assignment; 0 if there is none yet.
+    /// The number of the assignment's [`View`]; 0 if there is none yet.
     number: u64,
     /// The acceptors, as an encoded [`Membership`]; empty if there is no assignment yet.
     #[serde(with = "serde_bytes")]
@@ -23,7 +23,7 @@ pub struct Acceptors {
 }
 
 impl Acceptors {
-    /// The index of the entry that made the assignment; 0 before the first.
+    /// The number of the assignment's [`View`]; 0 before the first.
     #[must_use]
     pub const fn number(&self) -> u64 {
         self.number
@@ -49,11 +49,17 @@ impl Acceptors {
         Some(View { number: self.number, acceptors })
     }
 
-    pub(super) fn assign(&mut self, at: Position, members: &[u8], previous: &[u8]) -> Result<Reply, Refusal> {
+    pub(super) fn assign(
+        &mut self,
+        at: Position,
+        number: u64,
+        members: &[u8],
+        previous: &[u8],
+    ) -> Result<Reply, Refusal> {
         if Membership::decode(members).is_none() || !previous.is_empty() && Membership::decode(previous).is_none() {
             return Err(Refusal::Malformed);
         }
-        *self = Self { number: at.counter, members: members.to_vec(), previous: previous.to_vec() };
+        *self = Self { number, members: members.to_vec(), previous: previous.to_vec() };
         Ok(Reply::Members { at })
     }
 

@@ -32,7 +32,9 @@ use crate::types::NodeId;
 use crate::values::MAX_VALUE_BYTES;
 
 /// The newest version of this format that this program knows. It also knows all earlier ones.
-pub const VERSION: u8 = 10;
+pub const VERSION: u8 = 11;
+/// The version from which every view of the acceptors has a fast ballot, however high the log index is. It adds no action.
+pub(crate) const V11: u8 = 11;
 /// The version from which nodes use the fixed fast quorum and the vote file. It adds no action.
 pub(crate) const V10: u8 = 10;
 /// The version that adds retired prefixes of Paxos instances, and the limit on their bytes.

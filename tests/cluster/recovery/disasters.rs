@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use serde_json::Value as Json;
-use synod::api::LockAnswer;
+use synod::api::{LockAnswer, Proposed};
 use synod::protocol::faults::UNAVAILABLE;
 
 use super::mistakes::wait_for_problem;
 use crate::support::cluster::{Cluster, THREE};
-use crate::support::nodes::fault;
-use crate::support::wait_for;
+use crate::support::nodes::{SYNOD, fault};
+use crate::support::releases::earlier_binary;
+use crate::support::{security, wait_for};
 
 fn token(cluster: &Cluster, machine: u32) -> u64 {
     cluster.retry::<LockAnswer>(machine, "lock.acquire", &("L", "owner", 60_000, 0)).token.unwrap()
@@ -141,5 +142,40 @@ fn fencing_tokens_never_decrease_across_restores() {
         assert!(next > issued.max(5000), "{arguments}: {next} after {issued}");
         assert_eq!([is_warned, next > i32::MAX as u64], [!arguments.contains("--highest"); 2]);
         issued = next;
+    }
+}
+
+/// A restore raises the log index beyond what a ballot can hold.
+#[test]
+fn the_fast_ballot_resumes_after_a_restore_and_a_replacement() {
+    // Releases up to 0.5.0 number the view by that index.
+    for restorer in [SYNOD.into(), earlier_binary()] {
+        let mut cluster = Cluster::new(4);
+        cluster.program = restorer;
+        cluster.start(&THREE, &THREE, &[]);
+        cluster.fill();
+        let synod = cluster.program.display().to_string();
+        cluster.run(&format!("{synod} backup --connect {} backup", cluster.address(1)));
+        cluster.wipe(&THREE);
+        cluster.run(&format!("{synod} restore backup --data 1 2 3"));
+        cluster.start(&THREE, &THREE, &[]);
+        cluster.start(&[4], &THREE, &["--join"]);
+        cluster.add(1, 4);
+        cluster.remove(1, 3);
+        let members = [1, 2, 4];
+        cluster.wait_for_handoff(&members);
+        [1, 2, 3, 4].into_iter().for_each(|node| cluster.terminate(node));
+        cluster.program = SYNOD.into();
+        cluster.start(&members, &members, &[]);
+        let mut number = 0;
+        wait_for("a fast ballot", || {
+            number += 1;
+            cluster.retry::<Proposed>(4, "propose", &("v", format!("after-{number}"))).ballot.round == 0
+        });
+        let metrics = security::page(cluster.port(4), "/metrics");
+        assert!(
+            !metrics.contains("\nsynod_paxos_fast_decisions_total 0\n") && metrics.contains("fast_decisions_total")
+        );
+        cluster.assert_intact(&members);
     }
 }

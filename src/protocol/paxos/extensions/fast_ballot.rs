@@ -19,6 +19,8 @@
 //! hold an unchosen value of `0.n`, which the higher number outranks. No view needs that number: a joint view lies
 //! between any two views that have fast ballots.
 //!
+//! The number n must fit into a node ID, which [`View`] ensures from command version 11 on.
+//!
 //! # Membership changes and state loss
 //!
 //! "No other value in that ballot" needs more rules. `tests/model` checks all but the last.
@@ -38,6 +40,7 @@ use std::collections::BTreeSet;
 
 use rand::RngExt;
 
+use crate::cluster::View;
 use crate::paxos::proposer::Phase;
 use crate::paxos::{InstanceState, Message, Paxos};
 use crate::quorum::{Members, Tally};
@@ -58,6 +61,8 @@ pub(super) struct Readiness {
     is_bootstrapping: bool,
     /// Whether this node's Offers go to the fixed quorum.
     is_fixed: bool,
+    /// Whether all later views will have higher fast ballots, even if the numbers of the views are too large for a ballot.
+    has_ordered_views: bool,
     /// The members that did not vote in time in a fast ballot, and have sent no message since.
     silent: BTreeSet<NodeId>,
 }
@@ -193,6 +198,11 @@ impl Paxos {
         self.ext.fast.is_fixed = true;
     }
 
+    /// Called once the cluster version ensures that [`View::next_number`] numbers all later views.
+    pub(crate) const fn use_ordered_views(&mut self) {
+        self.ext.fast.has_ordered_views = true;
+    }
+
     /// The ballot and the quorum of this node's Offers.
     pub(super) fn offered_ballot(&self) -> Option<(Ballot, Members)> {
         let ballot = self.fast_ballot(self.ext.fast.is_fixed).filter(|_| self.options.fast)?;
@@ -209,7 +219,9 @@ impl Paxos {
 
     fn may_offer(&self, instance: &Instance, quorum: &Members) -> bool {
         let is_responsive = |peer| self.ext.batches.are_supported_by(peer) && self.ext.fast.is_responsive(peer);
+        let Readiness { view, has_ordered_views, .. } = self.ext.fast;
         self.is_voter()
+            && (has_ordered_views || View::ballot_number(view) == view)
             && self.has_earlier_values()
             && !self.ext.fast.is_bootstrapping
             && self.ext.latency.favours_fast_ballot()
@@ -224,7 +236,7 @@ impl Paxos {
     /// The current view's fast ballot for the fixed quorum, or for all acceptors. `None` if the view is joint, or if its
     /// number does not fit into the ballot's node ID.
     fn fast_ballot(&self, is_fixed: bool) -> Option<Ballot> {
-        let view = self.ext.fast.view;
+        let view = View::ballot_number(self.ext.fast.view);
         mutant!(FastBallotIgnoresView => let view = 0);
         mutant!(FastQuorumsShareBallot => let is_fixed = false);
         let number = u32::try_from(view).ok()?.checked_add(is_fixed.into())?;
