@@ -529,6 +529,14 @@ impl Protocol for Overlay {
         done.and(Err(Failure::Restarted))
     }
 
+    fn written_bytes(ask: &Ask) -> Option<usize> {
+        match ask {
+            Ask::Key(_, Call::Set { value, .. }) => Some(value.as_str().len()),
+            Ask::Key(_, Call::Remove { .. }) => Some(0),
+            _ => None,
+        }
+    }
+
     fn weight(message: &Message) -> usize {
         message.weight()
     }

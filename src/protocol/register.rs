@@ -598,6 +598,10 @@ impl Protocol for Register {
         done.and(Err(if is_alone { Failure::NoRoom } else { Failure::Restarted }))
     }
 
+    fn written_bytes(ask: &Ask) -> Option<usize> {
+        ask.value.as_ref().map(|value| value.as_str().len())
+    }
+
     fn weight(message: &Message) -> usize {
         match message {
             Message::Store(Store { held, .. }) | Message::Held(Answer { held: Some(held), .. }) => {

@@ -320,6 +320,11 @@ macro_rules! registry {
 
         #[allow(unreachable_code, reason = "some protocols answer all calls at once")]
         impl Ask {
+            /// See [`Protocol::written_bytes`].
+            #[doc(hidden)] pub fn written_bytes(&self) -> Option<usize> {
+                match self { $(Self::$Name(ask) => <$Name as Protocol>::written_bytes(ask),)* }
+            }
+
             pub(super) fn disk_full_result(&self) -> Done {
                 match self { $(Self::$Name(ask) => Done::$Name(<$Name as Protocol>::disk_full_result(ask)),)* }
             }

@@ -2,9 +2,10 @@
 //!
 //! Every change goes through `Board::put` or `Board::drop_entry`, which add it to the step's record.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use imbl::Vector;
 use xxhash_rust::xxh64::Xxh64;
 
 use super::state::{DurableState, Entry, Operation, Record, Stamp};
@@ -26,6 +27,10 @@ pub struct Change {
     /// The kind of change.
     pub what: ChangeKind,
 }
+
+/// Consecutive changes. Copies of the list share their data.
+#[doc(hidden)]
+pub type ChangeList = Vector<Change>;
 
 /// The kind of a change.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,7 +62,7 @@ pub struct Board {
     /// The sum of the hashes of all visible entries; it does not depend on the order of operations.
     sum: u64,
     /// The latest changes; the last one has the number `durable.changes`.
-    journal: VecDeque<Change>,
+    journal: ChangeList,
     journal_bytes: usize,
     /// The changes of the current step.
     put: Vec<Operation>,
@@ -211,6 +216,14 @@ impl Board {
         let numbered = (first..).zip(&self.journal);
         // The cast is lossless: the value is at most the length.
         (since <= self.durable.changes).then(|| numbered.skip(skip as usize))
+    }
+
+    /// Like [`Board::changes_since`], as a list that does not borrow the board.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn copy_changes_since(&self, since: u64) -> Option<ChangeList> {
+        let count = usize::try_from(self.durable.changes.checked_sub(since)?).ok()?;
+        Some(self.journal.skip(self.journal.len().checked_sub(count)?))
     }
 
     /// All entries with IDs above `after`, tombstones included, ordered by ID.

@@ -177,6 +177,13 @@ pub trait Protocol: Recoverable + Sized {
         0
     }
 
+    /// For a call that writes, the size of its values in bytes; `None` for any other call. A node limits the bytes of the
+    /// writes that it has in flight.
+    #[doc(hidden)]
+    fn written_bytes(_ask: &Self::Ask) -> Option<usize> {
+        Some(0)
+    }
+
     /// The values in a message that are passed on without being read, and so must be validated first.
     fn values(_message: &Self::Message) -> Vec<&Value> {
         Vec::new()

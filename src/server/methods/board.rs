@@ -3,6 +3,7 @@
 use synod_api::board::{BoardRow, BoardWatched, Delete, List, Modify, Post, PostRow, Watch};
 use synod_api::calls::Wrote;
 use synod_api::faults::BAD_OPTION;
+use synod_protocol::service::Services;
 use synod_protocol::service::board::{BoardChange, BoardEvent, Post as Entry};
 use synod_protocol::service::command::Action;
 use synod_protocol::service::limits::Limits;
@@ -11,7 +12,7 @@ use synod_xmlrpc::Fault;
 
 use super::cursor::next_position;
 use super::plan::{Caller, Method, NodeInfo, Plan, Topic};
-use super::reads::{after_id, read, watch};
+use super::reads::{after_id, read, respond_with, watch};
 use super::writes::write;
 
 impl Method for Post {
@@ -70,15 +71,20 @@ impl Method for Watch {
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<BoardWatched>, Fault> {
         let since = self.since;
         watch(node_info, Topic::Board, since, self.timeout_ms, move |strong, history, last| {
-            let watched = match strong.services().board_watch(since.counter, Limits::PAGE) {
-                Ok(watched) => watched,
-                Err(refusal) => return Some(Err(refusal.fault())),
+            let changes = move |services: &Services| {
+                services.board_watch(since.counter, Limits::PAGE).map_err(|refusal| refusal.fault())
             };
-            if watched.events.is_empty() && !last {
+            let (count, next) = match changes(strong.services()) {
+                Ok(watched) => (watched.events.len(), watched.next),
+                Err(fault) => return Some(Plan::Answer(Err(fault))),
+            };
+            if count == 0 && !last {
                 return None;
             }
-            let (events, next) = (watched.events.into_iter().map(row).collect(), watched.next);
-            Some(Ok(BoardWatched { events, next, position: next_position(since, strong, history, next) }))
+            let position = next_position(since, strong, history, next);
+            Some(respond_with(count, strong.services(), move |services| {
+                Ok(BoardWatched { events: changes(services)?.events.into_iter().map(row).collect(), next, position })
+            }))
         })
     }
 }

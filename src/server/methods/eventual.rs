@@ -6,7 +6,7 @@ use synod_api::eventual::{
 };
 use synod_api::faults::{BAD_OPTION, FORGOTTEN, FULL, NO_MEMBER, NOT_FOUND, OTHER_HISTORY, TOO_LARGE, UNAVAILABLE};
 use synod_api::types::NodeId;
-use synod_protocol::eventual::board::{Board, Change, ChangeKind};
+use synod_protocol::eventual::board::{Board, Change, ChangeKind, ChangeList};
 use synod_protocol::eventual::{Eventual, Refusal};
 use synod_protocol::host::Host;
 use synod_protocol::service::limits::Limits;
@@ -15,6 +15,7 @@ use synod_xmlrpc::Fault;
 use super::cluster::check_membership_is_settled;
 use super::cursor::{is_from_process, next_in_process};
 use super::plan::{Caller, Method, NodeInfo, Plan, Topic, timeout};
+use super::reads::respond_with;
 
 /// The size of a list row without its text.
 const ROW_BYTES: usize = 64;
@@ -98,9 +99,7 @@ impl Method for Watch {
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Changes>, Fault> {
         let (me, since) = (node_info.id, self.since);
         let look = move |host: &Host, last: bool| match readable_board(me, host) {
-            Ok(eventual) => {
-                poll_changes(eventual.board(), since, host.recovery().durable().life.nonce, last).map(Plan::Answer)
-            }
+            Ok(eventual) => poll_changes(eventual.board(), since, host.recovery().durable().life.nonce, last),
             Err(fault) => Some(Plan::Answer(Err(fault))),
         };
         let (topic, ticks) = (Topic::Registry, timeout(self.timeout_ms)?);
@@ -108,26 +107,32 @@ impl Method for Watch {
     }
 }
 
-fn poll_changes(board: &Board, since: WatchCursor, nonce: u64, last: bool) -> Option<Result<Changes, Fault>> {
+fn poll_changes(board: &Board, since: WatchCursor, nonce: u64, last: bool) -> Option<Plan<Changes>> {
     if !is_from_process(since, nonce) {
-        return Some(Err(OTHER_HISTORY.fault(format!(
+        return Some(Plan::Answer(Err(OTHER_HISTORY.fault(format!(
             "position {since} was issued by another node, or before this node started; the changes since then are \
              unknown; list again, and resume from change {}",
             board.durable().changes
-        ))));
+        )))));
     }
-    let Some(changes) = board.changes_since(since.counter) else {
+    let Some(changes) = board.copy_changes_since(since.counter) else {
         let text = format!(
             "the changes after {} are not all retained (as after a restart), or that change does not exist yet; this \
              node is at {}: list again, and resume from there",
             since.counter,
             board.durable().changes
         );
-        return Some(Err(FORGOTTEN.fault(text)));
+        return Some(Plan::Answer(Err(FORGOTTEN.fault(text))));
     };
+    let page = move |changes: &ChangeList| Ok(page_of_changes(changes, since, nonce));
+    (last || !changes.is_empty()).then(|| respond_with(changes.len(), &changes, page))
+}
+
+/// The first page of the changes that follow the position `since`.
+fn page_of_changes(changes: &ChangeList, since: WatchCursor, nonce: u64) -> Changes {
     let mut bytes = 0;
     let mut events = Vec::new();
-    for (counter, Change { id, by, what }) in changes.take(Limits::PAGE) {
+    for (counter, Change { id, by, what }) in (since.counter + 1..).zip(changes).take(Limits::PAGE) {
         let (what, text) = match what {
             ChangeKind::Posted(text) => ("posted", Some(text.to_string())),
             ChangeKind::Modified(text) => ("modified", Some(text.to_string())),
@@ -139,11 +144,8 @@ fn poll_changes(board: &Board, since: WatchCursor, nonce: u64, last: bool) -> Op
         }
         events.push(ChangeRow { what: what.to_owned(), counter, entry: entry_row(*id, *by, text) });
     }
-    if events.is_empty() && !last {
-        return None;
-    }
     let next = events.last().map_or(since.counter, |event| event.counter);
-    Some(Ok(Changes { events, next, position: next_in_process(since, nonce, next) }))
+    Changes { events, next, position: next_in_process(since, nonce, next) }
 }
 
 impl Method for Status {

@@ -26,7 +26,7 @@ use synod_xmlrpc::Fault;
 use super::cursor::{HistoryId, next_position};
 use super::history::{page_limit, read_options, revision_number};
 use super::plan::{Caller, Method, NodeInfo, Plan, Topic};
-use super::reads::{freshness, read, read_copy, watch};
+use super::reads::{freshness, read, read_copy, respond_with, watch};
 use super::writes::{fence, fenced_write, plan_command, put_action, write};
 
 impl Method for Put {
@@ -204,8 +204,8 @@ impl Method for Watch {
 
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Watched>, Fault> {
         let Self { prefix, since, timeout_ms, options } = self;
-        let prefixes: Vec<String> = [prefix].into_iter().chain(options.also.into_iter().flatten()).collect();
-        let (topic, with_previous) = (Topic::Keys(prefixes.clone()), options.prev == Some(true));
+        let prefixes: Arc<[String]> = [prefix].into_iter().chain(options.also.into_iter().flatten()).collect();
+        let (topic, with_previous) = (Topic::Keys(prefixes.to_vec()), options.prev == Some(true));
         // The revision up to which this watch has found no matching change. The next check resumes there, unless the
         // node was restarted.
         let mut reached: Option<(HistoryId, u64)> = None;
@@ -214,21 +214,26 @@ impl Method for Watch {
             // Skips ahead over changes to other keys. They do not wake this watch, so it could otherwise fail when they
             // are compacted.
             let seen = reached.filter(|(of, _)| history.continues(*of)).map(|(_, seen)| strong.unchanged_through(seen));
-            let watched =
-                match services.kv_changes(&prefixes, seen.unwrap_or(since.counter), Limits::PAGE, with_previous) {
-                    Ok(watched) => watched,
-                    Err(refusal) => return Some(Err(refusal.fault())),
-                };
-            if watched.events.is_empty() && !last && watched.next >= services.applied().counter {
-                reached = Some((history, watched.next));
+            let (prefixes, after) = (Arc::clone(&prefixes), seen.unwrap_or(since.counter));
+            let changes = move |services: &Services| {
+                services.kv_changes(&prefixes, after, Limits::PAGE, with_previous).map_err(|refusal| refusal.fault())
+            };
+            let (count, next) = match changes(services) {
+                Ok(watched) => (watched.events.len(), watched.next),
+                Err(fault) => return Some(Plan::Answer(Err(fault))),
+            };
+            if count == 0 && !last && next >= services.applied().counter {
+                reached = Some((history, next));
                 return None;
             }
-            let position = next_position(since, strong, history, watched.next);
-            let of = |(at, seen): (Position, KvSeen)| {
+            let position = next_position(since, strong, history, next);
+            let row = move |(at, seen): (Position, KvSeen)| {
                 let before = seen.before.filter(|_| with_previous);
                 event_row(at, KvSeen { before, ..seen })
             };
-            Some(Ok(Watched { events: watched.events.into_iter().map(of).collect(), next: watched.next, position }))
+            Some(respond_with(count, services, move |services| {
+                Ok(Watched { events: changes(services)?.events.into_iter().map(row).collect(), next, position })
+            }))
         })
     }
 }

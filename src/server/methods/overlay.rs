@@ -9,7 +9,6 @@ use synod_api::overlay::{
 };
 use synod_api::types::NodeId;
 use synod_api::values::check_size;
-use synod_protocol::ask::ClientResult;
 use synod_protocol::overlay::chord::{Chord, Phase};
 use synod_protocol::overlay::{Answer, Ask, Call, Failure, Key, Overlay, OverlayKind};
 use synod_xmlrpc::Fault;
@@ -50,11 +49,9 @@ fn ask(
     answer: impl FnOnce(Answer) -> KeyAnswer + Send + 'static,
 ) -> Started {
     let (me, deadline_ticks) = (node_info.id, deadline(options.deadline_ms)?);
-    let then = move |done: ClientResult| {
-        let done = done.of::<Overlay>().unwrap_or(Err(Failure::Restarted));
-        Plan::Answer(done.map(answer).map_err(|failure| to_fault(me, &failure, &about)))
-    };
-    Ok(Plan::ask(ask.into(), deadline_ticks, then))
+    Ok(Plan::ask_protocol::<Overlay>(node_info, ask.into(), deadline_ticks, move |done| {
+        done.unwrap_or(Err(Failure::Restarted)).map(answer).map_err(|failure| to_fault(me, &failure, &about))
+    }))
 }
 
 /// Implements the set, get and remove methods of each overlay.

@@ -14,6 +14,7 @@ use synod_protocol::Out;
 use synod_protocol::ask::{ClientRequest, ClientResult};
 use synod_protocol::host::Host;
 use synod_protocol::method::TICK;
+use synod_protocol::registry::Registered;
 use synod_protocol::strong::Failure;
 use synod_xmlrpc::Fault;
 
@@ -142,6 +143,24 @@ impl<A> Plan<A> {
         then: impl FnOnce(ClientResult) -> Self + Send + 'static,
     ) -> Self {
         Self::Ask { ask, deadline_ticks, then: Box::new(|_, done| then(done)) }
+    }
+
+    /// Makes a request to the registered protocol `P`. `then` gets its result, or `None` if the node was restarted.
+    pub(super) fn ask_protocol<P: Registered>(
+        node_info: &NodeInfo,
+        ask: ClientRequest,
+        deadline_ticks: u64,
+        then: impl FnOnce(Option<P::Done>) -> Result<A, Fault> + Send + 'static,
+    ) -> Self {
+        let node_info = *node_info;
+        Self::ask(ask, deadline_ticks, move |done| {
+            Self::Answer(match done {
+                ClientResult::Applied { result: Err(Failure::Overloaded), .. } => {
+                    Err(failed(&node_info, &Failure::Overloaded, "nothing was written"))
+                }
+                done => then(done.of::<P>()),
+            })
+        })
     }
 
     /// Runs `check` after every change of the topic: see [`Watcher::check`].

@@ -108,7 +108,7 @@ pub(super) fn watch<A: 'static>(
     topic: Topic,
     since: WatchCursor,
     timeout_ms: u32,
-    look: impl FnMut(&Replica, HistoryId, bool) -> Option<Result<A, Fault>> + Clone + Send + 'static,
+    look: impl FnMut(&Replica, HistoryId, bool) -> Option<Plan<A>> + Clone + Send + 'static,
 ) -> Result<Plan<A>, Fault> {
     Ok(watch_from(*node_info, topic, since, timeout(timeout_ms)?, look, false))
 }
@@ -119,14 +119,14 @@ fn watch_from<A: 'static>(
     topic: Topic,
     since: WatchCursor,
     for_ticks: u64,
-    mut look: impl FnMut(&Replica, HistoryId, bool) -> Option<Result<A, Fault>> + Clone + Send + 'static,
+    mut look: impl FnMut(&Replica, HistoryId, bool) -> Option<Plan<A>> + Clone + Send + 'static,
     is_current: bool,
 ) -> Plan<A> {
     let same = topic.clone();
     let watch = move |host: &Host, last: bool| {
         let (strong, history) = (host.strong()?, HistoryId::from_host(host));
         match relation(since, strong, history) {
-            Relation::Within => look(strong, history, last).map(Plan::Answer),
+            Relation::Within => look(strong, history, last),
             // The position is ahead of this node. Either it belongs to another history, or this node lags behind the
             // node that issued it. A linearizable read distinguishes the two cases.
             Relation::Ahead if !is_current => {
@@ -139,6 +139,23 @@ fn watch_from<A: 'static>(
         }
     };
     Plan::watch(topic, for_ticks, watch)
+}
+
+/// Plans the response of a watch that has found this many events in `state`. `page` builds that response.
+///
+/// A *replay*, which is a page of many events, is built only when a thread is free to encode it. Until then the call holds
+/// a copy of `state`, which shares its data with the original. So thousands of replays need the memory of a few pages.
+pub(super) fn respond_with<S: Clone + Send + 'static, A>(
+    events: usize,
+    state: &S,
+    page: impl FnOnce(&S) -> Result<A, Fault> + Send + 'static,
+) -> Plan<A> {
+    const REPLAY_EVENTS: usize = 16;
+    if events < REPLAY_EVENTS {
+        return Plan::Answer(page(state));
+    }
+    let state = state.clone();
+    Plan::Wait(Box::new(move || page(&state)))
 }
 
 /// Runs a read on a copy of the state, in the caller's thread. Use this for reads that may scan many more rows than

@@ -6,7 +6,6 @@ use synod_api::faults::{
 use synod_api::register::{Quorum, Read, ReadAnswer, RegisterOptions, SetQuorum, Write, Written};
 use synod_api::types::{NodeId, Value};
 use synod_api::values::check_size;
-use synod_protocol::ask::ClientResult;
 use synod_protocol::host::Host;
 use synod_protocol::register::{Ask, Done, Failure, InvalidQuorumSizes, MAX_NAME_BYTES, QuorumSizes, Register};
 use synod_xmlrpc::Fault;
@@ -51,12 +50,11 @@ fn ask<A: 'static>(
         return Err(TOO_LARGE.fault(text));
     }
     let ask = Ask { name: name.clone(), value }.into();
-    let then = move |done: ClientResult| {
-        let done = done.of::<Register>().unwrap_or(Err(Failure::Restarted));
+    Ok(Plan::ask_protocol::<Register>(node_info, ask, deadline_ticks, move |done| {
+        let done = done.unwrap_or(Err(Failure::Restarted));
         let answered = done.and_then(|done| answer(done).ok_or(Failure::Restarted));
-        Plan::Answer(answered.map_err(|failure| to_fault(me, &name, &failure)))
-    };
-    Ok(Plan::ask(ask, deadline_ticks, then))
+        answered.map_err(|failure| to_fault(me, &name, &failure))
+    }))
 }
 
 impl Method for SetQuorum {

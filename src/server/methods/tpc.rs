@@ -8,7 +8,6 @@ use synod_api::tpc::{
     Accounts, Balance, Done, Ended, Lost, LostAccounts, Open, Outcome, Pending, Resolve, Status, TransactionId,
     Transfer,
 };
-use synod_protocol::ask::ClientResult;
 use synod_protocol::tpc::{Ask, Failure, Tpc};
 use synod_xmlrpc::Fault;
 
@@ -35,15 +34,13 @@ impl Method for Transfer {
         for (node, account, change) in [(self.from_node, self.from, -amount), (self.to_node, self.to, amount)] {
             *ask.0.entry(node).or_default().entry(account.into()).or_default() += change;
         }
-        let then = move |done: ClientResult| {
-            let ended = done.of::<Tpc>().unwrap_or(Err(Failure::Unknown));
-            Plan::Answer(ended.map_err(|failure| match failure {
+        Ok(Plan::ask_protocol::<Tpc>(node_info, ask.into(), deadline(self.options.deadline_ms)?, move |ended| {
+            ended.unwrap_or(Err(Failure::Unknown)).map_err(|failure| match failure {
                 Failure::NoRoom => disk_full(me, "nothing was moved"),
                 Failure::Unknown => RESTARTED.fault(failure.to_string()),
                 failure => ABORTED.fault(failure.to_string()),
-            }))
-        };
-        Ok(Plan::ask(ask.into(), deadline(self.options.deadline_ms)?, then))
+            })
+        }))
     }
 }
 

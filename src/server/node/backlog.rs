@@ -4,9 +4,9 @@
 //! their messages never wait here. Clients' inputs are admitted in their order within each [`Lane`], under two limits:
 //!
 //! - A turn admits inputs until it has spent its [`Allowance`].
-//! - Commands and proposals cause work in later turns and on other nodes, so each lane has a [`WINDOW_BYTES`] in flight.
+//! - Writes and proposals cause work in later turns and on other nodes, so each lane has a [`WINDOW_BYTES`] in flight.
 //!
-//! A command or proposal that has waited for half of its deadline fails definitely. Started later, it would probably time
+//! A write or proposal that has waited for half of its deadline fails definitely. Started later, it would probably time
 //! out, and its retry would add to the load.
 
 use std::collections::VecDeque;
@@ -36,6 +36,8 @@ enum Lane {
     /// Large commands, and those of a run, which must stay in their order.
     Bulk,
     Proposals,
+    /// Writes to registers, overlays and accounts. If those are unavailable, their calls must not hold up the log's.
+    Leaderless,
     Others,
 }
 
@@ -47,7 +49,7 @@ pub(super) struct Load {
 }
 
 impl Load {
-    pub(super) const fn of(ask: &ClientRequest, run: Option<Run>) -> Self {
+    pub(super) fn of(ask: &ClientRequest, run: Option<Run>) -> Self {
         match ask {
             ClientRequest::Command { command, .. } => {
                 let lane = if run.is_some() || command.len() > BULK_BYTES { Lane::Bulk } else { Lane::Commands };
@@ -55,6 +57,9 @@ impl Load {
             }
             // Paxos itself limits the bytes of its running proposals.
             ClientRequest::Propose(_) => Self { lane: Lane::Proposals, bytes: CALL_BYTES },
+            ClientRequest::Registered(ask) if let Some(bytes) = ask.written_bytes() => {
+                Self { lane: Lane::Leaderless, bytes: CALL_BYTES + bytes }
+            }
             _ => Self { lane: Lane::Others, bytes: 0 },
         }
     }
@@ -74,7 +79,7 @@ struct Queue {
 }
 
 pub(super) struct Backlog {
-    lanes: [Queue; 4],
+    lanes: [Queue; 5],
     /// The lanes take turns, so that none starves.
     last_lane: usize,
     allowance: Allowance,
@@ -163,7 +168,8 @@ impl Backlog {
         let overloaded = ClientResult::Applied { result: Err(Failure::Overloaded), entry: None };
         for (lane, refusal) in [
             (Lane::Commands, overloaded.clone()),
-            (Lane::Bulk, overloaded),
+            (Lane::Bulk, overloaded.clone()),
+            (Lane::Leaderless, overloaded),
             (Lane::Proposals, ClientResult::Chosen(Outcome::Unavailable { silent: Vec::new(), attempts: 0 })),
         ] {
             self.lanes[lane as usize].inputs.retain_mut(|(since, input)| {

@@ -1,7 +1,8 @@
 //! The threads that encode, compress and send large deferred replies, so that the driver is not delayed by that work.
 //!
 //! The pool is deliberately small, to bound memory use. One change can complete thousands of watches. A result that
-//! waits in the queue shares its values with the node's state, but an encoded result is a full copy.
+//! waits in the queue shares its values with the node's state, but an encoded result is a full copy. A watch's replay
+//! is also built here, because even its rows are large.
 
 use std::sync::LazyLock;
 
@@ -16,10 +17,11 @@ static POOL: LazyLock<Option<ThreadPool>> = LazyLock::new(|| {
     builder.build().inspect_err(|error| warn!("cannot start the threads for large replies: {error}")).ok()
 });
 
-/// Queues a job, which must not panic. Runs it in this thread if the pool could not be started.
+/// Queues a job, which must not panic. Runs it at once if this thread belongs to the pool, or if the pool could not be
+/// started.
 pub(super) fn spawn(job: impl FnOnce() + Send + 'static) {
     match &*POOL {
-        Some(pool) => pool.spawn_fifo(job),
-        None => job(),
+        Some(pool) if pool.current_thread_index().is_none() => pool.spawn_fifo(job),
+        _ => job(),
     }
 }

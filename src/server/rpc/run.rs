@@ -451,10 +451,12 @@ fn execute(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipient)
         Plan::Wait(run) => match to.caller.take() {
             Some(Destination::Thread(waiter, _)) => {
                 let (audit, mut traced, share) = (to.audit.take(), to.traced.take(), to.share.take());
+                let permit = to.permit.take();
                 let run = move || {
                     let answer = share.as_ref().and_then(Share::skip).map_or_else(run, Err);
                     audit.into_iter().for_each(|audit| audit.end(&answer));
                     traced.iter_mut().for_each(|traced| traced.end(&answer));
+                    let answer = permit.map_or(Ok(()), |permit| permit.check(&own.access)).and(answer);
                     match share {
                         Some(share) => share.budget.charge(answer),
                         None => answer,
@@ -464,7 +466,7 @@ fn execute(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipient)
             }
             other => {
                 to.caller = other;
-                to.answer(handle, run());
+                encoders::spawn(move || log_panic(|| to.answer(&own, run())));
             }
         },
     }
