@@ -42,6 +42,8 @@ const LINGER: Duration = Duration::from_secs(1);
 /// Replaces [`LINGER`] during a shutdown. It is long enough to receive a request that the client sent before it saw the
 /// server's last reply.
 const LINGER_AT_CLOSING: Duration = Duration::from_millis(100);
+/// The shortest interval between two reports of a request body's progress.
+const REPORT_INTERVAL: Duration = Duration::from_millis(200);
 /// The idle timeout during a shutdown.
 const IDLE_TIMEOUT_AT_CLOSING: Duration = Duration::from_millis(50);
 
@@ -69,6 +71,8 @@ struct Incoming {
     head: Head,
     plan: Plan,
     decoder: BodyDecoder,
+    /// When the next report of the body's progress is due, if the client wants such reports.
+    report_at: Option<Instant>,
 }
 
 /// A client connection. At any time it is owned either by the poller or by the one thread that serves it.
@@ -261,7 +265,10 @@ impl Connection {
             Phase::Idle => options.idle_timeout,
             Phase::Handshake => options.head_deadline,
             Phase::Head => options.head_deadline,
+            Phase::Body if self.incoming.as_ref().is_some_and(|it| it.plan.wants_progress) => Duration::MAX,
             Phase::Body => options.body_deadline,
+            // The socket takes more bytes only after a third of its buffer has left, which is slow on a narrow link.
+            Phase::Reply if self.is_node => return buffered::after(self.slow_deadline, options.idle_timeout),
             Phase::Reply => options.write_deadline,
             Phase::Ended => LINGER,
             Phase::Deferred => Duration::MAX,
@@ -430,7 +437,8 @@ impl Connection {
         if plan.expects_continue && !decoder.done() && self.socket.unread().is_empty() {
             self.socket.queue(|out| out.extend_from_slice(b"HTTP/1.1 100 Continue\r\n\r\n"));
         }
-        self.incoming = Some(Incoming { head, plan, decoder });
+        let report_at = plan.wants_progress.then(|| buffered::deadline(REPORT_INTERVAL));
+        self.incoming = Some(Incoming { head, plan, decoder, report_at });
         self.enter(Phase::Body);
         Ok(())
     }
@@ -441,6 +449,10 @@ impl Connection {
         let used = incoming.decoder.feed(self.socket.unread(), &mut self.body)?;
         self.socket.consume(used);
         if !incoming.decoder.done() {
+            if used > 0 && incoming.report_at.is_some_and(|due| due <= Instant::now()) {
+                incoming.report_at = Some(buffered::deadline(REPORT_INTERVAL));
+                self.socket.queue(|out| out.extend_from_slice(b"HTTP/1.1 102 Processing\r\n\r\n"));
+            }
             return self.fill();
         }
         let Some(Incoming { head, plan, .. }) = self.incoming.take() else { return Err(Halt::Gone) };

@@ -35,6 +35,8 @@ pub(super) struct Plan {
     pub(super) keep_alive: bool,
     /// The client waits for `100 Continue` before it sends the body.
     pub(super) expects_continue: bool,
+    /// The client wants `102 Processing` while its body is arriving, as a peer does for a large request.
+    pub(super) wants_progress: bool,
 }
 
 impl Head {
@@ -101,7 +103,8 @@ impl Head {
             return Err(Refusal::new(417, "unsupported Expect header; use 100-continue"));
         }
         let keep_alive = !headers.lists("connection", "close") && (modern || headers.lists("connection", "keep-alive"));
-        Ok(Plan { framing, gzipped, keep_alive, expects_continue })
+        let wants_progress = modern && headers.all("prefer").any(|value| value.eq_ignore_ascii_case(b"processing"));
+        Ok(Plan { framing, gzipped, keep_alive, expects_continue, wants_progress })
     }
 
     /// The value of `Host`. HTTP/1.1 requires exactly one; the result is `None` only for HTTP/1.0.

@@ -30,7 +30,8 @@
 //! # Guarantees
 //!
 //! - Each phase of an exchange ends by its deadline, however slow the client is, and earlier if the transfer rate stays
-//!   below 1,000 bytes per second.
+//!   below 1,000 bytes per second. Transfers between nodes have no deadline while they make progress: these are the
+//!   replies to a node, and request bodies with `Prefer: processing`, which also get a `102 Processing` every 200 ms.
 //! - A full server evicts a connection to admit a new one: from the address with the most connections, the one that has
 //!   been idle or too slow for longest. Each loopback client counts as a separate address. A long poll counts as idle:
 //!   it returns early and its connection is closed. A connection with a running call, or from a peer, is never evicted.

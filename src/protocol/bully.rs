@@ -370,6 +370,13 @@ impl Bully {
         std::mem::take(&mut self.victory)
     }
 
+    /// Lets a winner wait one tick longer for its epoch, because its campaign waits for a slow transfer.
+    pub(crate) fn postpone_victory(&mut self) {
+        if let Phase::Won { since } = &mut self.phase {
+            *since = self.now.min(*since + 1);
+        }
+    }
+
     /// Called when the log campaigns because leadership is being transferred to this node.
     pub(crate) const fn mark_successor(&mut self) {
         self.reports.is_successor = true;

@@ -407,6 +407,17 @@ impl Host {
         self.paxos.set_latencies(|peer| Some(of(peer)?.min(self.clock.latency_ticks)));
     }
 
+    /// Called before each tick during which a large call to one of these peers, or its response, is still making progress.
+    ///
+    /// **A transfer that makes progress does not time out.** Other messages to such a peer wait behind the transfer, so
+    /// every timeout that waits for the peer stands still for this tick. Heartbeats have their own connection, so the
+    /// failure detector is not affected.
+    #[doc(hidden)]
+    pub fn on_transfers(&mut self, peers: &[NodeId]) {
+        self.paxos.postpone_timeouts(peers);
+        self.strong.iter_mut().for_each(|strong| strong.postpone_timeouts(peers));
+    }
+
     /// Sets the number of write batches that this node has synced to disk so far. Call it after each sync.
     pub const fn set_progress(&mut self, batches: u64) {
         self.recovery.set_progress(batches);

@@ -231,9 +231,6 @@ pub struct Log {
     /// The highest round seen so far.
     highest_round: u64,
     repair: Repair,
-    /// How much longer a repair waits for a chunk, because earlier chunks came too late. It outlasts a [`Repair`] that
-    /// starts again.
-    repair_extension_ticks: u64,
     /// The time of the last Accept of the promised epoch.
     followed_ticks: Option<u64>,
     /// The learners and their addresses. Some may be members by now.
@@ -271,7 +268,6 @@ impl Log {
             role: Role::Follower,
             fetching: None,
             suspended: None,
-            repair_extension_ticks: 0,
             snapshot_sender: SnapshotSender::default(),
             now_ticks: 0,
             highest_round,
@@ -304,6 +300,23 @@ impl Log {
             Message::Confirmed { epoch, round } => self.on_confirmed(from, epoch, round, out),
             Message::Lead { epoch } => self.on_lead(from, epoch, out),
         }
+    }
+
+    /// Postpones by one tick the timeouts that wait for one of these peers: see
+    /// [`Host::on_transfers`](crate::host::Host::on_transfers). Returns whether a campaign's deadline is among them.
+    pub(crate) fn postpone_timeouts(&mut self, peers: &[NodeId]) -> bool {
+        mutant!(TransferTimesOut => return false);
+        let is_fetching = self.postpone_fetch(peers);
+        if is_fetching {
+            self.postpone_repair();
+        }
+        peers.iter().for_each(|peer| self.reset_join_timeout(*peer));
+        match &mut self.role {
+            Role::Follower => {}
+            Role::Candidate(campaign) => return campaign.postpone(peers, is_fetching),
+            Role::Leader(leading) => leading.postpone_read_round(peers),
+        }
+        false
     }
 
     /// One tick (10 ms) has passed.

@@ -389,6 +389,12 @@ impl Replica {
         self.log.set_latency(ticks);
     }
 
+    pub(super) fn postpone_timeouts(&mut self, peers: &[NodeId]) {
+        if self.log.postpone_timeouts(peers) {
+            self.bully.postpone_victory();
+        }
+    }
+
     pub(super) fn set_unanswered(&mut self, ticks: impl Fn(NodeId) -> Option<u64>) {
         self.bully.set_unanswered(ticks);
     }

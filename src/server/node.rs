@@ -82,6 +82,9 @@ pub(crate) trait Transport: Send + Sync {
     /// For each peer that owes a response, how long this node has been calling it without getting any.
     fn unanswered(&self) -> BTreeMap<NodeId, Duration>;
 
+    /// The peers to which a large call is taking long, but is still making progress.
+    fn transfers(&self) -> Vec<NodeId>;
+
     /// The injected link fault, if any, for a response to `to`.
     fn link_fault(&self, to: NodeId) -> FaultAction;
 

@@ -274,9 +274,14 @@ impl Bully {
     }
 
     /// Whether a heartbeat needs a direct response, because its sender gets no broadcasts from this node. That is the
-    /// case if the sender is a non-member, or is not quiet while this follower is. It is also the case if this node is a
-    /// non-member, and the sender's log is at least as up to date.
+    /// case if this node cannot call the sender, if the sender is a non-member, or if the sender is not quiet while this
+    /// follower is. It is also the case if this node is a non-member, and the sender's log is at least as up to date.
     pub(super) fn needs_response(&self, from: NodeId, beat: &Heartbeat) -> bool {
+        let is_unreachable = self.is_unreachable(from);
+        mutant!(UnreachablePeerUnanswered => let is_unreachable = false);
+        if is_unreachable {
+            return true;
+        }
         if self.is_quiet_follower() {
             return beat.quiet != Some(true);
         }

@@ -7,14 +7,17 @@
 //!
 //! 1. An unreachable peer does not count towards this node's majority.
 //! 2. If a majority responds without it, this node ignores the peer, and tells it so. The link then counts as cut in
-//!    both directions. Otherwise no better majority exists, and the peer may still lead and serve its own clients.
+//!    both directions.
+//! 3. Otherwise no better majority exists. This node then responds to each heartbeat of the peer with its own, because
+//!    its broadcasts do not arrive there. So the peer counts this node's vote, and can lead and serve its own clients.
 
 use super::{Bully, Message};
 use crate::Out;
 use crate::types::NodeId;
 
-/// The silence timeouts after which a peer is unreachable. With the one that then ends its leadership, a leader has
-/// three times as long to respond as to send, because clients' calls may queue ahead of a peer's.
+/// A peer becomes unreachable after this many silence timeouts without a response. If the peer is the leader, its
+/// followers give it up one silence timeout later. So a leader is replaced after three timeouts if it does not respond, but
+/// after one if it does not send. Responses get more time because clients' calls may queue ahead of a peer's call.
 const TIMEOUTS: u64 = 2;
 
 /// Whether this node's calls reach a peer.

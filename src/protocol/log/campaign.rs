@@ -53,6 +53,15 @@ impl Campaign {
         self.logs.values().flat_map(|log| log.members.iter().chain(&log.previous)).map(Arc::as_ref)
     }
 
+    /// Postpones the deadline by one tick if the campaign waits for a chunk, or for the promise of one of these peers.
+    /// Returns whether it does.
+    pub(super) fn postpone(&mut self, peers: &[NodeId], is_fetching: bool) -> bool {
+        let owes_promise = |peer: &NodeId| self.contacted.contains(peer) && !self.logs.contains_key(peer);
+        let waits = is_fetching || self.adopted.is_none() && peers.iter().any(owes_promise);
+        self.until_ticks += u64::from(waits);
+        waits
+    }
+
     /// Extends the campaign's deadline, because the fetch of the adopted log is making progress.
     pub(super) fn extend_deadline(&mut self, until_ticks: u64) {
         self.until_ticks = self.until_ticks.max(until_ticks);

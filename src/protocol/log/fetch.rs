@@ -59,6 +59,8 @@ pub(super) struct Fetching {
     hash: u64,
     goal: u64,
     request_ticks: u64,
+    /// Whether the last request has timed out, and has not been repeated as a response to the source yet.
+    is_overdue: bool,
 }
 
 /// A partly received snapshot.
@@ -126,6 +128,7 @@ impl Fetching {
             hash,
             goal,
             request_ticks: 0,
+            is_overdue: false,
         }
     }
 
@@ -354,7 +357,7 @@ impl Log {
     pub(super) fn request_next_chunk(&mut self, out: &mut Out) {
         let now = self.now_ticks;
         let Some(fetching) = &mut self.fetching else { return };
-        fetching.request_ticks = now;
+        (fetching.request_ticks, fetching.is_overdue) = (now, false);
         let (offset, next) = fetching.part.as_ref().map_or((0, Vec::new()), |part| (part.length, part.next.clone()));
         let (epoch, after, rows) = (fetching.epoch, fetching.last_slot(), Some(next));
         out.send(fetching.from, Message::Fetch { epoch, after, offset, rows });
@@ -379,16 +382,24 @@ impl Log {
         if self.fetching.as_mut().is_some_and(|fetching| fetching.is_repair() && !fetching.count_resend()) {
             self.suspend_fetch();
             self.mark_silent(from);
-        } else if self.correspondents().contains_key(&from) {
+            return;
+        }
+        if self.correspondents().contains_key(&from) {
             self.request_next_chunk(out);
         }
+        self.fetching.iter_mut().for_each(|fetching| fetching.is_overdue = true);
     }
 
     /// The node that this node fetches from, if its response is overdue.
     fn overdue_source(&self) -> Option<NodeId> {
         let fetching = self.fetching.as_ref()?;
-        let timeout = self.options.resend_ticks + if fetching.is_repair() { self.repair_extension_ticks } else { 0 };
-        (fetching.request_ticks + timeout <= self.now_ticks).then_some(fetching.from)
+        (fetching.request_ticks + self.options.resend_ticks <= self.now_ticks).then_some(fetching.from)
+    }
+
+    /// Postpones the timeout of a fetch from one of these peers by one tick. Returns whether there is such a fetch.
+    pub(super) fn postpone_fetch(&mut self, peers: &[NodeId]) -> bool {
+        let fetching = self.fetching.as_mut().filter(|fetching| peers.contains(&fetching.from));
+        fetching.map(|fetching| fetching.request_ticks += 1).is_some()
     }
 
     /// Serves the next entries or snapshot chunk to a follower, a candidate or a node under repair.
@@ -469,12 +480,7 @@ impl Log {
     pub(super) fn on_fetched(&mut self, from: NodeId, epoch: Option<Ballot>, piece: Piece, out: &mut Out) {
         let is_over = epoch.is_some() && self.durable.promised != epoch;
         let is_awaited = |fetching: &&mut Fetching| fetching.from == from && fetching.epoch == epoch && !is_over;
-        let Some(fetching) = self.fetching.as_mut().filter(is_awaited) else {
-            if epoch.is_none() {
-                self.extend_repair_timeout(piece.weight());
-            }
-            return;
-        };
+        let Some(fetching) = self.fetching.as_mut().filter(is_awaited) else { return };
         if !matches!(piece, Piece::Entries { .. }) {
             fetching.extend_to_last_gap(self.durable.gaps.back());
         }
@@ -564,11 +570,11 @@ impl Log {
         }
     }
 
-    /// Resends an overdue Fetch as the response to a message from the leader. If the leader joined the cluster after
-    /// the last local entry, the local log lacks its address, so only a response can reach it.
+    /// Resends an overdue Fetch as the response to a message from the leader, because calls may not reach the leader. A
+    /// firewall may block them, or the leader may have joined after the last local entry, so that its address is unknown.
     pub(super) fn resend_overdue_fetch(&mut self, from: NodeId, out: &mut Out) {
         mutant!(FetchesByAddress => return);
-        if self.overdue_source() == Some(from) && !self.correspondents().contains_key(&from) {
+        if self.fetching.as_ref().is_some_and(|fetching| fetching.from == from && fetching.is_overdue) {
             self.request_next_chunk(out);
         }
     }

@@ -230,6 +230,15 @@ impl Leading {
         committed < self.flushed
     }
 
+    /// Postpones the repetition of a read round by one tick, if the round waits for one of these peers. A new round would
+    /// discard that peer's confirmation.
+    pub(super) fn postpone_read_round(&mut self, peers: &[NodeId]) {
+        let round = &mut self.round;
+        if round.is_broadcast && peers.iter().any(|peer| !round.confirmed.contains(*peer)) {
+            round.request_ticks += 1;
+        }
+    }
+
     pub(super) const fn is_confirming(&self) -> bool {
         !self.round.reads.is_empty()
     }

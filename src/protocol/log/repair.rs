@@ -29,10 +29,6 @@ use crate::types::{Ballot, NodeId};
 
 /// How long the repair waits before it tries again after no peer had the missing entries, in ticks.
 const RETRY_TICKS: u64 = 300;
-/// The bandwidth that a repair assumes for a chunk that came too late: 6.5 Mbit/s.
-const BYTES_PER_TICK: usize = 8 << 10;
-/// The most ticks by which late chunks extend a repair's timeouts. The transport abandons a call after five seconds.
-const MAX_EXTENSION_TICKS: u64 = 500;
 
 /// The volatile state of a repair.
 #[derive(Debug, Clone, Default, Hash)]
@@ -115,14 +111,12 @@ impl Log {
     }
 
     fn retry_ticks(&self) -> u64 {
-        RETRY_TICKS.max(self.options.resend_ticks.saturating_mul(4)) + self.repair_extension_ticks
+        RETRY_TICKS.max(self.options.resend_ticks.saturating_mul(4))
     }
 
-    /// Waits longer for the next chunks, because one of this size came after the repair had turned to another source.
-    /// Otherwise, on a slow link, every source would be abandoned before its chunk arrives.
-    pub(super) fn extend_repair_timeout(&mut self, bytes: usize) {
-        let ticks = self.repair_extension_ticks + (bytes / BYTES_PER_TICK) as u64;
-        self.repair_extension_ticks = ticks.min(MAX_EXTENSION_TICKS);
+    /// Keeps the next tick from counting as one without a source, because a chunk is on its way.
+    pub(super) const fn postpone_repair(&mut self) {
+        self.repair.stuck_ticks = self.repair.stuck_ticks.saturating_sub(1);
     }
 
     /// Describes this log to a recovering peer; `None` if this log is incomplete itself.
@@ -237,9 +231,6 @@ impl Log {
         let is_stuck =
             !self.durable.votes() && !self.fills_gaps() && !self.fetching.as_ref().is_some_and(Fetching::has_response);
         self.repair.stuck_ticks = if is_stuck { self.repair.stuck_ticks + 1 } else { 0 };
-        if self.durable.votes() {
-            self.repair_extension_ticks = 0;
-        }
         if self.repair.recovering || self.fetching.is_some() || !matches!(self.role, Role::Follower) {
             return;
         }

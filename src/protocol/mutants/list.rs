@@ -403,7 +403,9 @@ mutants! {
     QuietPeersExpire: "suspects quiet followers that the coordinator reports as alive", Scripts;
     ProbeNeedsNoResponse: "trusts a quiet follower that does not respond to a probe", Scripts;
     QuietBesideEarlierRelease: "stops broadcasting heartbeats that an earlier release needs", Scripts;
+    TransferTimesOut: "gives up a transfer that is making progress", NodeSeeds;
     UnreachableLeaderStays: "follows a leader that it cannot call", NodeSeeds;
+    UnreachablePeerUnanswered: "withholds its vote from the only possible leader, which it cannot call", NodeSeeds;
     ReadyWithoutBoard: "reports that it is ready while it still copies the eventual board", NodeSeeds;
     KeysNotCopied: "is ready or ends a handoff without its share of the hash table", NodeSeeds;
     NewcomerIsSource: "board: ends its recovery with the boards of peers that are recovering too", Scripts;

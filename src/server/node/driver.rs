@@ -49,6 +49,7 @@ use synod_protocol::description::Description;
 use synod_protocol::host::{Extent, Host, Problem, Sender};
 use synod_protocol::log::Log;
 use synod_protocol::log::state::{Record as LogRecord, Snapshot};
+use synod_protocol::paxos::fast_ballot::is_fast;
 use synod_protocol::paxos::{Outcome, Proposal};
 use synod_protocol::recovery::Identity;
 use synod_protocol::recovery::state::Record as RecoveryRecord;
@@ -427,7 +428,11 @@ impl Driver {
         self.host.set_latency(latency(round_trips.values().copied().max().unwrap_or_default()));
         self.host.set_peer_latencies(|peer| round_trips.get(&peer).copied().map(latency));
         self.host.set_unanswered(|peer| unanswered.get(&peer).copied().map(in_ticks));
+        let transfers = self.peers.transfers();
         for _ in 0..ticks {
+            if !transfers.is_empty() {
+                self.host.on_transfers(&transfers);
+            }
             self.host.on_tick(&mut self.out);
             self.host.supervise(&mut self.out);
             self.collect(None);
@@ -724,8 +729,9 @@ impl Driver {
                     actions.push(Action::End(end, done));
                 }
             }
-            Event::Decided { instance, value, .. } => {
+            Event::Decided { instance, value, ballot } => {
                 counters.decisions += 1;
+                counters.fast_decisions += u64::from(is_fast(ballot));
                 // `write_records` sets the decision's time later, when it writes the transaction.
                 actions.push(Action::Write(Task::Write(Decision { instance, value, at: String::new() })));
             }

@@ -6,6 +6,11 @@
 //! `system.multicall`. The connection's thread reads the responses, passes them to the driver as messages, and
 //! reconnects when the connection breaks. A slow or unreachable peer affects only its own queue, which drops its oldest
 //! messages when full.
+//!
+//! **A transfer that makes progress does not time out.** A call fails only after [`PEER_TIMEOUT`] without a byte from the
+//! peer. The sender of a large request cannot see its progress, because the kernel and any proxy buffer megabytes. So it
+//! asks the peer to report the progress with interim responses, which releases up to 0.5.0 do not send. During a slow
+//! transfer the protocols' timeouts for this peer stand still, and messages that are already pending are not queued again.
 
 mod http;
 mod queue;
@@ -50,6 +55,13 @@ use crate::node::input::Input;
 /// The delay before a refused message is resent, and the maximum number of consecutive resends.
 const RESEND_DELAY: Duration = Duration::from_millis(20);
 const MAX_RESENDS: u32 = 256;
+/// A request of this size is a transfer, and asks for reports of its progress.
+const BULK_BYTES: usize = 16 << 10;
+/// A transfer stops the protocols' timeouts once it has taken this long. On a fast network none does, so lost messages
+/// are resent on time under any load.
+const SLOW_TRANSFER: Duration = Duration::from_millis(30);
+/// A transfer that has made no progress for this long lets the protocols' timeouts run again.
+const STALLED_TRANSFER: Duration = Duration::from_secs(1);
 
 /// The state shared by all connections of a node.
 #[derive(Clone)]
@@ -95,6 +107,10 @@ struct State {
 struct InFlightRequest {
     messages: Vec<Outgoing>,
     since: Instant,
+    /// When the peer last sent a part of its response, or reported progress; at first equal to `since`.
+    progressed: Instant,
+    /// Whether the request or its response is large, or is expected to be.
+    is_bulk: bool,
     is_retry: bool,
 }
 
@@ -108,10 +124,12 @@ impl State {
     /// Whether a request for the same data is queued or in flight.
     fn has_pending(&self, Outgoing { message, generation, .. }: &Outgoing) -> bool {
         let mut pending = self.in_flight.iter().flat_map(|request| &request.messages).chain(self.messages.iter());
-        // `repeats` is true only for the kinds of message that can be deduplicated. Comparing the message with itself
-        // tests for such a kind, and avoids the search for all other kinds.
-        message.repeats(message)
-            && pending.any(|earlier| earlier.generation == *generation && message.repeats(&earlier.message))
+        // `repeats` is true only for the kinds of message that carry or request bulk data. Comparing the message with
+        // itself tests for such a kind. Other kinds need the search only while they would wait behind a transfer.
+        let is_behind_transfer = self.in_flight.as_ref().is_some_and(InFlightRequest::is_slow_transfer);
+        let is_same = |earlier: &Message| message.repeats(earlier) || is_behind_transfer && message == earlier;
+        (is_behind_transfer || message.repeats(message))
+            && pending.any(|earlier| earlier.generation == *generation && is_same(&earlier.message))
     }
 
     fn can_call(&self) -> bool {
@@ -122,7 +140,15 @@ impl State {
     fn take(&mut self) -> InFlightRequest {
         self.due = false;
         let is_retry = std::mem::take(&mut self.is_retry);
-        InFlightRequest { messages: self.messages.take_batch(), since: clock::now(), is_retry }
+        let (messages, now) = (self.messages.take_batch(), clock::now());
+        let is_bulk = messages.iter().any(|Outgoing { message, .. }| message.repeats(message));
+        InFlightRequest { messages, since: now, progressed: now, is_bulk, is_retry }
+    }
+}
+
+impl InFlightRequest {
+    fn is_slow_transfer(&self) -> bool {
+        self.is_bulk && clock::since(self.since) >= SLOW_TRANSFER && clock::since(self.progressed) < STALLED_TRANSFER
     }
 }
 
@@ -179,19 +205,20 @@ impl PeerConnection {
             return;
         };
         if let Some(body) = self.begin_call(&mut state) {
-            stream.send(http::request(&state.head, &body));
+            stream.send(http::request(&state.head, &body, body.len() >= BULK_BYTES));
         }
     }
 
     /// Moves queued messages into a pending call, and returns its body.
     fn begin_call(&self, state: &mut State) -> Option<Vec<u8>> {
-        let request = state.take();
+        let mut request = state.take();
         let mut body = Vec::with_capacity(512 * request.messages.len());
         if let Err(error) = self.encode(&request.messages, &mut body) {
             warn!("cannot encode a message to {}: {error}", self.peer.peer());
             return None;
         }
         self.peer.traffic().sent.fetch_add(body.len() as u64, Ordering::Relaxed);
+        request.is_bulk |= body.len() >= BULK_BYTES;
         state.in_flight = Some(request);
         Some(body)
     }
@@ -332,14 +359,23 @@ impl PeerConnection {
         }
     }
 
-    /// Fails if the request in flight has timed out.
-    fn check_timeout(&self) -> io::Result<()> {
-        match &self.state.lock().in_flight {
-            Some(request) if clock::since(request.since) > PEER_TIMEOUT => {
-                Err(io::Error::new(ErrorKind::TimedOut, "timed out"))
-            }
-            _ => Ok(()),
+    /// Whether a large call is taking long, but is still making progress.
+    pub(super) fn is_transferring(&self) -> bool {
+        self.state.lock().in_flight.as_ref().is_some_and(InFlightRequest::is_slow_transfer)
+    }
+
+    /// Called while the request in flight has no complete response. `has_progress` says whether the peer has just sent a
+    /// part of one, or an interim response. Fails if the request has timed out.
+    fn check_timeout(&self, has_progress: bool) -> io::Result<()> {
+        let mut state = self.state.lock();
+        let Some(request) = &mut state.in_flight else { return Ok(()) };
+        if has_progress {
+            (request.progressed, request.is_bulk) = (clock::now(), true);
         }
+        if clock::since(request.progressed) > PEER_TIMEOUT {
+            return Err(io::Error::new(ErrorKind::TimedOut, "timed out"));
+        }
+        Ok(())
     }
 }
 
@@ -378,7 +414,7 @@ impl Thread<'_> {
         }
         let (mut answers, mut is_used) = (ResponseReader::new(), false);
         let read_error = loop {
-            let answer = match answers.next(&**stream, || connection.check_timeout()) {
+            let answer = match answers.next(&**stream, |has_progress| connection.check_timeout(has_progress)) {
                 Ok(answer) => answer,
                 Err(read_error) => break read_error,
             };

@@ -311,6 +311,11 @@ impl Transport for Peers {
         self.connections.read().iter().filter_map(|(node, both)| Some((*node, both.peer.unanswered()?))).collect()
     }
 
+    fn transfers(&self) -> Vec<NodeId> {
+        let connections = self.connections.read();
+        connections.iter().filter(|(_, both)| both.others.is_transferring()).map(|(node, _)| *node).collect()
+    }
+
     fn link_fault(&self, to: NodeId) -> FaultAction {
         self.links().fate(to)
     }

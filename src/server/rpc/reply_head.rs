@@ -3,6 +3,8 @@
 /// The maximum size of a reply's body. It is larger than the limit for a request, because a reply can contain the
 /// values of several earlier calls, wrapped in more XML.
 pub const MAX_REPLY_BYTES: usize = 16 << 20;
+/// The status of an interim response, by which a peer reports that a request's body is still arriving.
+pub(crate) const PROCESSING: u16 = 102;
 const MAX_HEADERS: usize = 64;
 const MAX_HEAD_BYTES: usize = 16 << 10;
 
@@ -45,7 +47,7 @@ impl ReplyHead {
         // Require a `Content-Length`, which a node sends with every body. Without it, the reply would end only when the
         // connection closes.
         let length = field("Content-Length").and_then(|length| length.trim().parse().ok());
-        let length = if response.code == Some(204) { Some(0) } else { length };
+        let length = if matches!(response.code, Some(PROCESSING | 204)) { Some(0) } else { length };
         let body_bytes =
             length.filter(|&length| length <= MAX_REPLY_BYTES).ok_or("missing, invalid or too large Content-Length")?;
         let closes = field("Connection").is_some_and(|value| value.eq_ignore_ascii_case("close"));

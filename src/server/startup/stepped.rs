@@ -207,6 +207,10 @@ impl Transport for TimedTransport {
         self.peers.unanswered()
     }
 
+    fn transfers(&self) -> Vec<NodeId> {
+        self.peers.transfers()
+    }
+
     fn link_fault(&self, to: NodeId) -> FaultAction {
         self.peers.link_fault(to)
     }

@@ -44,7 +44,9 @@ pub const KNOWN: &[Mutant] = &[
     Mutant::RowLostWhole,
     Mutant::AnyCallerIsMember,
     // Elections and recovery.
+    Mutant::TransferTimesOut,
     Mutant::UnreachableLeaderStays,
+    Mutant::UnreachablePeerUnanswered,
     Mutant::ReadyWithoutBoard,
     Mutant::KeysNotCopied,
     Mutant::LatePromiseReplacesVote,

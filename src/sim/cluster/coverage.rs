@@ -19,7 +19,7 @@ macro_rules! conditions {
 conditions! {
     Committed: "an entry is committed",
     Decided: "a value is chosen",
-    DecidedOnNarrowLink: "a value of 1 MB is chosen at 10 Mbit/s",
+    DecidedOnNarrowLink: "a value of 1 MB is chosen at 1 Mbit/s",
     FastAfterChange: "a fast ballot succeeds after a membership change",
     FixedQuorum: "the fixed quorum chooses a value",
     Evicted: "learned values leave the cache",
@@ -85,6 +85,7 @@ conditions! {
     Live: "liveness holds with all nodes up",
     NotLive: "liveness is not promised: too few intact members",
     ServesBesideFirewall: "a majority serves while a firewall blocks one node",
+    ServesBehindFirewall: "a bare majority serves although a firewall blocks one of its nodes",
     DisksReplaced: "posts and keys survive the replacement of every disk",
     Disaster: "safety holds throughout a disaster",
     UndetectableDisaster: "a disaster ends at an undetectable fault",

@@ -75,9 +75,36 @@ impl World {
         ensure(serves && elections == 0, rule::CALLABLE, || {
             format!("with node {} blocked: serves {serves}, {elections} further elections", node_id(blocked))
         })?;
-        self.network.firewalls.clear();
         self.reach(Sometimes::ServesBesideFirewall);
+        self.check_health(members, limit)?;
+        self.crash_beside_firewall(members, blocked, limit)?;
+        self.network.firewalls.clear();
         Ok(())
+    }
+
+    /// Checks the rule of `synod doctor`, which calls a cluster healthy only if every member has just completed a
+    /// linearizable read.
+    fn check_health(&mut self, members: &[usize], limit: u64) -> Step {
+        let is_healthy = self.serves(members, members.len(), &[Task::Get], SECOND + 6 * self.setup.round())?;
+        let writes = !is_healthy || self.serves(members, members.len(), &[Task::ProbePut], limit)?;
+        Ok(ensure(writes, rule::HEALTHY, || "a write fails".to_owned())?)
+    }
+
+    /// Crashes other members until every majority needs the blocked one. A firewall blocks one direction, so either the
+    /// blocked member or the others can still call all the rest.
+    fn crash_beside_firewall(&mut self, members: &[usize], blocked: usize, limit: u64) -> Step {
+        let mut up = self.dice.shuffled(members.iter().copied().filter(|at| *at != blocked).collect());
+        let down = up.split_off(self.oracle.members().majority() - 1);
+        up.push(blocked);
+        for &at in &down {
+            let crash = self.dice.pick(&[Crash::Process, Crash::Power]);
+            self.crash(at, crash)?;
+        }
+        let serves = self.serves(&up, 1, &[Task::ProbePut, Task::Get], self.patience())?;
+        ensure(serves, rule::LEADER_CALLS, || format!("with node {} blocked, no member serves", node_id(blocked)))?;
+        self.reach(Sometimes::ServesBehindFirewall);
+        self.check_health(&up, limit)?;
+        down.into_iter().try_for_each(|at| self.start(at))
     }
 
     /// Wipes each member as soon as the previous one is ready. Blocked messages stand in for a large amount of data.

@@ -19,6 +19,8 @@ use crate::network::{self, Cut};
 const RETRANSMISSION: u64 = 200 * MS;
 /// How often a connection checks its timeout.
 const TIMEOUT_CHECK: u64 = 500 * MS;
+/// How often the receiver of a large packet makes its progress visible to the caller.
+const PROGRESS: u64 = 200 * MS;
 /// The rate of each message fault at a flaky machine, per thousand.
 const FLAKY_RATE: u64 = 300;
 /// How many packets are kept for replay, for each pair of nodes and each [`Shape`].
@@ -79,6 +81,12 @@ pub(super) struct Firewall {
     pub(super) until: u64,
 }
 
+impl Firewall {
+    pub(super) fn blocks(&self, caller: usize, callee: usize) -> bool {
+        self.callers.contains(&caller) && self.callees.contains(&callee)
+    }
+}
+
 fn finders(methods: &[&str]) -> Vec<Finder<'static>> {
     methods.iter().map(|name| Finder::new(&format!(">{name}<")).into_owned()).collect()
 }
@@ -87,6 +95,7 @@ struct Exchange {
     link: Link,
     caller: usize,
     boot: u64,
+    /// When the request was sent, or last made progress.
     since: u64,
 }
 
@@ -118,6 +127,8 @@ pub(super) struct Packet {
 
 pub(super) enum NetworkEvent {
     Arrive(Packet),
+    /// A part of a large request or response has arrived.
+    Progress(Route),
     Fail {
         exchange: u64,
         error: LinkError,
@@ -286,8 +297,8 @@ impl World {
 
     fn transmit(&mut self, packet: Packet) {
         let route = packet.route;
-        let mut delay =
-            self.latency(route.caller, route.callee) + packet.body.len() as u64 * MS / self.setup.bytes_per_ms;
+        let transfer = packet.body.len() as u64 * MS / self.setup.bytes_per_ms;
+        let mut delay = self.latency(route.caller, route.callee) + transfer;
         if self.draws_fault(route, self.faults.delay) {
             delay += self.dice.scaled(MS, self.faults.outage / 4);
         }
@@ -301,6 +312,9 @@ impl World {
                 self.deliver_late(packet, delay);
             }
             return;
+        }
+        for part in 1..=transfer / PROGRESS {
+            self.after(delay - transfer + part * PROGRESS, Event::Network(NetworkEvent::Progress(route)));
         }
         self.after(delay, Event::Network(NetworkEvent::Arrive(packet)));
     }
@@ -342,6 +356,7 @@ impl World {
     pub(super) fn on_network(&mut self, event: NetworkEvent) {
         match event {
             NetworkEvent::Arrive(packet) => self.arrive(packet),
+            NetworkEvent::Progress(route) => self.progress(route),
             NetworkEvent::Fail { exchange, error } => self.complete(exchange, |link| link.fail(error)),
             NetworkEvent::PeerExited { at, peer } => {
                 let is_pending = |exchange: &Exchange| exchange.caller == at && index(exchange.link.peer()) == peer;
@@ -356,14 +371,29 @@ impl World {
             }
             NetworkEvent::Heal(cut) => self.network.cuts.heal(&cut),
             NetworkEvent::CheckTimeouts => {
-                while let Some((&number, exchange)) = self.network.exchanges.first_key_value()
-                    && u128::from(self.now - exchange.since) > PEER_TIMEOUT.as_micros()
-                {
+                let is_late = |exchange: &Exchange| u128::from(self.now - exchange.since) > PEER_TIMEOUT.as_micros();
+                let late = self.network.exchanges.iter().filter(|(_, exchange)| is_late(exchange));
+                for number in Vec::from_iter(late.map(|(number, _)| *number)) {
                     self.reach(Sometimes::PeerTimeout);
                     self.complete(number, |link| link.fail(LinkError::Broken));
                 }
                 self.after(TIMEOUT_CHECK, Event::Network(NetworkEvent::CheckTimeouts));
             }
+        }
+    }
+
+    /// Reports the progress of a transfer to its caller, if both ends run and bytes can pass in both directions.
+    fn progress(&mut self, Route { caller, callee, exchange, .. }: Route) {
+        let Network { cuts, firewalls, exchanges, .. } = &mut self.network;
+        let is_open = !cuts.is_cut(caller, callee)
+            && !cuts.is_cut(callee, caller)
+            && !firewalls.iter().any(|wall| wall.until > self.now && wall.blocks(caller, callee))
+            && self.machines[callee].process.as_ref().is_some_and(|process| process.paused_until <= self.now);
+        if let Some(exchange) = exchanges.get_mut(&exchange).filter(|it| is_open && self.machines[caller].runs(it.boot))
+        {
+            self.machines[caller].enter(self.now);
+            exchange.since = self.now;
+            exchange.link.progress();
         }
     }
 
@@ -373,7 +403,7 @@ impl World {
         let is_awaited = self.network.exchanges.contains_key(&exchange);
         let machine = &self.machines[to];
         self.network.firewalls.retain(|wall| wall.until > self.now);
-        let blocks = |wall: &&Firewall| wall.callers.contains(&caller) && wall.callees.contains(&callee);
+        let blocks = |wall: &&Firewall| wall.blocks(caller, callee);
         if let Some(wall) = self.network.firewalls.iter().find(blocks).filter(|_| packet.kind == Kind::Request) {
             if wall.refuses {
                 self.fail(route, LinkError::Refused);

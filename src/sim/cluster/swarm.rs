@@ -14,8 +14,8 @@ pub(super) const SECOND: u64 = 1000 * MS;
 /// Half of the longest round trip at which a cluster must work.
 pub(super) const MAX_LATENCY: u64 = 250 * MS;
 
-/// 10 Mbit/s, in bytes per millisecond.
-pub(super) const NARROW_LINK: u64 = 1250;
+/// 1 Mbit/s, in bytes per millisecond.
+pub(super) const NARROW_LINK: u64 = 125;
 
 /// The cluster, its hardware and its load.
 #[derive(Debug)]
@@ -137,7 +137,8 @@ impl Setup {
             fault_phase,
             latency,
             bytes_per_ms: match dice.scaled(if value_bytes > 4000 { 10_000 } else { 1000 }, 1_000_000) {
-                ..100_000 if value_bytes > 4000 => NARROW_LINK,
+                ..30_000 if value_bytes > 4000 => NARROW_LINK,
+                ..100_000 if value_bytes > 4000 => 10 * NARROW_LINK,
                 bytes_per_ms => bytes_per_ms,
             },
             sync,

@@ -58,17 +58,19 @@ pub(crate) fn a_repair_resumes_with_the_next_source() {
 }
 
 /// Ticks while nodes 2 to 5 send one of `entries` per request, `delay` ticks later. Like the host, it restores the log
-/// from their reports at the start, if it is lost, and whenever it has lost its sources.
+/// from their reports at the start, if it is lost, and whenever it has lost its sources. Like the transport, it reports
+/// the responses that are on their way.
 fn repair_from_slow_sources(one: &mut TestNode, entries: &[Entry], delay: u64) {
     let (last, length) = (&entries[entries.len() - 1], entries.len() as u64);
     let holds = LogSummary { accepted: Some(last.epoch), length, committed: length };
     let report = Report { promised: holds.accepted, holds, hash: last.hash, members: None, previous: None };
     let mut responses = BTreeMap::new();
-    for now in 0..50 * delay {
+    for now in 0..8 * delay {
         if now == 0 && !one.log.durable().proven || one.log.has_lost_sources() {
             one.log.begin_recovery();
             one.step(|log, out| log.inherit((2..=5).map(|id| (node(id), &report)), out));
         }
+        one.log.postpone_timeouts(&Vec::from_iter(responses.values().map(|(from, _)| node(*from))));
         one.step(Log::on_tick);
         if let Some((from, after)) = responses.remove(&now) {
             deliver_entries(one, from, None, after, &entries[after..=after]);
@@ -88,12 +90,11 @@ fn repair_completes_if_every_chunk_takes_longer_than_the_timeout() {
         let previous = entries.last().map_or(0, |last| last.hash);
         entries.push(Entry::after(previous, epoch(1, 2), Command::Service(vec![0; 500_000].into())));
     }
-    for delay in [55, 110, 220, 450] {
+    for delay in [55, 110, 450, 2000] {
         let wiped = TestNode { log: new_log(1, 5, DurableState::default()), sent: Vec::new() };
         for (loss, mut one) in [("a gap", node_with_gap(&entries)), ("a lost log", wiped)] {
             repair_from_slow_sources(&mut one, &entries, delay);
             assert!(one.log.votes(), "{loss}, {delay} ticks");
-            assert_eq!(one.log.repair_extension_ticks, 0, "the next repair begins with the usual timeout");
         }
     }
 }

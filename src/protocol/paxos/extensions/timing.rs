@@ -1,7 +1,8 @@
 //! Timeouts follow the fastest majority, and grow with the size of the values in flight.
 //!
 //! - A phase times out after 400 ms plus three round trips to a majority. The timeout grows by 1.3 s per MiB in flight,
-//!   and with each expiry, by at most 6 s. Values above 8 KiB are queued, with about 1 MiB in flight.
+//!   and with each expiry, by at most 6 s. Values above 8 KiB are queued, with about 1 MiB in flight. While a phase waits
+//!   for an acceptor to which a slow transfer is making progress, its timeout stands still.
 //! - An Offer ends if an acceptor of its quorum takes more than twice as long as the fastest majority, plus 50 to 70 ms.
 //!   Later proposals use classic ballots until that acceptor responds again, and for as long as its round trip is more
 //!   than twice the majority's, plus 20 ms.
@@ -21,7 +22,7 @@ pub(super) const BYTES_PER_TICK: usize = 8 << 10;
 /// The maximum bytes in flight. Further large values are queued, so that no ballot times out in a send queue.
 const WINDOW_BYTES: usize = 1 << 20;
 /// The most ticks by which large values and repeated attempts extend a timeout. Waiting longer is useless, because the
-/// transport abandons a call after five seconds.
+/// transport abandons a call after five seconds without progress.
 const MAX_EXTENSION_TICKS: u64 = 600;
 /// Latencies that differ by this much count as equal.
 const JITTER_TICKS: u64 = 2;
@@ -104,6 +105,23 @@ impl Paxos {
                         self.back_off(&instance);
                     }
                 }
+            }
+        }
+    }
+
+    /// Postpones by one tick the timeout of each phase that waits for one of these peers: see
+    /// [`Host::on_transfers`](crate::host::Host::on_transfers). The Offer of a small value is not postponed, because a
+    /// classic ballot may find a majority without these peers.
+    pub(crate) fn postpone_timeouts(&mut self, peers: &[NodeId]) {
+        mutant!(TransferTimesOut => return);
+        for proposer in self.proposers.values_mut() {
+            let may_wait = match proposer.phase {
+                Phase::Preparing { .. } | Phase::Accepting { .. } => true,
+                Phase::Offering { .. } => proposer.bytes() > BYTES_PER_TICK,
+                Phase::Queued | Phase::BackingOff => false,
+            };
+            if may_wait && proposer.unresponsive(&self.members).iter().any(|node| peers.contains(node)) {
+                proposer.timer.until_ticks = proposer.timer.until_ticks.saturating_add(1);
             }
         }
     }

@@ -3,7 +3,7 @@
 use std::io::{self, ErrorKind, Read, Write};
 
 use crate::rpc::client::status_hint;
-use crate::rpc::reply_head::ReplyHead;
+use crate::rpc::reply_head::{PROCESSING, ReplyHead};
 
 /// The size of a read, in bytes.
 const CHUNK_BYTES: usize = 64 << 10;
@@ -14,11 +14,13 @@ pub(super) fn request_head(address: &str, authorization: Option<&str>) -> String
     format!("POST /RPC2 HTTP/1.1\r\nHost: {address}\r\nContent-Type: text/xml\r\n{authorization}Content-Length: ")
 }
 
-/// Builds a complete request from the shared head and a body.
-pub(super) fn request(head: &str, body: &[u8]) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(head.len() + 16 + body.len());
+/// Builds a complete request from the shared head and a body. With `wants_progress`, the peer sends `102 Processing` while
+/// the body is arriving.
+pub(super) fn request(head: &str, body: &[u8], wants_progress: bool) -> Vec<u8> {
+    let preference = if wants_progress { "Prefer: processing\r\n" } else { "" };
+    let mut bytes = Vec::with_capacity(head.len() + 16 + preference.len() + body.len());
     bytes.extend_from_slice(head.as_bytes());
-    write!(bytes, "{}\r\n\r\n", body.len()).expect("writing to a Vec cannot fail");
+    write!(bytes, "{}\r\n{preference}\r\n", body.len()).expect("writing to a Vec cannot fail");
     bytes.extend_from_slice(body);
     bytes
 }
@@ -51,19 +53,24 @@ impl ResponseReader {
         Self { bytes: Vec::new(), chunk: vec![0; CHUNK_BYTES].into() }
     }
 
-    /// Waits for the next response. Calls `check_timeout` every 500 ms and after each partial read; its error ends the
-    /// wait.
+    /// Waits for the next response, and skips interim ones. Calls `check_timeout` with `true` whenever bytes have arrived
+    /// without completing it, and with `false` every 500 ms without any. Its error ends the wait.
     pub(super) fn next(
         &mut self,
         mut stream: impl Read,
-        check_timeout: impl Fn() -> io::Result<()>,
+        check_timeout: impl Fn(bool) -> io::Result<()>,
     ) -> Result<Response, ReadError> {
-        let mut head = None;
+        let (mut head, mut has_progress) = (None, false);
         loop {
             if head.is_none() {
                 head = ReplyHead::parse(&self.bytes).map_err(ReadError::Garbled)?;
             }
             if let Some(ReplyHead { bytes, body_bytes, status, closes }) = head {
+                if status == PROCESSING {
+                    self.bytes.drain(..bytes);
+                    head = None;
+                    continue;
+                }
                 if status != 200 {
                     return Err(ReadError::Garbled(status_hint(status)));
                 }
@@ -74,19 +81,18 @@ impl ResponseReader {
                     return Ok(Response { body, is_last: closes });
                 }
             }
-            if !self.bytes.is_empty() {
-                // Check the timeout after every partial read, so that a peer cannot evade it by sending one byte at a
-                // time.
-                check_timeout().map_err(ReadError::Broken)?;
+            if has_progress {
+                check_timeout(true).map_err(ReadError::Broken)?;
             }
             let read = match stream.read(&mut self.chunk) {
                 Ok(0) => Err(io::Error::new(ErrorKind::UnexpectedEof, "the connection was closed")),
                 Err(error) if error.kind() == ErrorKind::Interrupted => Ok(0),
                 Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
-                    check_timeout().map(|()| 0)
+                    check_timeout(false).map(|()| 0)
                 }
                 read => read,
             };
+            has_progress = matches!(read, Ok(1..));
             match read {
                 Ok(count) => self.bytes.extend_from_slice(&self.chunk[..count]),
                 Err(error) if self.bytes.is_empty() && error.kind() != ErrorKind::TimedOut => {
@@ -108,7 +114,7 @@ mod tests {
         let mut all = Vec::new();
         loop {
             // Feed the reader one byte at a time, because the network may split a response at any point.
-            let next = reader.next(OneByOne(&mut bytes), || Ok(()));
+            let next = reader.next(OneByOne(&mut bytes), |_| Ok(()));
             let is_last = next.is_err();
             all.push(next.map(|response| (response.body, response.is_last)));
             if is_last {
@@ -142,15 +148,16 @@ mod tests {
     }
 
     #[test]
-    fn trickling_response_times_out() {
-        let left = std::cell::Cell::new(20);
-        let check_timeout = || match left.replace(left.get() - 1) {
-            0 => Err(ErrorKind::TimedOut.into()),
-            _ => Ok(()),
+    fn interim_responses_and_parts_of_a_response_count_as_progress() {
+        let interim = "HTTP/1.1 102 Processing\r\n\r\n";
+        let text = format!("{interim}{interim}HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nabc");
+        let reports = std::cell::Cell::new(0);
+        let check_timeout = |has_progress: bool| {
+            reports.set(reports.get() + usize::from(has_progress));
+            Ok(())
         };
-        let mut bytes: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nabc";
-        let next = ResponseReader::new().next(OneByOne(&mut bytes), check_timeout).map(|response| response.body);
-        assert!(matches!(&next, Err(ReadError::Broken(error)) if error.kind() == ErrorKind::TimedOut), "{next:?}");
+        let response = ResponseReader::new().next(OneByOne(&mut text.as_bytes()), check_timeout).unwrap();
+        assert_eq!((&response.body[..], reports.get()), (&b"abc"[..], text.len() - 1));
     }
 
     #[test]
@@ -174,7 +181,7 @@ mod tests {
     #[test]
     fn request_has_content_length() {
         let head = request_head("127.0.0.1:8000", Some("Basic x"));
-        let text = String::from_utf8(request(&head, b"<a/>")).unwrap();
+        let text = String::from_utf8(request(&head, b"<a/>", false)).unwrap();
         let expected = "POST /RPC2 HTTP/1.1\r\nHost: 127.0.0.1:8000\r\nContent-Type: text/xml\r\n\
                         Authorization: Basic x\r\nContent-Length: 4\r\n\r\n<a/>";
         assert_eq!(text, expected);

@@ -59,6 +59,11 @@ impl Link {
         self.0.next_request()
     }
 
+    /// Reports that a part of the pending request or of its response has arrived.
+    pub fn progress(&self) {
+        _ = self.0.check_timeout(true);
+    }
+
     /// Delivers the response to the pending request.
     pub fn respond(&self, body: &[u8]) {
         let mut state = self.0.state.lock();

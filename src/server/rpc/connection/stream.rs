@@ -84,8 +84,8 @@ impl Read for &Stream {
     }
 }
 
-/// Emulates blocking I/O on a non-blocking socket. A read stops waiting when `gives_up` returns `true`. A write stops
-/// waiting after [`PEER_TIMEOUT`].
+/// Emulates blocking I/O on a non-blocking socket. A read or a write stops waiting when `gives_up` returns `true`, or when
+/// the stream is shut down.
 struct Blocking<'a> {
     socket: &'a TcpStream,
     gives_up: &'a dyn Fn() -> bool,
@@ -105,7 +105,13 @@ impl Read for Blocking<'_> {
 
 impl Write for Blocking<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        send_within(self.socket, bytes, PEER_TIMEOUT)
+        while !(self.gives_up)() {
+            match send_within(self.socket, bytes, READ_TIMEOUT)? {
+                0 if !bytes.is_empty() => {}
+                sent => return Ok(sent),
+            }
+        }
+        Err(ErrorKind::TimedOut.into())
     }
 
     fn flush(&mut self) -> io::Result<()> {
