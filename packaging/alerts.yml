@@ -42,6 +42,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has had no leader for a minute and rejects writes."
           description: "Its /readyz shows how many nodes it can reach. Start the stopped nodes, or repair the network."
+      - alert: SynodNotReady
+        # Covers every cause, known or not. Releases up to 0.5.0 do not have this metric.
+        expr: synod_server_ready == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has not been able to serve for two minutes."
+          description: "Its /readyz and 'synod doctor' say which check fails."
       - alert: SynodLeaderChangesOften
         expr: increase(synod_server_leader_changes_seen_total[15m]) > 5
         for: 5m

@@ -81,7 +81,13 @@ fn options_of(connection: &Connection) -> String {
     user.into_iter().chain(files.into_iter().flatten()).collect()
 }
 
-fn print_repair(console: &mut Console, Repair { now, otherwise, survivors }: &Repair) {
+fn print_repair(console: &mut Console, Repair { checks, now, forced, otherwise, survivors }: &Repair) {
+    let check = "First check that each of these nodes runs on its own directory. If a disk is not mounted, or --data is \
+                 wrong, stop the node, correct that, and start it again, which loses nothing:";
+    print_steps(console, "checks", check, checks);
+    print_steps(console, "repair", "Run this, and then 'synod doctor' again:", now);
+    let force = "Only if the directories are right, and no disk has the missing state any more, force a recovery:";
+    print_steps(console, "forced_recovery", force, forced);
     console.put("survivors", json!(survivors));
     if !survivors.is_empty() {
         console.tell("The survivors, the best first:");
@@ -91,25 +97,21 @@ fn print_repair(console: &mut Console, Repair { now, otherwise, survivors }: &Re
         let warning = if has_more { "; its log is newer than the best one's, so back its directory up" } else { "" };
         console.tell(format!("  node {node} {holds}{warning}"));
     }
-    let sections = [
-        ("repair", "Run this, and then 'synod doctor' again:", now),
-        (
-            "last_resort",
-            "Only if this persists, the unreachable machines are lost, and you can spare the data to discard:",
-            otherwise,
-        ),
-    ];
-    for (member, title, steps) in sections {
-        console.put(member, json!(steps));
-        if !steps.is_empty() {
-            console.tell(title);
-        }
-        for Step { node, address, command, loses_data } in steps {
-            let node = node.map(|node| format!("node {node} at ")).unwrap_or_default();
-            let location = address.as_ref().map(|address| format!("  # on {node}{address}")).unwrap_or_default();
-            let warning = if *loses_data { "; may lose acknowledged writes" } else { "" };
-            console.tell(format!("  {}", one_line(&format!("{command}{location}{warning}"))));
-        }
+    let last = "Only if this persists, the unreachable machines are lost, and you can spare the data to discard:";
+    print_steps(console, "last_resort", last, otherwise);
+}
+
+/// Prints commands under a title, or as this member of the JSON output.
+fn print_steps(console: &mut Console, member: &'static str, title: &str, steps: &[Step]) {
+    console.put(member, json!(steps));
+    if !steps.is_empty() {
+        console.tell(title);
+    }
+    for Step { node, address, command, loses_data } in steps {
+        let node = node.map(|node| format!("node {node} at ")).unwrap_or_default();
+        let location = address.as_ref().map(|address| format!("  # on {node}{address}")).unwrap_or_default();
+        let warning = if *loses_data { "; may lose acknowledged writes" } else { "" };
+        console.tell(format!("  {}", one_line(&format!("{command}{location}{warning}"))));
     }
 }
 
@@ -141,8 +143,10 @@ fn print_findings(console: &mut Console, observation: &Observation, findings: &[
 
 pub(crate) const EXAMPLES: &str = "\
 Each line is a finding: severity, problem and suggested fix. Errors come first.
-The commands that repair them follow. 'systemctl' stands for however you stop and
-start a node. Give the addresses of all nodes, so that their clusters are compared.
+The commands that repair them follow, ordered by what they can lose. 'systemctl'
+stands for however you stop and start a node. Give the addresses of all nodes, so
+that their clusters are compared. A cluster is healthy only if every member is
+ready and has just completed a linearizable read.
 
 Exit codes: 0 healthy, 1 warnings, 2 errors (or invalid arguments), 3 no node reachable.
 

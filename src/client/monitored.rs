@@ -50,6 +50,11 @@ impl Monitored {
         if self.hangs() { Err(timeout()) } else { self.client.get(path) }
     }
 
+    /// See [`Client::readiness`].
+    pub fn readiness(&self) -> Result<Result<(), String>, CallError> {
+        if self.hangs() { Err(timeout()) } else { self.client.readiness() }
+    }
+
     /// Checks now whether the node is hung, before a call that must not be sent twice.
     pub fn hangs(&self) -> bool {
         self.call::<_, IgnoredAny>(PING, &()).is_err_and(|error| error.is_timeout())

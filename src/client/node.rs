@@ -24,7 +24,7 @@ use synod_base::pem::{TOO_OLD, not_a_certificate};
 use synod_base::text;
 use synod_xmlrpc::{EncodeError, Fault, Limits, from_response, to_call};
 use ureq::config::Config;
-use ureq::http::{Response, Uri};
+use ureq::http::{Response, StatusCode, Uri};
 use ureq::tls::{Certificate, ClientCert, PemItem, PrivateKey, RootCerts, TlsConfig, parse_pem};
 use ureq::unversioned::resolver::{ResolvedSocketAddrs, Resolver};
 use ureq::unversioned::transport::NextTimeout;
@@ -446,6 +446,25 @@ impl Client {
         let send = |node: Option<&str>| self.with_headers(self.agent.get(&url), node).call();
         let page = classified(|| node_id::send_to(self.node, self.address(), send).and_then(read))?;
         String::from_utf8(page).map_err(|error| CallError::Garbled(error.to_string()))
+    }
+
+    /// Runs the node's readiness probe. The inner error is the node's reason for not being ready.
+    ///
+    /// # Errors
+    /// The node does not respond.
+    #[doc(hidden)]
+    pub fn readiness(&self) -> Result<Result<(), String>, CallError> {
+        let url = format!("{}/readyz", self.url.trim_end_matches(RPC2));
+        let send = |node: Option<&str>| self.with_headers(self.agent.get(&url), node).call();
+        let mut is_ready = true;
+        let reason = classified(|| {
+            let mut response = node_id::send_to(self.node, self.address(), send)?;
+            if response.status() == StatusCode::SERVICE_UNAVAILABLE {
+                (is_ready, *response.status_mut()) = (false, StatusCode::OK);
+            }
+            read(response)
+        })?;
+        Ok(if is_ready { Ok(()) } else { Err(String::from_utf8_lossy(&reason).trim().to_owned()) })
     }
 
     /// One HTTP exchange: returns the body, or the status if it is not 200.

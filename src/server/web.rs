@@ -279,7 +279,7 @@ impl Web {
     }
 
     fn metrics(&self, request: &Request<'_>) -> Reply {
-        match metrics::text(&self.nodes.handle, self.live_view.streams()) {
+        match metrics::text(&self.nodes.handle, self.live_view.streams(), || health::is_ready(&self.nodes).is_ok()) {
             Ok(text) => Reply::new(200_u16, metrics::CONTENT_TYPE, text),
             Err(why) => refusal(request, 503, why),
         }

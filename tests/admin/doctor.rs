@@ -96,6 +96,7 @@ impl RecordedNode {
                 request.as_reader().read_to_string(&mut call).unwrap();
                 let body = match request.url() {
                     "/metrics" => include_str!("../data/doctor/2ffe049/metrics.txt"),
+                    "/readyz" => "ok\n",
                     _ if call.contains(">status<") => include_str!("../data/doctor/2ffe049/status.xml"),
                     _ if call.contains(">synod.version<") => include_str!("../data/doctor/2ffe049/synod.version.xml"),
                     url => panic!("no recorded response: {url} {call}"),

@@ -10,6 +10,7 @@ tests:
       - {series: 'synod_paxos_instances{job="s", instance="1"}', values: 70x60}
       - {series: 'synod_paxos_instances_limit{job="s", instance="1"}', values: 100x60}
       - {series: 'synod_server_has_leader{job="s", instance="1"}', values: 1x60}
+      - {series: 'synod_server_ready{job="s", instance="1"}', values: 1x28 0 1x30}
       - {series: 'synod_server_leader_changes_seen_total{job="s", instance="1"}', values: 1x60}
       - {series: 'synod_network_active_peers{job="s", instance="1", Local="1", Remote="2"}', values: 0x60}
       - {series: 'synod_network_active_peers{job="s", instance="3", Local="3", Remote="2"}', values: 1x60}
@@ -50,6 +51,7 @@ tests:
       - {series: 'synod_paxos_instances{job="s", instance="1"}', values: 90x60}
       - {series: 'synod_paxos_instances_limit{job="s", instance="1"}', values: 100x60}
       - {series: 'synod_server_has_leader{job="s", instance="1"}', values: 0x60}
+      - {series: 'synod_server_ready{job="s", instance="1"}', values: 0x60}
       - {series: 'synod_server_leader_changes_seen_total{job="s", instance="1"}', values: 0+1x60}
       - {series: 'synod_network_active_peers{job="s", instance="1", Local="1", Remote="2"}', values: 0x60}
       - {series: 'synod_server_proposals_committed_total{job="s", instance="1"}', values: 100000+60000x60}
@@ -85,6 +87,7 @@ tests:
         eval_time: 30m
         exp_samples:
           - {labels: '{alertname="SynodNoLeader"}', value: 1}
+          - {labels: '{alertname="SynodNotReady"}', value: 1}
           - {labels: '{alertname="SynodLeaderChangesOften"}', value: 1}
           - {labels: '{alertname="SynodNodeNotHeard"}', value: 1}
           - {labels: '{alertname="SynodFollowerLags"}', value: 1}

@@ -1,4 +1,4 @@
-//! Collects each member's status, and two samples of its metrics.
+//! Collects each member's status and readiness, and two samples of its metrics.
 //!
 //! Some findings need both samples: a follower lags if it has not applied what another node had committed a second ago,
 //! and only recent authentication failures matter.
@@ -168,6 +168,8 @@ pub(crate) struct NodeReport {
     /// The first sample of the metrics; empty if the node did not respond then.
     pub(crate) before: Metrics,
     pub(crate) clock: Option<Clock>,
+    /// Why the node is not ready. Its readiness probe includes a linearizable read, and needs no role.
+    pub(crate) not_ready: Option<String>,
 }
 
 /// The offset of a node's clock from the local clock.
@@ -248,7 +250,8 @@ fn query(member: &Member) -> Result<NodeReport, CallError> {
     let took = asked.elapsed();
     let metrics = metrics(member);
     let clock = clock_offset(&status, &metrics, wall, took);
-    Ok(NodeReport { status, version: version.synod, metrics, before: Metrics::default(), clock })
+    let not_ready = member.quick.readiness().unwrap_or_else(|error| Err(format!("its /readyz failed: {error}"))).err();
+    Ok(NodeReport { status, version: version.synod, metrics, before: Metrics::default(), clock, not_ready })
 }
 
 /// Estimates the clock offset from the node's start time and uptime. `wall` is the local time of the request, and

@@ -1,5 +1,8 @@
 //! The commands that repair a cluster, as a pure function of the [`Observation`]. A repair may take several rounds, because
 //! each round can only use what the running nodes report.
+//!
+//! The advice is ordered by what it can lose. A node cannot tell a lost disk from one that is not mounted, so every
+//! command that can lose data comes after the checks of the directories that would make it needless.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -38,9 +41,13 @@ impl Step {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Repair {
-    /// The commands to run first.
+    /// The commands that show whether the nodes run on their own directories. They change nothing.
+    pub(crate) checks: Vec<Step>,
+    /// The commands to run next. Those that set a node's state aside come last.
     pub(crate) now: Vec<Step>,
-    /// The commands to run if `now` does not help because a machine is permanently lost.
+    /// A forced recovery, to run only if the checks confirm that the missing state exists on no disk.
+    pub(crate) forced: Vec<Step>,
+    /// The commands to run if nothing else helps because a machine is permanently lost.
     pub(crate) otherwise: Vec<Step>,
     /// If `otherwise` creates a new cluster, the candidates for it, the best first.
     pub(crate) survivors: Vec<RankedNode>,
@@ -55,7 +62,7 @@ pub(crate) struct RankedNode {
 
 /// Plans the repair. `options` are this program's connection options, without `--connect`.
 pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
-    let Repair { mut now, mut otherwise, mut survivors } = Repair::default();
+    let Repair { mut now, mut forced, mut otherwise, mut survivors, .. } = Repair::default();
     let members: Vec<&Process> = observation.own().filter(|process| observation.is_member(process)).collect();
     let leader = members.iter().find(|it| it.status.log.as_ref().is_some_and(|log| log.leader == Some(it.status.node)));
     let shell = |line: String| {
@@ -70,9 +77,9 @@ pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
     // If two clusters both hold data, only the operator can decide which cluster to keep.
     let overlapping = observation.foreign().filter(|process| observation.overlaps_with(process));
     let (rivals, empty): (Vec<_>, Vec<_>) = overlapping.partition(|process| process.has_data());
-    now.extend(empty.iter().flat_map(|process| recover(process, " --discard", process.status.cluster_id.is_some())));
     let diverged = diverged_nodes(observation, &members);
-    now.extend(diverged.iter().flat_map(|process| recover(process, " --discard", true)));
+    let discards = empty.iter().flat_map(|process| recover(process, " --discard", process.status.cluster_id.is_some()));
+    let discards = discards.chain(diverged.iter().flat_map(|process| recover(process, " --discard", true)));
 
     now.extend(lab_nodes(observation).map(|it| Step::service("restart", Some(it.status.node.number()), &it.address)));
 
@@ -93,6 +100,7 @@ pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
         );
     }
     now.extend(moved.iter().filter_map(|(node, address)| shell(format!("members update {node} {address}"))));
+    now.extend(discards);
     if now.is_empty() {
         for Process { address, status } in observation.non_members() {
             let add = shell(format!("members add {} {address}", status.node));
@@ -126,7 +134,7 @@ pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
             && leader.is_none_or(|it| !it.status.handoff)
         {
             // During a handoff, a former member that was not examined may still supply the state.
-            now.extend(corrupt.iter().flat_map(|process| recover(process, "", true)));
+            forced.extend(corrupt.iter().flat_map(|process| recover(process, "", true)));
         }
         if is_stuck && rivals.is_empty() && observation.nodes.iter().all(|node| !node.is_closed) {
             let ranked = rank_survivors(observation, &diverged);
@@ -138,7 +146,23 @@ pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
     if !rivals.is_empty() {
         otherwise = order_by_phase(rivals.iter().map(|process| recover(process, " --discard", true)));
     }
-    Repair { now, otherwise, survivors }
+    let may_lose_data = now.iter().chain(&forced).chain(&otherwise).any(|step| step.loses_data);
+    let suspects = corrupt.into_iter().chain(&empty).chain(&rivals).chain(&diverged);
+    let checks = suspects.filter(|_| may_lose_data).flat_map(|process| check_directories(process)).collect();
+    Repair { checks, now, forced, otherwise, survivors }
+}
+
+/// Shows the file system and the files of each directory that a node uses.
+fn check_directories(Process { address, status }: &Process) -> Vec<Step> {
+    let check = |dir: &str| {
+        let command = format!("df {0} && ls -l {0}", shell_word(dir));
+        Step { node: Some(status.node.number()), address: Some(address.clone()), command, loses_data: false }
+    };
+    [data_dir(status)].into_iter().chain(status.seal_dir.as_deref()).map(check).collect()
+}
+
+fn data_dir(status: &Status) -> &str {
+    status.data_dir.as_deref().unwrap_or("/var/lib/synod")
 }
 
 /// If nodes have lost their databases while running, backs the data up. Such a node loses its data when it stops, so it
@@ -220,7 +244,7 @@ fn order_by_phase(each: impl Iterator<Item = [Step; 3]>) -> Vec<Step> {
 
 fn recover(Process { address, status }: &Process, mode: &str, loses_data: bool) -> [Step; 3] {
     let service = |verb| Step::service(verb, Some(status.node.number()), address);
-    let dir = shell_word(status.data_dir.as_deref().unwrap_or("/var/lib/synod"));
+    let dir = shell_word(data_dir(status));
     let seal = status.seal_dir.as_deref().map(|seal| format!(" --seal {}", shell_word(seal))).unwrap_or_default();
     let command = format!("synod recover {dir}{seal}{mode} --yes");
     [service("stop"), Step { command, loses_data, ..service("") }, service("start")]

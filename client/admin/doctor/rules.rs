@@ -77,7 +77,7 @@ const MAX_SLOW_FRACTION: f64 = 0.01;
 /// The tolerated rate of refused calls, averaged over a node's uptime.
 const MAX_REFUSED_PER_SECOND: f64 = 0.1;
 
-pub(crate) const RULES: [Rule; 32] = [
+pub(crate) const RULES: [Rule; 34] = [
     Rule {
         name: "none_reachable",
         severity: Severity::Error,
@@ -162,9 +162,8 @@ pub(crate) const RULES: [Rule; 32] = [
         severity: Severity::Error,
         meaning: "a node has lost persistent state and has not recovered it",
         check: |observation| each(observation, lost_state),
-        advice: "start the members that are down, and wait for recovery; separate restores need the same backup on \
-                 all members; if too few members have intact state, see \
-                 'synod recover --help'",
+        advice: "check that its disk is mounted and that --data names its directory; then start the members that are \
+                 down, and wait for recovery; separate restores need the same backup on all members",
     },
     Rule {
         name: "cannot_decide",
@@ -172,6 +171,13 @@ pub(crate) const RULES: [Rule; 32] = [
         meaning: "keys work, but too few acceptors have their state",
         check: cannot_decide,
         advice: "proposals and registers are unavailable; start the acceptors that are down, and wait for recovery",
+    },
+    Rule {
+        name: "none_ready",
+        severity: Severity::Error,
+        meaning: "there is a leader, but no member is ready",
+        check: |observation| if is_any_ready(observation) { Vec::new() } else { unready(observation) },
+        advice: "calls fail; check the network between the members in both directions, and their disks and logs",
     },
     Rule {
         name: "unreachable",
@@ -245,6 +251,13 @@ pub(crate) const RULES: [Rule; 32] = [
         meaning: "a node has no leader while others have one",
         check: cut_off,
         advice: "repair the network between it and the others",
+    },
+    Rule {
+        name: "not_ready",
+        severity: Severity::Warning,
+        meaning: "a member is not ready while others are; for example, it cannot complete a linearizable read",
+        check: |observation| if is_any_ready(observation) { unready(observation) } else { Vec::new() },
+        advice: "calls to it may fail; check that it and the leader can call each other, and read its log",
     },
     Rule {
         name: "lag",
@@ -362,6 +375,19 @@ fn no_leader(observation: &Observation) -> Vec<String> {
     let each = logs(observation).map(|(node, log)| format!("{} {}", node.id, links(log, observation.nodes.len())));
     let each: Vec<String> = each.collect();
     if each.is_empty() { each } else { vec![format!("no node has a leader ({})", each.join("; "))] }
+}
+
+fn is_any_ready(observation: &Observation) -> bool {
+    reachable(observation).any(|(_, report)| report.not_ready.is_none())
+}
+
+/// The members that fail their readiness probe, each with its reason, whether or not another rule knows the cause. Without
+/// a leader no member can be ready, which [`no_leader`] reports.
+fn unready(observation: &Observation) -> Vec<String> {
+    if !no_leader(observation).is_empty() {
+        return Vec::new();
+    }
+    each(observation, |report| Some(format!("is not ready ({})", report.not_ready.as_ref()?)))
 }
 
 /// Counts the acceptors that are known to be down or recovering. Former members are not examined.

@@ -112,7 +112,10 @@ fn repair_loses_no_data_while_the_cluster_heals() {
     lose(&mut observation, 1, "register");
     assert_eq!(plan(&observation), Default::default(), "two nodes have each part");
     lose(&mut observation, 1, "single");
-    assert!(plan(&observation).now.iter().any(|step| step.loses_data));
+    let repair = plan(&observation);
+    assert!(repair.now.is_empty() && repair.forced.iter().any(|step| step.loses_data), "{repair:?}");
+    let checks = Vec::from_iter(repair.checks.iter().map(|step| (step.node, &*step.command)));
+    assert_eq!(checks, [1, 2].map(|node| (Some(node), "df '/my data' && ls -l '/my data'")));
     report(&mut observation, 1).before.0 += "synod_paxos_instances 256\n";
     report(&mut observation, 1).metrics.0 += "synod_paxos_instances 512\n";
     assert_eq!(plan(&observation), Default::default(), "decisions are still arriving");
@@ -183,7 +186,8 @@ fn node(number: u32) -> Node {
     };
     let (address, metrics) = (status.address.clone(), Metrics(METRICS.to_owned()));
     let clock = Some(Clock { ahead: 7.0 + f64::from(number) / 10.0, margin: 0.001 });
-    let report = NodeReport { status, version: "1.0.0".to_owned(), before: metrics.clone(), metrics, clock };
+    let report =
+        NodeReport { status, version: "1.0.0".to_owned(), before: metrics.clone(), metrics, clock, not_ready: None };
     Node { id: Port::new(number).unwrap(), address, report: Ok(report), is_closed: false, is_foreign: false }
 }
 
@@ -232,6 +236,16 @@ const CASES: &[Case] = &[
         |observation| (0..3).for_each(|node| log(observation, node).leader = None),
         &["no_leader"],
         "1 is connected to 3 of 3 members",
+    ),
+    (
+        |observation| report(observation, 1).not_ready = Some("its words".to_owned()),
+        &["not_ready"],
+        "warning: node 2 is not ready (its words)",
+    ),
+    (
+        |observation| (0..3).for_each(|node| report(observation, node).not_ready = Some("its words".to_owned())),
+        &["none_ready"; 3],
+        "error: node 1 is not ready (its words)",
     ),
     (|observation| log(observation, 1).leader = None, &["cut_off"], "node 2 has no leader while others have one"),
     (

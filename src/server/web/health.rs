@@ -44,7 +44,7 @@ pub(super) fn answer(nodes: &Nodes, request: &Request<'_>) -> Option<Reply> {
 
 /// The node is ready if it has its state and its copies, it knows the leader, it has applied all committed entries that
 /// it knows of, it can confirm a linearizable read, and the leader can commit.
-fn is_ready(nodes: &Nodes) -> Result<(), String> {
+pub(super) fn is_ready(nodes: &Nodes) -> Result<(), String> {
     let handle = &nodes.handle;
     if handle.in_flight.is_draining() {
         return Err("this node is stopping".to_owned());

@@ -25,11 +25,11 @@ pub(super) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8"
 /// Metrics matter most on a busy node, so this is nearly Prometheus's default scrape timeout.
 const DRIVER_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// All metrics. `streams` is the number of open event streams.
+/// All metrics. `streams` is the number of open event streams, and `is_ready` runs the readiness probe.
 ///
 /// # Errors
 /// The driver does not respond.
-pub(super) fn text(handle: &Handle, streams: usize) -> Result<String, &'static str> {
+pub(super) fn text(handle: &Handle, streams: usize, is_ready: impl FnOnce() -> bool) -> Result<String, &'static str> {
     let snapshot = handle.status(None, 0).recv_timeout(DRIVER_TIMEOUT);
     let snapshot = snapshot.map_err(|_| "the node is stopping, or its driver is stuck")?;
     let mut out = Exposition(String::with_capacity(8 << 10));
@@ -58,6 +58,11 @@ pub(super) fn text(handle: &Handle, streams: usize) -> Result<String, &'static s
     let help = "Open event streams to web pages.";
     out.gauge("synod_page_streams", help, streams as u64);
     process(&mut out, handle);
+    // The probe sends messages, which would appear in a lab's record.
+    if !handle.node_info.lab {
+        let help = "Whether the node is ready, which includes a linearizable read during this scrape.";
+        out.gauge("synod_server_ready", help, u8::from(is_ready()));
+    }
     Ok(out.0)
 }
 
@@ -172,11 +177,12 @@ fn recovery(out: &mut Exposition, snapshot: &Snapshot) {
 
 fn paxos(out: &mut Exposition, handle: &Handle, snapshot: &Snapshot) {
     let quorum = if snapshot.founders.contains(&handle.node_info.id) { snapshot.founders.len() / 2 + 1 } else { 0 };
-    let Counters { proposals, ballots, decisions, messages_in, .. } = snapshot.counters;
+    let Counters { proposals, ballots, decisions, fast_decisions, messages_in, .. } = snapshot.counters;
     for (name, kind, help, value) in [
         ("proposals_total", COUNTER, "Values proposed by clients.", proposals),
         ("ballots_total", COUNTER, "Ballots started.", ballots),
         ("decisions_total", COUNTER, "Instances whose chosen value was learned.", decisions),
+        ("fast_decisions_total", COUNTER, "Learned values that were chosen in a fast ballot.", fast_decisions),
         ("messages_received_total", COUNTER, "Messages from peers and guests, in all protocols.", messages_in),
         ("instances", GAUGE, "Instances with an accepted or learned value.", snapshot.instances_total as u64),
         ("bytes", GAUGE, "Bytes of the learned names and values.", snapshot.instance_bytes.used),

@@ -289,9 +289,13 @@ impl Operator<'_> {
             if let Some(nodes) = report["nodes"].as_array().filter(|_| serious.is_empty()) {
                 let is_member =
                     |machine: &u32| nodes.iter().any(|node| node["address"] == self.cluster.address(*machine));
-                return Some(MACHINES.into_iter().filter(is_member).collect());
+                let members = Vec::from_iter(MACHINES.into_iter().filter(is_member));
+                self.cluster.assert_takes_writes(&members);
+                return Some(members);
             }
-            let state = json!([report["repair"], report["last_resort"]]);
+            // These disks are really lost, so the checks of the directories would confirm a forced recovery.
+            let is_forced = report["forced_recovery"].as_array().is_some_and(|steps| !steps.is_empty());
+            let state = json!([report[if is_forced { "forced_recovery" } else { "repair" }], report["last_resort"]]);
             let persists = seen.iter().filter(|earlier| **earlier == state).count() >= 2 && state[1] != json!([]);
             let steps = state[usize::from(persists)].clone();
             seen.push(state);

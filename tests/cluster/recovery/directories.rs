@@ -18,7 +18,7 @@ use super::writes::{JOURNAL, Kind};
 use crate::support::cluster::{Cluster, THREE};
 use crate::support::load::StopOnDrop;
 use crate::support::nodes::fault;
-use crate::support::wait_for;
+use crate::support::{until, wait_for};
 
 const SEAL: [&str; 2] = ["--seal", "seals"];
 /// How long a test checks that no read is served. This is longer than a readmission and an election take on loopback.
@@ -134,6 +134,23 @@ fn one_start_on_an_old_copy_is_harmless_while_a_peer_is_down() {
     }
 }
 
+#[test]
+fn the_doctor_advises_a_check_of_the_mounts_before_a_forced_recovery() {
+    let mut cluster = Cluster::with_data(3, &[]);
+    cluster.kill(&[1, 2]);
+    [1, 2].into_iter().for_each(|node| cluster.start_by_mistake(node, true, &[]));
+    let report = until("the advice", || Some(cluster.doctor(&THREE)).filter(|it| it.to_string().contains("--yes")));
+    assert_eq!(report["repair"], json!([]), "{report}");
+    for (node, check) in [1, 2].into_iter().zip(report["checks"].as_array().unwrap()) {
+        let command = check["command"].as_str().unwrap();
+        assert!(command.contains(cluster.data(node).to_str().unwrap()) && cluster.run(command).contains("node.db"));
+    }
+    let text = cluster.sh(&format!("synod doctor --connect {}", cluster.address(3))).stdout;
+    assert!(text.find("not mounted").unwrap() < text.find("synod recover").unwrap(), "{text}");
+    [1, 2].into_iter().for_each(|node| cluster.correct(node, &[]));
+    cluster.assert_intact(&THREE);
+}
+
 /// The number of each member's real directory.
 const REAL: usize = 0;
 
@@ -163,6 +180,18 @@ impl Operator<'_> {
         if let Some(directory) = self.mounted.remove(&node) {
             self.cluster.kill(&[node]);
             self.cluster.run(&format!("mv {node} {node}-{directory}"));
+        }
+    }
+
+    /// Checks the doctor against the truth: all data is still on some disk, so its first advice must lose none.
+    fn consult_doctor(&self) {
+        let report = self.cluster.doctor(&self.members);
+        let loses = |part: &str| report[part].as_array().unwrap().iter().any(|step| step["loses_data"] == true);
+        assert!(!loses("checks") && !loses("repair"), "{report}");
+        let has_lost_node = self.mounted.keys().any(|node| !self.cluster.has_state(*node));
+        assert!(!has_lost_node || !loses("forced_recovery") && !loses("last_resort") || report["checks"] != json!([]));
+        if report["status"] == "healthy" {
+            self.cluster.assert_takes_writes(&self.members);
         }
     }
 
@@ -241,6 +270,9 @@ fn run_seed(seed: u64) {
                     operator.cluster.run(&format!("cp -R old-{node} {node}-{step}"));
                     operator.start(node, step);
                 }
+            }
+            if step % 4 == 0 {
+                operator.consult_doctor();
             }
         }
         let mut order = others.to_vec();

@@ -71,10 +71,18 @@ impl Cluster {
         self.run(&format!("cp -R {from} {machine}"));
     }
 
-    pub(super) fn doctor(&self, machines: &[u32]) -> Json {
+    pub(crate) fn doctor(&self, machines: &[u32]) -> Json {
         let addresses: Vec<String> = machines.iter().map(|machine| self.address(*machine)).collect();
         let ran = self.sh(&format!("synod doctor --output json --connect {}", addresses.join(",")));
         serde_json::from_str(&ran.stdout).unwrap_or_else(|error| panic!("{error}: {ran:?}"))
+    }
+
+    /// Asserts what `synod doctor` promises when it finds nothing: the first attempt of a write succeeds at each member.
+    #[track_caller]
+    pub(super) fn assert_takes_writes(&self, machines: &[u32]) {
+        for &machine in machines {
+            self.call::<Json>(machine, "kv.put", &("healthy", 1, json!({ "deadline_ms": 30_000 }))).unwrap();
+        }
     }
 
     /// Runs the repair steps from `synod doctor`, and calls `start` to start a node.

@@ -2,13 +2,16 @@
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::thread;
 
 use parking_lot::Mutex;
+use serde_json::Value as Json;
 
 use crate::support::cluster::{Cluster, THREE};
+use crate::support::nodes::is_ready;
+use crate::support::security::page;
 use crate::support::wait_for;
 
 #[test]
@@ -41,6 +44,31 @@ fn followers_replace_a_leader_that_they_cannot_call() {
     }
 }
 
+/// One follower cannot call the leader. When the other follower stops, the leader is the only node that can lead.
+#[test]
+fn the_doctor_names_a_follower_that_cannot_call_the_leader_and_the_leader_outlasts_the_other() {
+    let mut cluster = Cluster::new(4);
+    cluster.proxies.insert(3, cluster.address(4));
+    let firewall = Firewall::open(cluster.contact(3), cluster.address(3));
+    cluster.start(&THREE, &THREE, &["--new"]);
+    cluster.put(1, "k", "before");
+    cluster.wait_until_ready(&THREE);
+    wait_for("node 3 to lead", || cluster.call::<Json>(3, "cluster.transfer", &(3,)).is_ok() && cluster.leader(1) == 3);
+    firewall.block_caller(1);
+
+    wait_for("node 1 to fail its probe", || !is_ready(cluster.port(1)));
+    assert!(page(cluster.port(1), "/metrics").contains("\nsynod_server_ready 0\n"));
+    let report = cluster.doctor(&THREE);
+    let is_named = |it: &Json| it["what"].as_str().unwrap().starts_with("node 1 is not ready (");
+    assert!(report["exit_code"] != 0 && report["findings"].as_array().unwrap().iter().any(is_named), "{report}");
+
+    wait_for("node 1 to ignore the leader", || !cluster.log_status(3).hears.iter().any(|node| node.number() == 1));
+    cluster.kill(&[2]);
+    cluster.put(3, "k", "after");
+    assert_eq!(cluster.get(3, "k").unwrap(), "after");
+    wait_for("the metric", || page(cluster.port(3), "/metrics").contains("\nsynod_server_ready 1\n"));
+}
+
 /// Forwards the bytes of incoming connections, so it works with TLS too.
 struct Firewall {
     address: String,
@@ -52,6 +80,8 @@ struct State {
     drops: AtomicBool,
     refuses: AtomicBool,
     callers: Mutex<Vec<TcpStream>>,
+    /// The text by which a peer's call names a blocked sender.
+    blocked_sender: OnceLock<String>,
 }
 
 impl Firewall {
@@ -72,6 +102,11 @@ impl Firewall {
         firewall
     }
 
+    /// Drops the calls of one node. This reads the calls, so it needs plain HTTP.
+    fn block_caller(&self, node: u32) {
+        self.state.blocked_sender.set(format!("<name>from</name><value><int>{node}</int>")).unwrap();
+    }
+
     fn block(&self, refuses: bool) {
         self.state.drops.store(true, Ordering::SeqCst);
         if refuses && !self.state.refuses.swap(true, Ordering::SeqCst) {
@@ -90,8 +125,13 @@ impl Drop for Firewall {
 fn forward(mut from: TcpStream, mut to: TcpStream, state: &State) {
     let mut bytes = [0; 4096];
     _ = to.set_nodelay(true);
-    while let Ok(count @ 1..) = from.read(&mut bytes)
-        && (state.drops.load(Ordering::SeqCst) || to.write_all(&bytes[..count]).is_ok())
-    {}
+    let mut is_blocked = false;
+    while let Ok(count @ 1..) = from.read(&mut bytes) {
+        let text = String::from_utf8_lossy(&bytes[..count]);
+        is_blocked |= text.contains("<methodCall>") && state.blocked_sender.get().is_some_and(|it| text.contains(it));
+        if !is_blocked && !state.drops.load(Ordering::SeqCst) && to.write_all(&bytes[..count]).is_err() {
+            break;
+        }
+    }
     _ = to.shutdown(Shutdown::Both);
 }

@@ -7,18 +7,20 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use std::{fs, thread};
 
-use serde_json::json;
+use serde_json::{Value as Json, json};
 use synod::api::Proposed;
+use synod::rpc::client::Client;
 
 use super::decide;
 use crate::support::nodes::{Nodes, address_of};
 use crate::support::ports::Ports;
-use crate::support::wait_for;
+use crate::support::shell::Shell;
+use crate::support::{MAX_WAIT, until, wait_for};
 
 /// Three nodes behind proxies.
 struct Proxied {
     nodes: Nodes,
-    _hidden: Ports,
+    hidden: Ports,
     bytes: Arc<AtomicUsize>,
 }
 
@@ -42,7 +44,7 @@ impl Proxied {
             nodes.spawn_on(node, port);
         }
         wait_for("the nodes to be ready", || nodes.all().all(|node| nodes.client(node).get("/readyz").is_ok()));
-        Self { nodes, _hidden: hidden, bytes }
+        Self { nodes, hidden, bytes }
     }
 }
 
@@ -72,6 +74,41 @@ fn a_large_value_is_chosen_at_10_mbit_per_second() {
         });
     }
     assert!(proxied.bytes.load(Ordering::Relaxed) < 40_000_000, "{:?}", proxied.bytes);
+}
+
+/// Each transfer takes longer than a call may go without progress.
+#[test]
+fn large_writes_complete_at_1_mbit_per_second() {
+    let proxied = Proxied::start(|_, bytes| Duration::from_nanos(8000 * bytes as u64));
+    let (nodes, options) = (&proxied.nodes, json!({ "deadline_ms": 60_000 }));
+    let leader = until("a leader", || nodes.status(0).log?.leader);
+    let leader = nodes.all().find(|node| u32::from(nodes.ports.at(*node)) == leader.number()).unwrap();
+    // The test's own calls bypass the proxies.
+    let client = Client::new(&address_of(proxied.hidden.at(leader)), MAX_WAIT);
+    let value = "x".repeat(1_000_000);
+    client.call::<_, Json>("kv.put", &("large", &value, &options)).unwrap();
+    client.call::<_, Json>("register.write", &("large", &value, &options)).unwrap();
+    client.call::<_, Json>("kv.put", &("small", 1, &options)).unwrap();
+    // Each of two followers gets each value about once.
+    assert!(proxied.bytes.load(Ordering::Relaxed) < 10_000_000, "{:?}", proxied.bytes);
+}
+
+/// The link loses large calls, but passes heartbeats and reads, so every node keeps its leader.
+#[test]
+fn the_doctor_reports_a_log_that_cannot_commit() {
+    let proxied = Proxied::start(|_, bytes| if bytes > 30_000 { MAX_WAIT } else { Duration::ZERO });
+    let clients = Vec::from_iter(proxied.hidden.all().into_iter().map(|port| Client::new(&address_of(port), MAX_WAIT)));
+    let leader = until("a leader", || proxied.nodes.status(0).log?.leader);
+    let leader = proxied.nodes.all().find(|node| u32::from(proxied.nodes.ports.at(*node)) == leader.number()).unwrap();
+    let put = ("large", "x".repeat(1_000_000), json!({ "deadline_ms": 100 }));
+    clients[leader].call::<_, Json>("kv.put", &put).unwrap_err();
+    wait_for("no node to be ready", || clients.iter().all(|client| client.get("/readyz").is_err()));
+    let address = address_of(proxied.nodes.ports.at(leader));
+    let ran = Shell::bare().with(["doctor", "--connect", &address]).run("");
+    assert!(
+        ran.code == Some(2) && ran.stdout.contains(&format!("error: node {}", proxied.nodes.ports.at(leader))),
+        "{ran:?}"
+    );
 }
 
 /// The fast ballot needs every acceptor, so using it would wait for the slow node or fail before a classic ballot
