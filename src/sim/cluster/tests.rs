@@ -150,6 +150,20 @@ fn campaign_reaches_every_condition_without_a_violation() {
     }
 }
 
+/// Few seeds draw this link, on which one value takes longer than a call may go without progress.
+#[test]
+#[ignore = "slow"]
+fn the_largest_values_cross_the_narrowest_links_without_a_violation() {
+    let is_narrow = |case: &Case| {
+        let World { setup, .. } = &World::new(case, &Options::default()).unwrap();
+        setup.bytes_per_ms == swarm::NARROW_LINK && setup.members > 1
+    };
+    let cases = Vec::from_iter((0..).map(Case::from).filter(is_narrow).take(sample_or_full(2, 16)));
+    let reports: Vec<Report> =
+        cases.par_iter().with_max_len(1).map(|case| assert_passes(case, &Options::default())).collect();
+    assert!(reports.iter().any(|report| report.coverage.counts.contains_key(Sometimes::DecidedOnNarrowLink.name())));
+}
+
 #[test]
 #[ignore = "slow"]
 fn clusters_of_all_releases_are_migrated_under_faults() {

@@ -115,11 +115,22 @@ fn a_node_survives_a_full_btrfs() {
     nodes.run_under(0, ["unshare", "-m", "sh", "-c", &words, &data]);
     nodes.start_stopped_nodes();
     leader(&nodes);
-    let acknowledged = write_until_full(&nodes, &[0]);
-    assert_eq!(get(&nodes, &[0], "k").map(|(_, version)| version), Some(acknowledged));
+    let database = path_on_disk(&mut nodes, 0, "node.db");
+    let sync = || assert!(Command::new("sync").arg("-f").arg(&database).status().unwrap().success());
+    // A mapped page needs a new block at the first write after a sync, and there is none after the reserve is taken too.
+    let mut more = File::create(path_on_disk(&mut nodes, 0, "more")).unwrap();
+    write(&nodes, 0, "k", "kept").unwrap();
+    for _ in 0..20 {
+        while more.write_all(&[1; 1 << 12]).is_ok() {}
+        sync();
+        _ = write(&nodes, 0, "other", &"x".repeat(1 << 16));
+    }
+    let local = ReadOptions { read: Some(Consistency::Local), ..ReadOptions::default() };
+    assert_eq!(nodes.call::<Got>(0, "kv.get", &("k", local)).version, Some(1));
+    assert_eq!(write(&nodes, 0, "k", "refused").unwrap_err().code, DISK_FULL.code);
     remove_filler(&mut nodes, 0);
     // btrfs frees the blocks of a deleted file at its next commit.
-    assert!(Command::new("sync").arg("-f").arg(path_on_disk(&mut nodes, 0, "node.db")).status().unwrap().success());
+    sync();
     wait_for("a write to be taken again", || write(&nodes, 0, "k", "there is room").is_ok());
 }
 

@@ -9,10 +9,11 @@ use std::{fs, thread};
 
 use serde_json::{Value as Json, json};
 use synod::api::Proposed;
+use synod::protocol::faults::UNKNOWN;
 use synod::rpc::client::Client;
 
 use super::decide;
-use crate::support::nodes::{Nodes, address_of};
+use crate::support::nodes::{Nodes, address_of, fault};
 use crate::support::ports::Ports;
 use crate::support::shell::Shell;
 use crate::support::{MAX_WAIT, until, wait_for};
@@ -98,10 +99,12 @@ fn large_writes_complete_at_1_mbit_per_second() {
 fn the_doctor_reports_a_log_that_cannot_commit() {
     let proxied = Proxied::start(|_, bytes| if bytes > 30_000 { MAX_WAIT } else { Duration::ZERO });
     let clients = Vec::from_iter(proxied.hidden.all().into_iter().map(|port| Client::new(&address_of(port), MAX_WAIT)));
-    let leader = until("a leader", || proxied.nodes.status(0).log?.leader);
-    let leader = proxied.nodes.all().find(|node| u32::from(proxied.nodes.ports.at(*node)) == leader.number()).unwrap();
-    let put = ("large", "x".repeat(1_000_000), json!({ "deadline_ms": 100 }));
-    clients[leader].call::<_, Json>("kv.put", &put).unwrap_err();
+    let put = ("large", "x".repeat(1_000_000), json!({ "deadline_ms": 1000 }));
+    let leader = until("a leader to append the write", || {
+        let leader = proxied.nodes.status(0).log?.leader?;
+        let leader = proxied.nodes.all().find(|node| u32::from(proxied.nodes.ports.at(*node)) == leader.number())?;
+        (fault(clients[leader].call::<_, Json>("kv.put", &put)).code == UNKNOWN.code).then_some(leader)
+    });
     wait_for("no node to be ready", || clients.iter().all(|client| client.get("/readyz").is_err()));
     let address = address_of(proxied.nodes.ports.at(leader));
     let ran = Shell::bare().with(["doctor", "--connect", &address]).run("");
