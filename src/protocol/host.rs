@@ -416,6 +416,7 @@ impl Host {
     pub fn on_transfers(&mut self, peers: &[NodeId]) {
         self.paxos.postpone_timeouts(peers);
         self.strong.iter_mut().for_each(|strong| strong.postpone_timeouts(peers));
+        self.registered.each_mut().for_each(|protocol| protocol.postpone_timeouts(peers));
     }
 
     /// Sets the number of write batches that this node has synced to disk so far. Call it after each sync.

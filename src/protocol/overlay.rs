@@ -420,6 +420,12 @@ impl Steps for Overlay {
         self.chord.set_live(is_live);
     }
 
+    fn postpone_timeouts(&mut self, peers: &[NodeId]) {
+        self.chord.postpone_timeouts(peers);
+        self.flood.postpone_timeouts(peers);
+        self.index.postpone_timeouts(peers);
+    }
+
     fn set_initial_members(&mut self, initial: &Members) {
         initial.iter().take(1).for_each(|first| self.index.set_server(first));
     }
@@ -529,11 +535,17 @@ impl Protocol for Overlay {
         done.and(Err(Failure::Restarted))
     }
 
-    fn written_bytes(ask: &Ask) -> Option<usize> {
-        match ask {
-            Ask::Key(_, Call::Set { value, .. }) => Some(value.as_str().len()),
-            Ask::Key(_, Call::Remove { .. }) => Some(0),
-            _ => None,
+    fn written_bytes(ask: &Ask) -> Option<(&'static str, usize)> {
+        let Ask::Key(kind, call) = ask else { return None };
+        let service = match kind {
+            OverlayKind::Dht => "dht",
+            OverlayKind::Flood => "flood",
+            OverlayKind::Index => "index",
+        };
+        match call {
+            Call::Set { value, .. } => Some((service, value.as_str().len())),
+            Call::Remove { .. } => Some((service, 0)),
+            Call::Get { .. } => None,
         }
     }
 

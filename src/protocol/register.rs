@@ -598,8 +598,8 @@ impl Protocol for Register {
         done.and(Err(if is_alone { Failure::NoRoom } else { Failure::Restarted }))
     }
 
-    fn written_bytes(ask: &Ask) -> Option<usize> {
-        ask.value.as_ref().map(|value| value.as_str().len())
+    fn written_bytes(ask: &Ask) -> Option<(&'static str, usize)> {
+        ask.value.as_ref().map(|value| (Self::NAME, value.as_str().len()))
     }
 
     fn weight(message: &Message) -> usize {

@@ -321,7 +321,7 @@ macro_rules! registry {
         #[allow(unreachable_code, reason = "some protocols answer all calls at once")]
         impl Ask {
             /// See [`Protocol::written_bytes`].
-            #[doc(hidden)] pub fn written_bytes(&self) -> Option<usize> {
+            #[doc(hidden)] pub fn written_bytes(&self) -> Option<(&'static str, usize)> {
                 match self { $(Self::$Name(ask) => <$Name as Protocol>::written_bytes(ask),)* }
             }
 

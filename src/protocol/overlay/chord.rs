@@ -326,6 +326,15 @@ impl Chord {
         self.due = self.next_due();
     }
 
+    /// Postpones by one tick the timeouts that wait for one of these peers.
+    pub(super) fn postpone_timeouts(&mut self, peers: &[NodeId]) {
+        let lookups = self.lookups.values_mut().map(|lookup| &mut lookup.asked);
+        for (point, until) in self.virtuals.iter_mut().map(|table| &mut table.asked).chain(lookups).flatten() {
+            *until += u64::from(peers.contains(&point.node));
+        }
+        self.operations.values_mut().for_each(|operation| operation.postpone_timeout(peers));
+    }
+
     /// The earliest tick at which anything is due.
     fn next_due(&self) -> u64 {
         if !self.operations.is_empty() {

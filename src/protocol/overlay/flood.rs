@@ -29,7 +29,8 @@
 //!
 //! # Caveats
 //!
-//! - "Not found" means not found within the TTL. An unreachable holder keeps its version and serves it once it is
+//! - "Not found" means not found within the TTL. The origin waits while a neighbour's response is in transit, but cannot
+//!   know of a hit that a more distant holder is still sending. An unreachable holder keeps its version and serves it once it is
 //!   reachable again, even if the key was removed.
 //! - There is only one copy. While its node is down, the key is not found, or a get returns an older version that the
 //!   set could not reach.
@@ -245,6 +246,19 @@ impl Flood {
         }
     }
 
+    /// Postpones by one tick the timeouts that wait for one of these peers. A query may be answered by any of them, but a get
+    /// needs only one hit.
+    pub(super) fn postpone_timeouts(&mut self, peers: &[NodeId]) {
+        for (node, seen_at) in &mut self.neighbours {
+            *seen_at = self.now.min(*seen_at + u64::from(peers.contains(node)));
+        }
+        for Running { call, state, .. } in self.calls.values_mut() {
+            if let State::Gathering { until, hits } = state {
+                *until += u64::from(hits.is_empty() || !matches!(call, Call::Get { .. }));
+            }
+        }
+    }
+
     /// Advances time by one tick (10 ms).
     pub fn on_tick(&mut self, out: &mut Out) {
         self.pace.wake_if(!self.items.is_empty() || !self.calls.is_empty());
@@ -257,8 +271,9 @@ impl Flood {
         }
         let now = self.now;
         let is_due = |running: &Running| match running.state {
-            State::Gathering { until, .. } => until <= now,
-            State::Forgetting { again, .. } => running.deadline.min(again) <= now,
+            State::Gathering { until: due, .. } | State::Forgetting { again: due, .. } => {
+                running.deadline.min(due) <= now
+            }
         };
         let due: Vec<u64> = self.calls.iter().filter(|(_, running)| is_due(running)).map(|(&id, _)| id).collect();
         for id in due {
@@ -367,12 +382,15 @@ impl Flood {
 
     /// Continues a call after its query has ended.
     fn on_query_complete(&mut self, id: u64, running: Running, out: &mut Out) {
-        let Running { request, call, deadline, state: State::Gathering { hits, .. } } = running else { return };
+        let Running { request, call, deadline, state: State::Gathering { hits, until } } = running else { return };
         let newest = newest_hit(&hits).cloned();
         let holders: BTreeSet<NodeId> =
             hits.iter().filter_map(|(_, route)| route.last().copied()).filter(|&node| node != self.me).collect();
         let copies = hits.len();
         let result = match (call, newest) {
+            (Call::Get { .. } | Call::Remove { .. }, None) if until > self.now => {
+                Err(Failure::Unavailable("the query waits for a slow transfer, which may carry the key"))
+            }
             (Call::Get { .. }, None) => Ok(Answer { value: None, hops: vec![self.me], copies, messages: 0 }),
             (Call::Get { .. }, Some((version, hops))) => Ok(Answer { value: version.value, hops, copies, messages: 0 }),
             (Call::Set { key, value }, newest) => {

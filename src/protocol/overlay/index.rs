@@ -440,6 +440,14 @@ impl Index {
         done(running.request, result, out);
     }
 
+    /// Postpones by one tick the timeouts that wait for one of these peers.
+    pub(super) fn postpone_timeouts(&mut self, peers: &[NodeId]) {
+        for running in self.calls.values_mut() {
+            let awaited = if let State::Fetching(entry) = running.state { entry.node } else { self.server };
+            running.until += u64::from(peers.contains(&awaited));
+        }
+    }
+
     /// Advances time by one tick (10 ms).
     pub fn on_tick(&mut self, out: &mut Out) {
         self.now += 1;

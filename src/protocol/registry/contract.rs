@@ -44,6 +44,11 @@ pub trait Steps: fmt::Debug {
     #[doc(hidden)]
     fn set_live(&mut self, _is_live: &dyn Fn(NodeId) -> bool) {}
 
+    /// Postpones by one tick the timeouts that wait for one of these peers: see
+    /// [`Host::on_transfers`](crate::host::Host::on_transfers). The deadlines of clients' calls stay.
+    #[doc(hidden)]
+    fn postpone_timeouts(&mut self, _peers: &[NodeId]) {}
+
     /// The node has learned the initial members.
     fn set_initial_members(&mut self, _initial: &Members) {}
 
@@ -177,11 +182,11 @@ pub trait Protocol: Recoverable + Sized {
         0
     }
 
-    /// For a call that writes, the size of its values in bytes; `None` for any other call. A node limits the bytes of the
-    /// writes that it has in flight.
+    /// For a call that writes, the name of its service and the size of its values in bytes; `None` for any other call. A
+    /// node limits the bytes of the writes that it has in flight for each service.
     #[doc(hidden)]
-    fn written_bytes(_ask: &Self::Ask) -> Option<usize> {
-        Some(0)
+    fn written_bytes(_ask: &Self::Ask) -> Option<(&'static str, usize)> {
+        Some((Self::NAME, 0))
     }
 
     /// The values in a message that are passed on without being read, and so must be validated first.

@@ -36,8 +36,9 @@ enum Lane {
     /// Large commands, and those of a run, which must stay in their order.
     Bulk,
     Proposals,
-    /// Writes to registers, overlays and accounts. If those are unavailable, their calls must not hold up the log's.
-    Leaderless,
+    /// The writes to the named service, such as the registers or one overlay. Each service has its own lane, so that one
+    /// which is unavailable holds up no other.
+    Leaderless(&'static str),
     Others,
 }
 
@@ -57,8 +58,8 @@ impl Load {
             }
             // Paxos itself limits the bytes of its running proposals.
             ClientRequest::Propose(_) => Self { lane: Lane::Proposals, bytes: CALL_BYTES },
-            ClientRequest::Registered(ask) if let Some(bytes) = ask.written_bytes() => {
-                Self { lane: Lane::Leaderless, bytes: CALL_BYTES + bytes }
+            ClientRequest::Registered(ask) if let Some((service, bytes)) = ask.written_bytes() => {
+                Self { lane: Lane::Leaderless(service), bytes: CALL_BYTES + bytes }
             }
             _ => Self { lane: Lane::Others, bytes: 0 },
         }
@@ -71,15 +72,16 @@ struct Allowance {
     until: Instant,
 }
 
-#[derive(Default)]
 struct Queue {
+    lane: Lane,
     /// Each with the tick of its arrival.
     inputs: VecDeque<(u64, Input)>,
     bytes_in_flight: usize,
 }
 
 pub(super) struct Backlog {
-    lanes: [Queue; 5],
+    /// The lanes that have been used so far.
+    lanes: Vec<Queue>,
     /// The lanes take turns, so that none starves.
     last_lane: usize,
     allowance: Allowance,
@@ -91,7 +93,7 @@ pub(super) struct Backlog {
 impl Backlog {
     pub(super) fn new() -> Self {
         let allowance = Allowance { bytes: 0, until: clock::now() };
-        Self { lanes: Default::default(), last_lane: 0, allowance, has_unserved_reads: false, next_expiry: u64::MAX }
+        Self { lanes: Vec::new(), last_lane: 0, allowance, has_unserved_reads: false, next_expiry: u64::MAX }
     }
 
     /// While an earlier turn has left reads unserved, no more are admitted.
@@ -107,7 +109,8 @@ impl Backlog {
             Input::Act(_) | Input::Look(_) | Input::Watch { .. } | Input::Status { .. } => Lane::Others,
             Input::Call { sender, .. } if sender.from == NodeId::GUEST => Lane::Others,
             _ => return Some(input),
-        } as usize;
+        };
+        let lane = self.index_of(lane);
         if self.lanes[lane].inputs.is_empty() && self.is_open(lane) {
             return Some(input);
         }
@@ -127,9 +130,16 @@ impl Backlog {
         Some(input)
     }
 
+    fn index_of(&mut self, lane: Lane) -> usize {
+        self.lanes.iter().position(|queue| queue.lane == lane).unwrap_or_else(|| {
+            self.lanes.push(Queue { lane, inputs: VecDeque::new(), bytes_in_flight: 0 });
+            self.lanes.len() - 1
+        })
+    }
+
     fn is_open(&self, lane: usize) -> bool {
         let is_full = self.lanes[lane].bytes_in_flight >= WINDOW_BYTES
-            || (lane == Lane::Others as usize && self.has_unserved_reads);
+            || (self.lanes[lane].lane == Lane::Others && self.has_unserved_reads);
         !is_full && self.allowance.bytes > 0 && clock::now() < self.allowance.until
     }
 
@@ -149,12 +159,14 @@ impl Backlog {
         self.allowance.bytes = self.allowance.bytes.saturating_sub(CALL_BYTES + bytes.sum::<usize>());
     }
 
-    pub(super) const fn on_started(&mut self, load: Load) {
-        self.lanes[load.lane as usize].bytes_in_flight += load.bytes;
+    pub(super) fn on_started(&mut self, load: Load) {
+        let lane = self.index_of(load.lane);
+        self.lanes[lane].bytes_in_flight += load.bytes;
     }
 
-    pub(super) const fn on_ended(&mut self, load: Load) {
-        self.lanes[load.lane as usize].bytes_in_flight -= load.bytes;
+    pub(super) fn on_ended(&mut self, load: Load) {
+        let lane = self.index_of(load.lane);
+        self.lanes[lane].bytes_in_flight -= load.bytes;
     }
 
     /// Refuses the calls that have waited for too long.
@@ -165,14 +177,13 @@ impl Backlog {
             return;
         }
         self.next_expiry = u64::MAX;
-        let overloaded = ClientResult::Applied { result: Err(Failure::Overloaded), entry: None };
-        for (lane, refusal) in [
-            (Lane::Commands, overloaded.clone()),
-            (Lane::Bulk, overloaded.clone()),
-            (Lane::Leaderless, overloaded),
-            (Lane::Proposals, ClientResult::Chosen(Outcome::Unavailable { silent: Vec::new(), attempts: 0 })),
-        ] {
-            self.lanes[lane as usize].inputs.retain_mut(|(since, input)| {
+        for Queue { lane, inputs, .. } in &mut self.lanes {
+            let refusal = match lane {
+                Lane::Others => continue,
+                Lane::Proposals => ClientResult::Chosen(Outcome::Unavailable { silent: Vec::new(), attempts: 0 }),
+                _ => ClientResult::Applied { result: Err(Failure::Overloaded), entry: None },
+            };
+            inputs.retain_mut(|(since, input)| {
                 let expiry = expiry(*since, input);
                 if expiry > now_ticks {
                     self.next_expiry = self.next_expiry.min(expiry.max(now_ticks + SCAN_TICKS));
@@ -194,6 +205,9 @@ const fn expiry(since_ticks: u64, input: &Input) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use synod_protocol::overlay::{Ask, Call, Key, OverlayKind};
+    use synod_protocol::types::Value;
+
     use super::*;
 
     fn command(bytes: usize) -> ClientRequest {
@@ -229,6 +243,19 @@ mod tests {
         for left in [90, 190, 300] {
             assert!(matches!(backlog.next(10), Some(Input::Ask { deadline_ticks, .. }) if deadline_ticks == left));
         }
+    }
+
+    #[test]
+    fn a_service_with_a_full_window_holds_up_no_other() {
+        let set = |kind| {
+            let (key, value) = (Key::new("k").unwrap(), Value::new(&"x".repeat(WINDOW_BYTES)));
+            ClientRequest::from(Ask::Key(kind, Call::Set { key, value }))
+        };
+        let mut backlog = Backlog::new();
+        begin_turn(&mut backlog);
+        backlog.on_started(Load::of(&set(OverlayKind::Index), None));
+        assert!(backlog.admit(call(set(OverlayKind::Index), 100), 0).is_none());
+        assert!(backlog.admit(call(set(OverlayKind::Dht), 100), 0).is_some());
     }
 
     #[test]

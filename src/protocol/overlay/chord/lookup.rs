@@ -41,7 +41,7 @@ pub(super) struct Lookup {
     pub(super) purpose: Purpose,
     target: Position,
     /// The queried node, and the deadline for its response.
-    asked: Option<(Point, u64)>,
+    pub(super) asked: Option<(Point, u64)>,
     /// The nodes that have responded, this node first.
     route: Vec<NodeId>,
     /// The candidates for the next hop. The last element is the closest to the target.

@@ -94,6 +94,16 @@ impl Operation {
         }
     }
 
+    /// Waits one tick longer, if the operation waits for one of these peers. Only a client's deadline stays.
+    pub(super) fn postpone_timeout(&mut self, peers: &[NodeId]) {
+        if peers.iter().any(|peer| self.waits_for(*peer))
+            && let State::Asking { until, .. } | State::Writing { until, .. } = &mut self.state
+        {
+            *until += 1;
+            self.deadline += u64::from(matches!(self.task, Task::HandOver { .. }));
+        }
+    }
+
     fn waits_for(&self, node: NodeId) -> bool {
         match &self.state {
             State::Asking { owners, held, .. } => owners.contains(&node) && !held.contains_key(&node),
