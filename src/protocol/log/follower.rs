@@ -90,6 +90,7 @@ impl Log {
             return out.ignore(from, "an entry has a later epoch than its leader");
         }
         if self.must_abstain() {
+            self.report_slow_recovery(from, epoch, out);
             return out.ignore(from, "this node is recovering and may have lost accepted entries");
         }
         if self.fills_gaps() {
@@ -246,7 +247,7 @@ pub(super) fn covers_initial_log(through: u64, start: u64) -> bool {
 
 impl Log {
     /// A promise reports the log and its configuration, and is a vote only if the node's durable state is complete.
-    fn promise_message(&self, epoch: Ballot) -> Message {
+    pub(super) fn promise_message(&self, epoch: Ballot) -> Message {
         let PromisedLog { holds, members, previous } = self.promised_log();
         mutant!(PromiseHidesMembers => let members = None);
         mutant!(BlankVotes => return Message::Promise { epoch, holds, votes: true, members, previous });
@@ -254,7 +255,7 @@ impl Log {
     }
 
     /// A recovering node accepts nothing, because it may have lost a higher promise.
-    fn must_abstain(&self) -> bool {
+    pub(super) fn must_abstain(&self) -> bool {
         mutant!(ForgottenVotes => return false);
         self.repair.recovering
     }

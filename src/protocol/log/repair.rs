@@ -50,6 +50,8 @@ pub(super) struct Repair {
     logged_unrepairable: Option<u64>,
     /// The epoch whose leader lacks entries that are committed on this node.
     conflicting_epoch: Option<Ballot>,
+    /// The ticks for which the recovery has waited for slow transfers since it last reported that to the leader.
+    pub(super) transfer_ticks: u64,
 }
 
 #[derive(Debug, Clone, Hash)]
@@ -117,6 +119,15 @@ impl Log {
     /// Keeps the next tick from counting as one without a source, because a chunk is on its way.
     pub(super) const fn postpone_repair(&mut self) {
         self.repair.stuck_ticks = self.repair.stuck_ticks.saturating_sub(1);
+    }
+
+    /// Repeats this node's Promise from time to time while its recovery waits for a slow transfer. A leader that is adding
+    /// this node would otherwise hear nothing from it, and give up.
+    pub(super) fn report_slow_recovery(&mut self, leader: NodeId, epoch: Ballot, out: &mut Out) {
+        if self.repair.transfer_ticks >= self.options.resend_ticks / 2 {
+            self.repair.transfer_ticks = 0;
+            out.send(leader, self.promise_message(epoch));
+        }
     }
 
     /// Describes this log to a recovering peer; `None` if this log is incomplete itself.

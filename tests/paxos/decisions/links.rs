@@ -13,6 +13,7 @@ use synod::protocol::faults::UNKNOWN;
 use synod::rpc::client::Client;
 
 use super::decide;
+use crate::support::cluster::{Cluster, THREE};
 use crate::support::nodes::{Nodes, address_of, fault};
 use crate::support::ports::Ports;
 use crate::support::shell::Shell;
@@ -33,20 +34,23 @@ impl Proxied {
         let (mut nodes, hidden, bytes) = (Nodes::production(3), Ports::take(3), Arc::<AtomicUsize>::default());
         nodes.kill_all();
         for node in nodes.all() {
-            let (proxy, port, bytes) =
-                (TcpListener::bind(address_of(nodes.ports.at(node))).unwrap(), hidden.at(node), bytes.clone());
-            thread::spawn(move || {
-                for near in proxy.incoming().map_while(Result::ok) {
-                    let Ok(far) = TcpStream::connect(address_of(port)) else { continue };
-                    relay([&near, &far], node, delay, bytes.clone());
-                    relay([&far, &near], node, delay, bytes.clone());
-                }
-            });
-            nodes.spawn_on(node, port);
+            open_proxy([nodes.ports.at(node), hidden.at(node)], node, delay, bytes.clone());
+            nodes.spawn_on(node, hidden.at(node));
         }
         wait_for("the nodes to be ready", || nodes.all().all(|node| nodes.client(node).get("/readyz").is_ok()));
         Self { nodes, hidden, bytes }
     }
+}
+
+fn open_proxy([public, hidden]: [u16; 2], node: usize, delay: Delay, bytes: Arc<AtomicUsize>) {
+    let proxy = TcpListener::bind(address_of(public)).unwrap();
+    thread::spawn(move || {
+        for near in proxy.incoming().map_while(Result::ok) {
+            let Ok(far) = TcpStream::connect(address_of(hidden)) else { continue };
+            relay([&near, &far], node, delay, bytes.clone());
+            relay([&far, &near], node, delay, bytes.clone());
+        }
+    });
 }
 
 fn relay(ends: [&TcpStream; 2], node: usize, delay: Delay, bytes: Arc<AtomicUsize>) {
@@ -92,6 +96,44 @@ fn large_writes_complete_at_1_mbit_per_second() {
     client.call::<_, Json>("kv.put", &("small", 1, &options)).unwrap();
     // Each of two followers gets each value about once.
     assert!(proxied.bytes.load(Ordering::Relaxed) < 10_000_000, "{:?}", proxied.bytes);
+}
+
+/// The nodes reach each other through the proxies of ports 5 to 8, and the test calls them directly.
+fn cluster_at_2_mbit_per_second() -> Cluster {
+    let mut cluster = Cluster::new(8);
+    for node in 1..=4 {
+        cluster.proxies.insert(node, cluster.address(node + 4));
+        let delay: Delay = |_, bytes| Duration::from_nanos(4000 * bytes as u64);
+        open_proxy([cluster.port(node + 4), cluster.port(node)], 0, delay, Arc::default());
+    }
+    cluster.start(&THREE, &THREE, &["--new"]);
+    cluster.wait_until_ready(&THREE);
+    cluster
+}
+
+/// The newcomer needs longer for the register than a leader waits for a silent node.
+#[test]
+fn a_node_joins_at_2_mbit_per_second() {
+    let (mut cluster, options) = (cluster_at_2_mbit_per_second(), json!({ "deadline_ms": 60_000 }));
+    cluster.call::<Json>(1, "register.write", &("large", "x".repeat(1_000_000), &options)).unwrap();
+    cluster.start(&[4], &THREE, &["--join"]);
+    cluster.call::<Json>(cluster.leader(1), "cluster.add", &(4, cluster.contact(4), &options)).unwrap();
+}
+
+#[test]
+fn overlays_carry_large_values_at_2_mbit_per_second() {
+    let (cluster, options) = (cluster_at_2_mbit_per_second(), json!({ "deadline_ms": 60_000 }));
+    let call = |node, method: &str, params: Json| cluster.call::<Json>(node, method, &params).unwrap();
+    let value = "x".repeat(1_000_000);
+    for overlay in ["flood", "index"] {
+        let (set, get) = (format!("{overlay}.set"), format!("{overlay}.get"));
+        call(1, &set, json!(["small", 1]));
+        wait_for("the nodes to meet", || call(2, &get, json!(["small"]))["found"] == true);
+        call(1, &set, json!(["large", value, options]));
+        assert!(call(2, &get, json!(["large", options]))["value"] == value, "{overlay}");
+    }
+    wait_for("a whole ring", || call(1, "dht.set", json!(["key", 1]))["copies"] == 3);
+    assert_eq!(call(1, "dht.set", json!(["key", value, options]))["copies"], 3);
 }
 
 /// The link loses large calls, but passes heartbeats and reads, so every node keeps its leader.
