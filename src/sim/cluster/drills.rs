@@ -16,6 +16,8 @@ use crate::check::ensure;
 
 /// How often a condition is checked. An operator's script may be this quick.
 const POLL: u64 = 10 * MS;
+/// The longest time that a cluster gets to settle on a leader. Elections do not depend on the size of the values.
+const MAX_SETTLING: u64 = 100 * SECOND;
 
 impl World {
     pub(super) fn play_drill(&mut self) -> Step {
@@ -64,7 +66,7 @@ impl World {
         let (limit, tasks) = (3 * SECOND + 60 * round, [Task::ProbePut, Task::Get]);
         let began = self.now;
         let mut serves = self.serves(&nodes, needed, &tasks, limit)?;
-        self.run_until(began + limit)?;
+        self.run_until(self.now.max(began + limit.min(MAX_SETTLING)))?;
         let epochs = self.oracle.epochs.len();
         for _ in 0..3 {
             serves &= self.serves(&nodes, needed, &tasks, limit)?;

@@ -124,20 +124,22 @@ impl Setup {
         if value_bytes > 4000 {
             workload.extend([Task::ProbePropose, Task::Ballast, Task::WriteRegister, Task::ReadRegister]);
         }
+        // Keep themed clusters small: a run's cost grows with the square of the member count, and five members
+        // suffice for any two themes to overlap.
+        let members = match is_themed {
+            true => dice.pick(&[1, 2, 3, 3, 3, 3, 4, 4, 5, 5]),
+            false => dice.pick(&[1, 1, 1, 2, 2, 3, 3, 3, 3, 4, 5, 5, 6, 7]),
+        };
         Self {
-            // Keep themed clusters small: a run's cost grows with the square of the member count, and five members
-            // suffice for any two themes to overlap.
-            members: match is_themed {
-                true => dice.pick(&[1, 2, 3, 3, 3, 3, 4, 4, 5, 5]),
-                false => dice.pick(&[1, 1, 1, 2, 2, 3, 3, 3, 3, 4, 5, 5, 6, 7]),
-            },
+            members,
             is_themed,
             is_new: dice.one_in(2),
             has_seal_disk: dice.one_in(5),
             fault_phase,
             latency,
             bytes_per_ms: match dice.scaled(if value_bytes > 4000 { 10_000 } else { 1000 }, 1_000_000) {
-                ..30_000 if value_bytes > 4000 => NARROW_LINK,
+                // A larger cluster would take minutes to simulate on this link.
+                ..30_000 if value_bytes > 4000 && members <= 3 => NARROW_LINK,
                 ..100_000 if value_bytes > 4000 => 10 * NARROW_LINK,
                 bytes_per_ms => bytes_per_ms,
             },

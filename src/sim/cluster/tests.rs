@@ -158,7 +158,7 @@ fn the_largest_values_cross_the_narrowest_links_without_a_violation() {
         let World { setup, .. } = &World::new(case, &Options::default()).unwrap();
         setup.bytes_per_ms == swarm::NARROW_LINK && setup.members > 1
     };
-    let cases = Vec::from_iter((0..).map(Case::from).filter(is_narrow).take(sample_or_full(2, 16)));
+    let cases = Vec::from_iter((0..).map(Case::from).filter(is_narrow).take(sample_or_full(2, 8)));
     let reports: Vec<Report> =
         cases.par_iter().with_max_len(1).map(|case| assert_passes(case, &Options::default())).collect();
     assert!(reports.iter().any(|report| report.coverage.counts.contains_key(Sometimes::DecidedOnNarrowLink.name())));

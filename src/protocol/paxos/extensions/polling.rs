@@ -37,12 +37,14 @@ pub(super) struct OpenInstances {
     active_at: BTreeMap<Instance, u64>,
     /// The accepted ballot that each node has reported.
     accepted_by: BTreeMap<Instance, BTreeMap<NodeId, Ballot>>,
+    /// For how many ticks this node's ballots in an instance have waited for slow transfers.
+    transfer_ticks: BTreeMap<Instance, u64>,
 }
 
 impl OpenInstances {
     pub(super) fn new(durable: &Durable) -> Self {
         let open = durable.instances.iter().filter(|(_, state)| state.accepted.is_some() && state.decided.is_none());
-        Self { active_at: open.map(|(instance, _)| (instance.clone(), 0)).collect(), accepted_by: BTreeMap::new() }
+        Self { active_at: open.map(|(instance, _)| (instance.clone(), 0)).collect(), ..Self::default() }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -51,6 +53,19 @@ impl OpenInstances {
 
     pub(super) fn contains(&self, instance: &Instance) -> bool {
         self.active_at.contains_key(instance)
+    }
+
+    /// Counts a tick for which a ballot has waited for a slow transfer, if its instance is open.
+    pub(super) fn count_transfer(&mut self, instance: &Instance) {
+        if self.contains(instance) {
+            *self.transfer_ticks.entry(instance.clone()).or_default() += 1;
+        }
+    }
+
+    /// How much longer this node lets another proposer work on an instance. An acceptor cannot see that a value is on its
+    /// way to it, so it assumes that the other proposer's transfers take as long as all of its own have taken.
+    pub(super) fn transfer_ticks(&self, instance: &Instance) -> u64 {
+        self.transfer_ticks.get(instance).map_or(0, |ticks| 2 * ticks)
     }
 
     pub(super) fn discard_votes(&mut self, node: NodeId) {
@@ -175,7 +190,7 @@ impl Paxos {
                 break;
             }
             let Some((_, value)) = accepted(instance) else { continue };
-            if self.now_ticks - since >= timeout {
+            if self.now_ticks - since >= timeout + self.ext.open.transfer_ticks(instance) {
                 bytes += value.as_str().len();
                 stalled.push((instance.clone(), value.clone()));
             }
@@ -204,6 +219,7 @@ impl Paxos {
     pub(super) fn close(&mut self, instance: &Instance) {
         self.ext.open.active_at.remove(instance);
         self.ext.open.accepted_by.remove(instance);
+        self.ext.open.transfer_ticks.remove(instance);
     }
 }
 

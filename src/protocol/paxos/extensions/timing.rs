@@ -114,7 +114,7 @@ impl Paxos {
     /// classic ballot may find a majority without these peers.
     pub(crate) fn postpone_timeouts(&mut self, peers: &[NodeId]) {
         mutant!(TransferTimesOut => return);
-        for proposer in self.proposers.values_mut() {
+        for (instance, proposer) in &mut self.proposers {
             let may_wait = match proposer.phase {
                 Phase::Preparing { .. } | Phase::Accepting { .. } => true,
                 Phase::Offering { .. } => proposer.bytes() > BYTES_PER_TICK,
@@ -122,16 +122,21 @@ impl Paxos {
             };
             if may_wait && proposer.unresponsive(&self.members).iter().any(|node| peers.contains(node)) {
                 proposer.timer.until_ticks = proposer.timer.until_ticks.saturating_add(1);
+                for waiter in proposer.clients.waiters.iter_mut().filter(|waiter| waiter.request.is_none()) {
+                    waiter.deadline_ticks = waiter.deadline_ticks.saturating_add(1);
+                }
+                self.ext.open.count_transfer(instance);
             }
         }
     }
 
-    /// Backs off for a random time, whose upper bound doubles with every attempt. If two proposers duel, one of them
-    /// therefore eventually has enough time to finish.
+    /// Backs off for a random time, whose upper bound doubles with every attempt, and grows with the time of the slow
+    /// transfers in this instance. If two proposers duel, one of them therefore eventually has enough time to finish.
     pub(in crate::paxos) fn back_off(&mut self, instance: &Instance) {
         let Some(proposer) = self.proposers.get_mut(instance) else { return };
         let bound = 1_u64.checked_shl(proposer.attempts).unwrap_or(u64::MAX).min(self.options.max_pause_ticks);
         let bound = bound.saturating_add(self.ext.latency.majority * u64::from(proposer.attempts.min(8)));
+        let bound = bound.saturating_add(self.ext.open.transfer_ticks(instance));
         proposer.timer.until_ticks = self.now_ticks + self.rng.random_range(1..=bound.max(1));
         proposer.phase = Phase::BackingOff;
     }

@@ -1,6 +1,6 @@
 //! Progress with slow nodes, narrow links and lost Commits, in virtual time.
 
-use super::production::{ProductionCluster, connected, receive, request, sent_to, turn};
+use super::production::{ProductionCluster, connected, receive, request, sent_to, start, turn};
 use super::*;
 
 #[test]
@@ -33,6 +33,28 @@ fn timeouts(bytes: usize) -> Vec<usize> {
 fn timeouts_grow_with_size_and_attempts() {
     assert_eq!(timeouts(1), [40, 40, 80, 120]);
     assert_eq!(timeouts(1 << 20), [168, 168, 336, 504]);
+}
+
+/// Without this, the nodes that resolve an instance on a narrow link would preempt each other for ever.
+#[test]
+fn a_preempted_resolver_waits_about_as_long_as_its_transfer_took() {
+    let pause = |seed| {
+        let (mut paxos, instance) = (start(8000, Durable::default(), seed), "i".parse::<Instance>().unwrap());
+        let accept = Message::Accept { instance: instance.clone(), ballot: ballot("1.8001"), value: value("v") };
+        receive(&mut paxos, 8001, accept);
+        let prepares = |paxos: &mut Paxos| {
+            sent_to(8001, &turn(paxos, Paxos::on_tick)).any(|message| matches!(message, Message::Prepare { .. }))
+        };
+        while !prepares(&mut paxos) {}
+        for _ in 0..800 {
+            paxos.postpone_timeouts(&[node(8001), node(8002)]);
+            assert!(!prepares(&mut paxos));
+        }
+        receive(&mut paxos, 8001, Message::Reject { instance, ballot: ballot("2.8000"), promised: ballot("3.8001") });
+        (0..).position(|_| prepares(&mut paxos)).unwrap()
+    };
+    let pauses = Vec::from_iter((0..8).map(pause));
+    assert!(pauses.iter().any(|ticks| *ticks > 800) && pauses.iter().all(|ticks| *ticks < 1700), "{pauses:?}");
 }
 
 #[test]
