@@ -191,6 +191,11 @@ impl BufferedSocket {
         !self.out.is_empty()
     }
 
+    /// The memory of the output buffer, in bytes.
+    pub(super) const fn output_capacity(&self) -> usize {
+        self.out.capacity()
+    }
+
     /// Sends at least one of the queued bytes within `timeout`, and returns their number.
     pub(super) fn flush(&mut self, timeout: Duration) -> Result<usize, SocketError> {
         let count = send_within(&self.socket.stream, &self.out[self.sent..], timeout)?;

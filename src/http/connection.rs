@@ -25,6 +25,7 @@ use super::reply::{ALLOW, REFUSAL, Refusal, Reply, ReplyOptions};
 use super::session::Session;
 use super::shutdown::Wait;
 use super::socket::INLINE_WAIT;
+use super::unsent::Unsent;
 use super::{Options, RefusalForm, Request, STREAM_POLL_INTERVAL, Service, Stream};
 
 /// A connection frees a body buffer above this size between calls, in bytes.
@@ -97,6 +98,8 @@ pub(super) struct Connection {
     incoming: Option<Incoming>,
     body: Vec<u8>,
     reply_options: ReplyOptions,
+    /// Counts the reply while it is being sent.
+    unsent: Option<Unsent>,
     /// The function that formats error responses. The service chooses it by the request's path.
     refusal_form: RefusalForm,
     /// The number of requests so far.
@@ -169,6 +172,7 @@ impl Connection {
             dedicated_thread: None,
             parked: now,
             is_node: false,
+            unsent: None,
             slot,
         }))
     }
@@ -302,6 +306,7 @@ impl Connection {
     fn enter(&mut self, phase: Phase) {
         (self.phase, self.began, self.io_bytes, self.credited) = (phase, Instant::now(), 0, 0);
         self.slow_deadline = buffered::after(self.began, self.options.slow_grace);
+        self.unsent = (phase == Phase::Reply).then(|| Unsent::new(self.socket.output_capacity()));
     }
 
     /// Serves the connection until it ends or would block. Returns the connection if it would block, so that the caller

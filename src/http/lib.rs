@@ -30,8 +30,9 @@
 //! # Guarantees
 //!
 //! - Each phase of an exchange ends by its deadline, however slow the client is, and earlier if the transfer rate stays
-//!   below 1,000 bytes per second. Transfers between nodes have no deadline while they make progress: these are the
-//!   replies to a node, and request bodies with `Prefer: processing`, which also get a `102 Processing` every 200 ms.
+//!   below 1,000 bytes per second. Two kinds of transfer have no deadline while they keep that rate: a reply to another
+//!   node, and the body of a request with `Prefer: processing`, whose sender gets a `102 Processing` every 200 ms. Nodes
+//!   send that header. Any client may, because the server learns only from the first body that a caller is a node.
 //! - A full server evicts a connection to admit a new one: from the address with the most connections, the one that has
 //!   been idle or too slow for longest. Each loopback client counts as a separate address. A long poll counts as idle:
 //!   it returns early and its connection is closed. A connection with a running call, or from a peer, is never evicted.
@@ -108,6 +109,7 @@ mod session;
 mod shutdown;
 mod socket;
 mod tls;
+mod unsent;
 mod watcher;
 
 use synod_base::sync;
@@ -143,6 +145,7 @@ pub use self::session::Session;
 #[doc(hidden)]
 pub use self::socket::{configure as configure_socket, receive_within, send_now, send_within};
 pub use self::tls::{OF_SERVER, ServerCertificate, TlsError};
+pub use self::unsent::unsent_bytes;
 pub use crate::compat::in_root::*;
 
 /// How long the accept thread pauses after a transient error, such as too many open descriptors.

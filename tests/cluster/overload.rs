@@ -46,34 +46,60 @@ fn a_flood_of_large_leaderless_writes_is_refused_definitely() {
     }
 }
 
-/// A third of the watches replay a full page of events. The rest wait.
-#[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "reads /proc")]
-fn many_replays_at_once_need_little_memory() {
-    const WATCHES: usize = 900;
+/// Sends a watch for each prefix from revision 0, and reads those with the empty prefix, the last one first. Returns by how
+/// many MiB the node's peak memory has grown. The watches use a Unix socket, which buffers only a small part of a reply.
+fn growth_during_watches(put: impl Fn(usize) -> Json, prefixes: &[&str]) -> u64 {
     let mut nodes = Nodes::production(1);
+    let socket = nodes.data().join("socket");
+    nodes.kill(0);
+    nodes.set_args(0, &["--listen".into(), format!("unix:{}", socket.display()).into()]);
+    nodes.start(0);
     wait_until_settled(&nodes.ports.all());
-    let put = |n| json!({ "methodName": "kv.put", "params": [format!("{n:0900}"), n] });
-    nodes.call::<IgnoredAny>(0, "system.multicall", &(Vec::from_iter((0..1000).map(put)),));
+    for batch in 0..10 {
+        let calls = (100 * batch..100 * (batch + 1)).map(|n| json!({ "methodName": "kv.put", "params": put(n) }));
+        nodes.call::<IgnoredAny>(0, "system.multicall", &(Vec::from_iter(calls),));
+    }
     let status = format!("/proc/{}/status", nodes.process(0).0.id());
     let peak_mib = || {
         let status = fs::read_to_string(&status).unwrap();
         status.split("VmHWM:").nth(1).unwrap().split_whitespace().next().unwrap().parse::<u64>().unwrap() / 1024
     };
     let (before, address) = (peak_mib(), address_of(nodes.ports.first()));
-    let mut connections = Vec::from_iter((0..WATCHES).map(|n| {
+    let mut connections = Vec::from_iter(prefixes.iter().map(|prefix| {
         let mut body = Vec::new();
-        to_call("kv.watch", &(if n % 3 == 0 { "" } else { "quiet/" }, 0, 60_000), &mut body).unwrap();
+        to_call("kv.watch", &(prefix, 0, 60_000), &mut body).unwrap();
         let length = format!("Content-Length: {}", body.len());
         let head = request_head("POST", "/RPC2", &[&format!("Host: {address}"), "Content-Type: text/xml", &length]);
-        let mut connection = RawConnection::open(address.parse().unwrap(), MAX_WAIT).unwrap();
+        let mut connection = RawConnection::open_socket(&socket, MAX_WAIT).unwrap();
         connection.send(&[head.as_bytes(), &body].concat()).unwrap();
         connection
     }));
-    for connection in connections.iter_mut().step_by(3) {
-        assert!(connection.receive().unwrap().len() > 900_000);
+    for (connection, _) in connections.iter_mut().zip(prefixes).rev().filter(|(_, prefix)| prefix.is_empty()) {
+        let reply = connection.receive().unwrap();
+        let reply = String::from_utf8_lossy(&reply);
+        let number = |member: &str| {
+            let text = reply.rsplit_once(&format!("<name>{member}</name><value><int>")).unwrap().1;
+            text.split_once('<').unwrap().0.parse::<usize>().unwrap()
+        };
+        // The next watch must continue right after the last event, unless that was the last put.
+        let events = reply.matches("<name>key</name>").count();
+        assert!(events == 1000 || events >= 16 && number("next") == number("counter"), "{events}");
     }
-    assert!(peak_mib() - before < 100, "{before} MiB before, {} MiB at the peak", peak_mib());
+    peak_mib() - before
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "reads /proc")]
+fn many_replays_at_once_need_little_memory() {
+    let growth = growth_during_watches(|n| json!([format!("{n:0900}"), n]), &["", "quiet/", "quiet/"].repeat(300));
+    assert!(growth < 100, "{growth} MiB");
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "reads /proc")]
+fn replays_for_slow_readers_need_little_memory() {
+    let growth = growth_during_watches(|n| json!([n.to_string(), "x".repeat(2000)]), &[""; 200]);
+    assert!(growth < 150, "{growth} MiB");
 }
 
 #[test]

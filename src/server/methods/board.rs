@@ -71,19 +71,24 @@ impl Method for Watch {
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<BoardWatched>, Fault> {
         let since = self.since;
         watch(node_info, Topic::Board, since, self.timeout_ms, move |strong, history, last| {
-            let changes = move |services: &Services| {
-                services.board_watch(since.counter, Limits::PAGE).map_err(|refusal| refusal.fault())
+            let changes = move |services: &Services, limit| {
+                services.board_watch(since.counter, limit).map_err(|refusal| refusal.fault())
             };
-            let (count, next) = match changes(strong.services()) {
+            let (count, end) = match changes(strong.services(), Limits::PAGE) {
                 Ok(watched) => (watched.events.len(), watched.next),
                 Err(fault) => return Some(Plan::Answer(Err(fault))),
             };
             if count == 0 && !last {
                 return None;
             }
-            let position = next_position(since, strong, history, next);
-            Some(respond_with(count, strong.services(), move |services| {
-                Ok(BoardWatched { events: changes(services)?.events.into_iter().map(row).collect(), next, position })
+            Some(respond_with(count, strong.services(), |limit| {
+                let next =
+                    if limit > count { end } else { changes(strong.services(), limit).map_or(end, |it| it.next) };
+                let position = next_position(since, strong, history, next);
+                move |services: &Services| {
+                    let events = changes(services, limit)?.events.into_iter().map(row).collect();
+                    Ok(BoardWatched { events, next, position })
+                }
             }))
         })
     }

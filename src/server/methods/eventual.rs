@@ -124,15 +124,15 @@ fn poll_changes(board: &Board, since: WatchCursor, nonce: u64, last: bool) -> Op
         );
         return Some(Plan::Answer(Err(FORGOTTEN.fault(text))));
     };
-    let page = move |changes: &ChangeList| Ok(page_of_changes(changes, since, nonce));
+    let page = |limit| move |changes: &ChangeList| Ok(page_of_changes(changes, limit, since, nonce));
     (last || !changes.is_empty()).then(|| respond_with(changes.len(), &changes, page))
 }
 
 /// The first page of the changes that follow the position `since`.
-fn page_of_changes(changes: &ChangeList, since: WatchCursor, nonce: u64) -> Changes {
+fn page_of_changes(changes: &ChangeList, limit: usize, since: WatchCursor, nonce: u64) -> Changes {
     let mut bytes = 0;
     let mut events = Vec::new();
-    for (counter, Change { id, by, what }) in (since.counter + 1..).zip(changes).take(Limits::PAGE) {
+    for (counter, Change { id, by, what }) in (since.counter + 1..).zip(changes).take(limit) {
         let (what, text) = match what {
             ChangeKind::Posted(text) => ("posted", Some(text.to_string())),
             ChangeKind::Modified(text) => ("modified", Some(text.to_string())),

@@ -215,24 +215,31 @@ impl Method for Watch {
             // are compacted.
             let seen = reached.filter(|(of, _)| history.continues(*of)).map(|(_, seen)| strong.unchanged_through(seen));
             let (prefixes, after) = (Arc::clone(&prefixes), seen.unwrap_or(since.counter));
-            let changes = move |services: &Services| {
-                services.kv_changes(&prefixes, after, Limits::PAGE, with_previous).map_err(|refusal| refusal.fault())
+            let changes = move |services: &Services, limit| {
+                services.kv_changes(&prefixes, after, limit, with_previous).map_err(|refusal| refusal.fault())
             };
-            let (count, next) = match changes(services) {
+            let (count, end) = match changes(services, Limits::PAGE) {
                 Ok(watched) => (watched.events.len(), watched.next),
                 Err(fault) => return Some(Plan::Answer(Err(fault))),
             };
-            if count == 0 && !last && next >= services.applied().counter {
-                reached = Some((history, next));
+            if count == 0 && !last && end >= services.applied().counter {
+                reached = Some((history, end));
                 return None;
             }
-            let position = next_position(since, strong, history, next);
             let row = move |(at, seen): (Position, KvSeen)| {
                 let before = seen.before.filter(|_| with_previous);
                 event_row(at, KvSeen { before, ..seen })
             };
-            Some(respond_with(count, services, move |services| {
-                Ok(Watched { events: changes(services)?.events.into_iter().map(row).collect(), next, position })
+            Some(respond_with(count, services, |limit| {
+                let next = if limit > count { end } else { changes(services, limit).map_or(end, |it| it.next) };
+                let (position, changes) = (next_position(since, strong, history, next), changes.clone());
+                move |services: &Services| {
+                    Ok(Watched {
+                        events: changes(services, limit)?.events.into_iter().map(row).collect(),
+                        next,
+                        position,
+                    })
+                }
             }))
         })
     }

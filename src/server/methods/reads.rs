@@ -5,9 +5,11 @@ use synod_api::calls::{Consistency, Freshness, ReadOptions};
 use synod_api::cursor::WatchCursor;
 use synod_api::faults::{BAD_OPTION, NOT_FOUND};
 use synod_api::method::DEFAULT_DEADLINE;
+use synod_http::unsent_bytes;
 use synod_protocol::ask::{ClientRequest, ClientResult};
 use synod_protocol::host::Host;
 use synod_protocol::service::Services;
+use synod_protocol::service::limits::Limits;
 use synod_protocol::strong::Replica;
 use synod_xmlrpc::{Fault, without_point};
 
@@ -141,21 +143,27 @@ fn watch_from<A: 'static>(
     Plan::watch(topic, for_ticks, watch)
 }
 
-/// Plans the response of a watch that has found this many events in `state`. `page` builds that response.
+/// A response of a watch is a *replay* if it has at least this many events.
+const REPLAY_EVENTS: usize = 16;
+/// While slow clients leave more bytes of replies unread, a replay is cut to [`REPLAY_EVENTS`].
+const REPLAY_BUDGET_BYTES: usize = 32 << 20;
+
+/// Plans the response of a watch that has found this many events in `state`. `prepare` gets the largest number of events
+/// that a response may have, and returns the function that builds that response.
 ///
-/// A *replay*, which is a page of many events, is built only when a thread is free to encode it. Until then the call holds
-/// a copy of `state`, which shares its data with the original. So thousands of replays need the memory of a few pages.
-pub(super) fn respond_with<S: Clone + Send + 'static, A>(
+/// A replay is built only when a thread is free to encode it. Until then the call holds a copy of `state`, which shares its
+/// data with the original. So thousands of replays need the memory of a few pages.
+pub(super) fn respond_with<S: Clone + Send + 'static, A, F: FnOnce(&S) -> Result<A, Fault> + Send + 'static>(
     events: usize,
     state: &S,
-    page: impl FnOnce(&S) -> Result<A, Fault> + Send + 'static,
+    prepare: impl Fn(usize) -> F,
 ) -> Plan<A> {
-    const REPLAY_EVENTS: usize = 16;
+    let full = prepare(Limits::PAGE);
     if events < REPLAY_EVENTS {
-        return Plan::Answer(page(state));
+        return Plan::Answer(full(state));
     }
-    let state = state.clone();
-    Plan::Wait(Box::new(move || page(&state)))
+    let (state, short) = (state.clone(), prepare(REPLAY_EVENTS));
+    Plan::Wait(Box::new(move || if unsent_bytes() < REPLAY_BUDGET_BYTES { full(&state) } else { short(&state) }))
 }
 
 /// Runs a read on a copy of the state, in the caller's thread. Use this for reads that may scan many more rows than
