@@ -263,9 +263,12 @@ fn a_kill_at_any_sync_of_the_start_that_replays_the_vote_file_loses_nothing() {
     let (data, trace) = (cluster.data(1).display().to_string(), cluster.root().join("trace").display().to_string());
     for sync in (1..=8).filter(|_| has_strace()) {
         until("a kill during a lap", || {
-            names.push(format!("i{}", names.len()));
-            cluster.propose(1, names.last().unwrap(), names.last().unwrap());
-            cluster.put(1, "count", &names.len().to_string());
+            // The first writes after a start go to the database, because they must also sync the records of the election.
+            for _ in 0..2 {
+                names.push(format!("i{}", names.len()));
+                cluster.propose(1, names.last().unwrap(), names.last().unwrap());
+                cluster.put(1, "count", &names.len().to_string());
+            }
             cluster.kill(&[1]);
             let has_lap = synod(&["verify", &data], &cluster).stdout.contains("votes: ");
             (!has_lap).then(|| cluster.start(&[1], &[1], &[])).is_none().then_some(())
