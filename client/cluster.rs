@@ -144,8 +144,10 @@ impl Cluster {
         let mut cluster = Self::local(&[], calling.clone(), Mode::Lab);
         let expected = Arc::clone(&cluster.expected);
         let client = |address: &str| Client::expecting(address, &quick, &expected);
+        // With the name of an instance, the response omits the values of all other instances.
+        let status = ("status", (Instance::default(),));
         let first =
-            routes::first::<NodeStatus>(addresses, client, "status", |address, error| why(address, error, calling))?;
+            routes::first::<NodeStatus>(addresses, client, status, |address, error| why(address, error, calling))?;
         let routes = Routes::discover(addresses, &first, client);
         (cluster.routes, cluster.round_trip) = (routes, first.round_trip);
         cluster.last_source = cluster.routes.replacements.keys().next().copied();

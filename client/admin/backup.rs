@@ -232,7 +232,7 @@ fn fetch(args: &BackupArgs, file: &Path) -> Result<Head, Failure> {
         routes::first::<BackupChunk>(
             addresses,
             |node| Client::calling(node, &calling),
-            "cluster.backup",
+            ("cluster.backup", ()),
             |node, error| {
                 is_refused.set(
                     is_refused.get() || matches!(error, CallError::Fault(fault) if fault.code == UNAVAILABLE.code),

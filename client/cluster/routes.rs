@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::thread;
 use std::time::Duration;
 
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use synod::api::Status as NodeStatus;
 use synod::protocol::types::Instance;
@@ -38,13 +39,13 @@ pub(super) struct Routes {
 pub(crate) fn first<T: DeserializeOwned + Send + 'static>(
     addresses: &[String],
     connect: impl Fn(&str) -> Client,
-    method: &'static str,
+    call: (&'static str, impl Serialize + Clone + Send + 'static),
     explain: impl Fn(&str, &CallError) -> String,
 ) -> Result<First<T>, ClusterError> {
     // The default address is not a load balancer.
     let patience =
         if local_address().is_ok_and(|local| addresses == [local.value]) { Duration::ZERO } else { QUICK_TIMEOUT };
-    hedge::first(addresses, connect, method, patience, Duration::MAX).map_err(|failures| {
+    hedge::first(addresses, connect, call, patience, Duration::MAX).map_err(|failures| {
         ClusterError::NoNode(failures.iter().map(|(address, error)| explain(address, error)).collect())
     })
 }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use synod_api::calls::{ReadOptions, WriteOptions};
 use synod_api::cluster::Member;
 use synod_api::method::Definition;
-use synod_api::types::NodeId;
+use synod_api::types::{Instance, NodeId};
 
 use crate::environment::Fence;
 use crate::failover::{ATTEMPT, Effect, Endpoint, Failover, KeepWaiting, Response};
@@ -79,7 +79,8 @@ impl Client {
         let expected = Arc::default();
         let connect = move |address: &str| node::Client::expecting(address, &calling, &expected);
         // The first call also pays for the TLS handshake, and for the node to hash the secret.
-        let first = hedge::first::<Status>(&seeds, &connect, "status", deadline, deadline.max(ATTEMPT));
+        let status = ("status", (Instance::default(),));
+        let first = hedge::first::<Status>(&seeds, &connect, status, deadline, deadline.max(ATTEMPT));
         let First { address, client, response, .. } = first.map_err(|failures| {
             let kinds = failures.iter().map(|(_, error)| Error::from_call(error).kind());
             let kind = kinds.into_iter().find(|kind| *kind == ErrorKind::PermissionDenied);

@@ -7,6 +7,7 @@ use std::sync::mpsc::channel;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use synod_base::{debug, info};
 
@@ -28,7 +29,7 @@ pub struct First<T> {
     pub round_trip: Duration,
 }
 
-/// Calls a method without parameters at these addresses until one succeeds, for at most `limit`. The error has the
+/// Calls a method at these addresses until one succeeds, for at most `limit`. The error has the
 /// failure of each address.
 ///
 /// A single address may be a load balancer or a published port, so a refused or reset connection there is retried for
@@ -36,7 +37,7 @@ pub struct First<T> {
 pub fn first<T: DeserializeOwned + Send + 'static>(
     addresses: &[String],
     connect: impl Fn(&str) -> Client,
-    method: &'static str,
+    (method, params): (&'static str, impl Serialize + Clone + Send + 'static),
     patience: Duration,
     limit: Duration,
 ) -> Result<First<T>, Vec<(String, CallError)>> {
@@ -45,8 +46,8 @@ pub fn first<T: DeserializeOwned + Send + 'static>(
     let ((sender, responses), mut failures, mut next) = (channel(), BTreeMap::new(), 0);
     while failures.len() < clients.len() && began.elapsed() < limit {
         if let Some(client) = clients.get(next).cloned() {
-            let (sender, sent_at) = (sender.clone(), Instant::now());
-            let call = move || _ = sender.send((next, client.call::<_, T>(method, &()), sent_at.elapsed()));
+            let (sender, params, sent_at) = (sender.clone(), params.clone(), Instant::now());
+            let call = move || _ = sender.send((next, client.call::<_, T>(method, &params), sent_at.elapsed()));
             if let Err(error) = thread::Builder::new().spawn(call) {
                 failures.insert(next, CallError::Unreachable(error.into()));
             }

@@ -147,7 +147,10 @@ pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
         otherwise = order_by_phase(rivals.iter().map(|process| recover(process, " --discard", true)));
     }
     let may_lose_data = now.iter().chain(&forced).chain(&otherwise).any(|step| step.loses_data);
-    let suspects = corrupt.into_iter().chain(&empty).chain(&rivals).chain(&diverged);
+    // Of two rival clusters, either may be the one that runs on the wrong directories.
+    let own = if rivals.is_empty() { corrupt } else { members.iter().collect() };
+    let diverged = diverged.iter().filter(|_| rivals.is_empty());
+    let suspects = own.into_iter().chain(&empty).chain(&rivals).chain(diverged);
     let checks = suspects.filter(|_| may_lose_data).flat_map(|process| check_directories(process)).collect();
     Repair { checks, now, forced, otherwise, survivors }
 }

@@ -71,13 +71,14 @@ pub(crate) fn findings(observation: &Observation) -> Vec<Finding> {
 }
 
 const MAX_CLOCK_SKEW_SECONDS: f64 = 1.0;
+const MAX_UNANSWERED_SECONDS: f64 = 2.0;
 /// The histogram bucket above which an fsync is slow, in seconds.
 const SLOW_SYNC: &str = "0.256";
 const MAX_SLOW_FRACTION: f64 = 0.01;
 /// The tolerated rate of refused calls, averaged over a node's uptime.
 const MAX_REFUSED_PER_SECOND: f64 = 0.1;
 
-pub(crate) const RULES: [Rule; 34] = [
+pub(crate) const RULES: [Rule; 35] = [
     Rule {
         name: "none_reachable",
         severity: Severity::Error,
@@ -260,6 +261,14 @@ pub(crate) const RULES: [Rule; 34] = [
         advice: "calls to it may fail; check that it and the leader can call each other, and read its log",
     },
     Rule {
+        name: "link_blocked",
+        severity: Severity::Warning,
+        meaning: "a member has called another ready member for two seconds without getting a response",
+        check: blocked_links,
+        advice: "calls that need both nodes fail, such as transfers between their accounts; allow calls between all \
+                 members in both directions",
+    },
+    Rule {
         name: "lag",
         severity: Severity::Warning,
         meaning: "a node has not applied entries that were committed a second earlier",
@@ -388,6 +397,19 @@ fn unready(observation: &Observation) -> Vec<String> {
         return Vec::new();
     }
     each(observation, |report| Some(format!("is not ready ({})", report.not_ready.as_ref()?)))
+}
+
+/// The calls that get no response between members that are ready. The readiness probe does not notice a firewall
+/// between two followers.
+fn blocked_links(observation: &Observation) -> Vec<String> {
+    let ready = || reachable(observation).filter(|(_, report)| report.not_ready.is_none());
+    let pairs = ready().flat_map(|caller| ready().map(move |(callee, _)| (caller, callee)));
+    let blocked = |((caller, report), callee): ((&Node, &NodeReport), &Node)| {
+        let seconds = report.metrics.get(&format!("synod_network_peer_unanswered_seconds{{To=\"{}\"}}", callee.id))?;
+        (seconds >= MAX_UNANSWERED_SECONDS)
+            .then(|| format!("node {} has had no response from node {} for {seconds:.0} s", caller.id, callee.id))
+    };
+    pairs.filter_map(blocked).collect()
 }
 
 /// Counts the acceptors that are known to be down or recovering. Former members are not examined.

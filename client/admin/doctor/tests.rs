@@ -23,6 +23,7 @@ synod_disk_wal_fsync_duration_seconds_bucket{le=\"0.256\"} 995
 synod_disk_wal_fsync_duration_seconds_count 1000
 synod_disk_free_inodes 500
 synod_disk_inodes 1000
+synod_network_peer_unanswered_seconds{To=\"2\"} 1.5
 synod_paxos_files_paused 0
 synod_paxos_pinned_instances 79
 synod_paxos_pinned_instances_limit 100
@@ -63,6 +64,7 @@ fn repair_wipes_only_the_minority_and_ignores_unrelated_clusters() {
     observation.processes[3].address = observation.nodes[2].address.clone();
     let repair = super::repair::plan(&observation, "");
     assert_eq!((repair.now.len(), repair.otherwise.len()), (0, 3), "it may have data");
+    assert_eq!(Vec::from_iter(repair.checks.iter().filter_map(|step| step.node)), [1, 2, 3, 9], "both sides");
     add_problem(&mut observation, "log_diverged");
     let steps = super::repair::plan(&observation, "").now;
     assert!(steps.len() == 3 && steps.iter().all(|step| step.node == Some(1)), "{steps:?}");
@@ -246,6 +248,11 @@ const CASES: &[Case] = &[
         |observation| (0..3).for_each(|node| report(observation, node).not_ready = Some("its words".to_owned())),
         &["none_ready"; 3],
         "error: node 1 is not ready (its words)",
+    ),
+    (
+        |observation| set(&mut report(observation, 0).metrics, "synod_network_peer_unanswered_seconds{To=\"2\"}", 9),
+        &["link_blocked"],
+        "node 1 has had no response from node 2 for 9 s",
     ),
     (|observation| log(observation, 1).leader = None, &["cut_off"], "node 2 has no leader while others have one"),
     (

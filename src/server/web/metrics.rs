@@ -16,6 +16,7 @@ use synod_protocol::strong::status::StrongStatus;
 use synod_store::headroom::Headroom;
 
 use crate::node::FreeSpace;
+use crate::node::Transport;
 use crate::node::measure::Histogram;
 use crate::node::status::{Counters, Snapshot};
 use crate::rpc::access::Counts;
@@ -133,6 +134,13 @@ fn network(out: &mut Exposition, handle: &Handle, snapshot: &Snapshot) {
     out.family("synod_network_peer_sent_failures_total", COUNTER, "Requests to a peer that got no response.");
     for (peer, traffic) in &traffic {
         out.sample("synod_network_peer_sent_failures_total", &[("To", peer)], traffic.failures.load(Relaxed));
+    }
+    let name = "synod_network_peer_unanswered_seconds";
+    out.family(name, GAUGE, "How long this node has been calling a peer without getting a response.");
+    let (unanswered, transfers) = (handle.peers.unanswered(), handle.peers.transfers());
+    for peer in traffic.keys().filter(|peer| snapshot.members.contains_key(peer)) {
+        let waited = unanswered.get(peer).filter(|_| !transfers.contains(peer));
+        out.sample(name, &[("To", peer)], waited.map_or(0.0, |waited| waited.as_secs_f64()));
     }
     let name = "synod_network_peer_round_trip_time_seconds";
     out.family(name, HISTOGRAM, "Round-trip time of requests to a peer.");

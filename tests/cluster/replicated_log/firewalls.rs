@@ -69,6 +69,20 @@ fn the_doctor_names_a_follower_that_cannot_call_the_leader_and_the_leader_outlas
     wait_for("the metric", || page(cluster.port(3), "/metrics").contains("\nsynod_server_ready 1\n"));
 }
 
+/// All members are ready, but a transfer between the accounts of the two followers would fail.
+#[test]
+fn the_doctor_names_a_follower_that_cannot_call_the_other_follower() {
+    let mut cluster = Cluster::new(4);
+    cluster.proxies.insert(2, cluster.address(4));
+    let firewall = Firewall::open(cluster.contact(2), cluster.address(2));
+    cluster.start(&THREE, &THREE, &["--new"]);
+    cluster.wait_until_ready(&THREE);
+    wait_for("node 3 to lead", || cluster.call::<Json>(3, "cluster.transfer", &(3,)).is_ok() && cluster.leader(1) == 3);
+    firewall.block_caller(1);
+    let is_named = |it: &Json| it["what"].as_str().unwrap().starts_with("node 1 has had no response from node 2");
+    wait_for("the finding", || cluster.doctor(&THREE)["findings"].as_array().unwrap().iter().any(is_named));
+}
+
 /// Forwards the bytes of incoming connections, so it works with TLS too.
 struct Firewall {
     address: String,
