@@ -65,6 +65,13 @@ fn directories_with_command_version_7_open_intact() {
     fixture_opens_intact("eb0803e", "snapshot", 7);
 }
 
+/// The same for version 11, which numbers the views of the acceptors in a new way.
+#[test]
+#[ignore = "slow"]
+fn directories_with_command_version_11_open_intact() {
+    fixture_opens_intact("0a33af0", "snapshot", 8);
+}
+
 /// Without its peers, a crashed node can have these decisions only from its vote file.
 #[test]
 fn decisions_that_57fec12_left_in_a_vote_file_are_kept() {
