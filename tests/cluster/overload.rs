@@ -46,9 +46,9 @@ fn a_flood_of_large_leaderless_writes_is_refused_definitely() {
     }
 }
 
-/// Sends a watch for each prefix from revision 0, and reads those with the empty prefix, the last one first. Returns by how
-/// many MiB the node's peak memory has grown. The watches use a Unix socket, which buffers only a small part of a reply.
-fn growth_during_watches(put: impl Fn(usize) -> Json, prefixes: &[&str]) -> u64 {
+/// Sends a watch for each prefix from revision 0, and reads the last response, whose prefix must be empty. Returns by how
+/// many MiB the node's peak memory has grown. A Unix socket buffers only a small part of a response.
+fn growth_during_watches(put: impl Fn(usize) -> Json, prefixes: &[&str], uses_unix_socket: bool) -> u64 {
     let mut nodes = Nodes::production(1);
     let socket = nodes.data().join("socket");
     nodes.kill(0);
@@ -70,35 +70,36 @@ fn growth_during_watches(put: impl Fn(usize) -> Json, prefixes: &[&str]) -> u64 
         to_call("kv.watch", &(prefix, 0, 60_000), &mut body).unwrap();
         let length = format!("Content-Length: {}", body.len());
         let head = request_head("POST", "/RPC2", &[&format!("Host: {address}"), "Content-Type: text/xml", &length]);
-        let mut connection = RawConnection::open_socket(&socket, MAX_WAIT).unwrap();
+        let mut connection = match uses_unix_socket {
+            true => RawConnection::open_socket(&socket, MAX_WAIT).unwrap(),
+            false => RawConnection::open(address.parse().unwrap(), MAX_WAIT).unwrap(),
+        };
         connection.send(&[head.as_bytes(), &body].concat()).unwrap();
         connection
     }));
-    for (connection, _) in connections.iter_mut().zip(prefixes).rev().filter(|(_, prefix)| prefix.is_empty()) {
-        let reply = connection.receive().unwrap();
-        let reply = String::from_utf8_lossy(&reply);
-        let number = |member: &str| {
-            let text = reply.rsplit_once(&format!("<name>{member}</name><value><int>")).unwrap().1;
-            text.split_once('<').unwrap().0.parse::<usize>().unwrap()
-        };
-        // The next watch must continue right after the last event, unless that was the last put.
-        let events = reply.matches("<name>key</name>").count();
-        assert!(events == 1000 || events >= 16 && number("next") == number("counter"), "{events}");
-    }
+    let reply = String::from_utf8_lossy(connections.last_mut().unwrap().receive().unwrap());
+    let number = |member: &str| {
+        let text = reply.rsplit_once(&format!("<name>{member}</name><value><int>")).unwrap().1;
+        text.split_once('<').unwrap().0.parse::<usize>().unwrap()
+    };
+    // The next watch must continue right after the last event, unless that was the last put.
+    let events = reply.matches("<name>key</name>").count();
+    assert!(events == 1000 || events >= 16 && number("next") == number("counter"), "{events}");
     peak_mib() - before
 }
 
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "reads /proc")]
 fn many_replays_at_once_need_little_memory() {
-    let growth = growth_during_watches(|n| json!([format!("{n:0900}"), n]), &["", "quiet/", "quiet/"].repeat(300));
+    let growth =
+        growth_during_watches(|n| json!([format!("{n:0900}"), n]), &["quiet/", "quiet/", ""].repeat(300), false);
     assert!(growth < 100, "{growth} MiB");
 }
 
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "reads /proc")]
 fn replays_for_slow_readers_need_little_memory() {
-    let growth = growth_during_watches(|n| json!([n.to_string(), "x".repeat(2000)]), &[""; 200]);
+    let growth = growth_during_watches(|n| json!([n.to_string(), "x".repeat(2000)]), &[""; 200], true);
     assert!(growth < 150, "{growth} MiB");
 }
 

@@ -134,6 +134,26 @@ fn one_start_on_an_old_copy_is_harmless_while_a_peer_is_down() {
     }
 }
 
+/// The others can readmit node 3 only after they have repaired their logs, and only node 3 has the entry that they need.
+#[test]
+fn a_node_that_awaits_its_readmission_supplies_the_last_intact_copy_of_an_entry() {
+    let mut cluster = Cluster::bootstrap(3, &THREE);
+    let slot = cluster.put(1, "k", "kept").counter;
+    cluster.wait_until_equal(&THREE);
+    cluster.terminate(3);
+    let database = cluster.data(3).join("node.db");
+    let old = std::fs::read(&database).unwrap();
+    cluster.start(&[3], &THREE, &[]);
+    cluster.put(1, "later", "kept");
+    cluster.wait_until_equal(&THREE);
+    THREE.into_iter().for_each(|node| cluster.terminate(node));
+    std::fs::write(&database, old).unwrap();
+    [1, 2].into_iter().for_each(|node| cluster.corrupt(node, slot));
+    cluster.start(&THREE, &THREE, &[]);
+    cluster.wait_until_ready(&THREE);
+    assert_eq!(["k", "later"].map(|key| cluster.get(3, key).unwrap()), ["kept"; 2]);
+}
+
 #[test]
 fn the_doctor_advises_a_check_of_the_mounts_before_a_forced_recovery() {
     let mut cluster = Cluster::with_data(3, &[]);
