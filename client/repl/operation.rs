@@ -209,7 +209,7 @@ impl Lab {
         let age = now.duration_since(own.since);
         let may_elect = !has_election && age < ELECTION_TIMEOUT || leader::is_open(&whole);
         let is_open = is_settling(&operation, &whole, age).filter(|_| own.subject != Subject::Election);
-        let is_open = is_open.unwrap_or(own.subject.is_fault() && may_elect);
+        let is_open = is_open.unwrap_or_else(|| own.subject.is_fault() && may_elect);
         Ok((shown(explanation, selected), is_open))
     }
 }

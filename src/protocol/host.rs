@@ -414,9 +414,16 @@ impl Host {
     /// failure detector is not affected.
     #[doc(hidden)]
     pub fn on_transfers(&mut self, peers: &[NodeId]) {
+        let peers = awaited_peers(peers);
         self.paxos.postpone_timeouts(peers);
         self.strong.iter_mut().for_each(|strong| strong.postpone_timeouts(peers));
-        self.registered.each_mut().for_each(|protocol| protocol.postpone_timeouts(peers));
+    }
+
+    /// Like [`Host::on_transfers`], for the transfers that carry an overlay's values. The overlays wait for no other
+    /// transfer, because they can route around a slow peer. For the same reason a call waits for at most half of its deadline.
+    #[doc(hidden)]
+    pub fn on_overlay_transfers(&mut self, peers: &[NodeId]) {
+        self.registered.overlay.iter_mut().for_each(|overlay| overlay.postpone_timeouts(peers));
     }
 
     /// Sets the number of write batches that this node has synced to disk so far. Call it after each sync.
@@ -549,6 +556,12 @@ fn fork_rng(rng: &mut Pcg64Mcg) -> Pcg64Mcg {
 }
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
+
+/// The timeouts wait for every peer whose transfer makes progress.
+fn awaited_peers(transferring: &[NodeId]) -> &[NodeId] {
+    mutant!(TransferTimesOut => return &[]);
+    transferring
+}
 
 impl Host {
     /// Rejects a message whose sender is not a member of the message's protocol. The log and the election check their

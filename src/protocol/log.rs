@@ -305,7 +305,6 @@ impl Log {
     /// Postpones by one tick the timeouts that wait for one of these peers: see
     /// [`Host::on_transfers`](crate::host::Host::on_transfers). Returns whether a campaign's deadline is among them.
     pub(crate) fn postpone_timeouts(&mut self, peers: &[NodeId]) -> bool {
-        mutant!(TransferTimesOut => return false);
         self.repair.transfer_ticks += u64::from(self.must_abstain() && !peers.is_empty());
         let is_fetching = self.postpone_fetch(peers);
         if is_fetching {

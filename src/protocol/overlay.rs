@@ -420,12 +420,6 @@ impl Steps for Overlay {
         self.chord.set_live(is_live);
     }
 
-    fn postpone_timeouts(&mut self, peers: &[NodeId]) {
-        self.chord.postpone_timeouts(peers);
-        self.flood.postpone_timeouts(peers);
-        self.index.postpone_timeouts(peers);
-    }
-
     fn set_initial_members(&mut self, initial: &Members) {
         initial.iter().take(1).for_each(|first| self.index.set_server(first));
     }
@@ -577,6 +571,13 @@ impl Protocol for Overlay {
 }
 
 impl Overlay {
+    /// Postpones by one tick the timeouts that wait for one of these peers.
+    pub(crate) fn postpone_timeouts(&mut self, peers: &[NodeId]) {
+        self.chord.postpone_timeouts(peers);
+        self.flood.postpone_timeouts(peers);
+        self.index.postpone_timeouts(peers);
+    }
+
     /// Handles a client's call.
     fn call(&mut self, which: OverlayKind, request: RequestId, call: Call, deadline_ticks: u64, out: &mut Out) {
         if self.recovering && !matches!(call, Call::Get { .. }) {

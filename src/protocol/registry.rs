@@ -345,6 +345,15 @@ macro_rules! registry {
     };
 }
 
+impl super::Message {
+    /// Whether this message belongs to an overlay.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_of_overlay(&self) -> bool {
+        matches!(self, Self::Registered(Message::Overlay(_)))
+    }
+}
+
 /// Whether a protocol has tables that hold one of these parts.
 fn has_table_of<P: Protocol>(parts: &BTreeSet<Part>) -> bool {
     P::Memory::TABLES.iter().any(|table| parts.contains(&table.part))

@@ -58,6 +58,13 @@ use synod_store::StoreError;
 pub use self::disk_space::FreeSpace;
 pub use crate::compat::in_node::*;
 
+/// A large call to a peer that is taking long, but is still making progress.
+pub(crate) struct Transfer {
+    pub(crate) peer: NodeId,
+    /// Whether an overlay's values are what makes the call large.
+    pub(crate) is_of_overlay: bool,
+}
+
 /// Carries the driver's messages to the other nodes. No call blocks.
 pub(crate) trait Transport: Send + Sync {
     /// Sends a message, unless a lab gate holds it.
@@ -82,8 +89,7 @@ pub(crate) trait Transport: Send + Sync {
     /// For each peer that owes a response, how long this node has been calling it without getting any.
     fn unanswered(&self) -> BTreeMap<NodeId, Duration>;
 
-    /// The peers to which a large call is taking long, but is still making progress.
-    fn transfers(&self) -> Vec<NodeId>;
+    fn transfers(&self) -> Vec<Transfer>;
 
     /// The injected link fault, if any, for a response to `to`.
     fn link_fault(&self, to: NodeId) -> FaultAction;

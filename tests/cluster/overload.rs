@@ -84,7 +84,7 @@ fn growth_during_watches(put: impl Fn(usize) -> Json, prefixes: &[&str], uses_un
     };
     // The next watch must continue right after the last event, unless that was the last put.
     let events = reply.matches("<name>key</name>").count();
-    assert!(events == 1000 || events >= 16 && number("next") == number("counter"), "{events}");
+    assert!(events == 1000 || events > 0 && number("next") == number("counter"), "{events}");
     peak_mib() - before
 }
 

@@ -127,6 +127,14 @@ fn killed_nodes_can_be_downgraded_until_the_cluster_version_is_raised() {
     choose_in_fixed_quorum(&cluster, 3, &mut names);
 }
 
+/// Starts all nodes, of which node 1 runs 0.5.0. So the cluster version is not raised, and the others may be downgraded.
+fn start_beside_57fec12(cluster: &mut Cluster) {
+    let program = std::mem::replace(&mut cluster.program, binary_of("57fec12"));
+    cluster.start(&[1], &THREE, &[]);
+    cluster.program = program;
+    cluster.start(&[2, 3], &THREE, &[]);
+}
+
 /// Kills all nodes at a time when nodes 2 and 3 have synced batches only in their vote files. Returns the file of node 3.
 fn kill_with_synced_votes(cluster: &mut Cluster, names: &mut Vec<String>) -> Vec<u8> {
     until("a kill during a lap with synced batches", || {
@@ -145,15 +153,21 @@ fn kill_with_synced_votes(cluster: &mut Cluster, names: &mut Vec<String>) -> Vec
         if is_seal_ahead(2) && is_seal_ahead(3) {
             return Some(fs::read(cluster.data(3).join("votes")).unwrap());
         }
-        cluster.start(&THREE, &THREE, &[]);
+        start_beside_57fec12(cluster);
         None
     })
 }
 
 #[test]
 fn earlier_releases_refuse_a_killed_node_until_it_has_stopped_cleanly() {
-    let (mut cluster, mut names) = (Cluster::bootstrap(3, &THREE), Vec::new());
+    let (mut cluster, mut names) = (Cluster::new(3), Vec::new());
+    cluster.program = binary_of("57fec12");
+    cluster.start(&THREE, &THREE, &["--new"]);
     cluster.put(1, "key", "acknowledged");
+    choose_in_fixed_quorum(&cluster, 3, &mut names);
+    THREE.into_iter().for_each(|node| cluster.terminate(node));
+    cluster.program = SYNOD.into();
+    start_beside_57fec12(&mut cluster);
     kill_with_synced_votes(&mut cluster, &mut names);
     // Closing a connection moves the WAL into the database, whichever program does it.
     let files = |cluster: &Cluster, node| {
@@ -177,7 +191,7 @@ fn earlier_releases_refuse_a_killed_node_until_it_has_stopped_cleanly() {
     }
     for program in [SYNOD.into(), binary_of("57fec12")] {
         cluster.program = program;
-        cluster.start(&THREE, &THREE, &[]);
+        start_beside_57fec12(&mut cluster);
         assert!(THREE.iter().all(|node| cluster.status(*node)["memory"]["whole"] == true));
         assert_knows(&cluster, 3, &names);
         assert_eq!(cluster.get(3, "key").as_deref(), Some("acknowledged"));

@@ -190,6 +190,11 @@ impl Message {
         matches!(self, Self::Fetch { .. } | Self::Fetched { .. })
     }
 
+    /// Whether this message returns entries to a node that repairs its log.
+    pub(crate) const fn has_entries_for_repair(&self) -> bool {
+        matches!(self, Self::Fetched { epoch: None, piece: Piece::Entries { .. } })
+    }
+
     /// The approximate size of its entries or its snapshot chunk, in bytes.
     pub(crate) fn weight(&self) -> usize {
         match self {

@@ -326,8 +326,11 @@ impl Chord {
         self.due = self.next_due();
     }
 
-    /// Postpones by one tick the timeouts that wait for one of these peers.
+    /// Postpones by one tick the timeouts that wait for one of these peers, unless a client cannot wait any longer.
     pub(super) fn postpone_timeouts(&mut self, peers: &[NodeId]) {
+        if self.operations.values().any(|operation| operation.is_urgent(self.now)) {
+            return;
+        }
         let lookups = self.lookups.values_mut().map(|lookup| &mut lookup.asked);
         for (point, until) in self.virtuals.iter_mut().map(|table| &mut table.asked).chain(lookups).flatten() {
             *until += u64::from(peers.contains(&point.node));

@@ -29,9 +29,9 @@
 //!
 //! # Caveats
 //!
-//! - "Not found" means not found within the TTL. The origin waits while a neighbour's response is in transit, but cannot
-//!   know of a hit that a more distant holder is still sending. An unreachable holder keeps its version and serves it once it is
-//!   reachable again, even if the key was removed.
+//! - "Not found" means not found within the TTL. While a neighbour's large hit is in transit, the origin waits for up to
+//!   half of the call's deadline. It cannot know of a hit that a more distant holder is still sending.
+//! - An unreachable holder keeps its version and serves it once it is reachable again, even if the key was removed.
 //! - There is only one copy. While its node is down, the key is not found, or a get returns an older version that the
 //!   set could not reach.
 
@@ -171,8 +171,8 @@ struct Running {
 
 #[derive(Debug, Clone)]
 enum State {
-    /// Collects hits until this tick.
-    Gathering { until: u64, hits: Vec<(Version, Vec<NodeId>)> },
+    /// Collects hits until the tick `until`, which a slow transfer may postpone up to `latest`.
+    Gathering { until: u64, latest: u64, hits: Vec<(Version, Vec<NodeId>)> },
     /// Waits until these holders confirm that they have deleted the key.
     Forgetting { holders: BTreeSet<NodeId>, upto: Stamp, copies: usize, hops: Vec<NodeId>, again: u64 },
 }
@@ -253,7 +253,9 @@ impl Flood {
             *seen_at = self.now.min(*seen_at + u64::from(peers.contains(node)));
         }
         for Running { call, state, .. } in self.calls.values_mut() {
-            if let State::Gathering { until, hits } = state {
+            if let State::Gathering { until, latest, hits } = state
+                && until < latest
+            {
                 *until += u64::from(hits.is_empty() || !matches!(call, Call::Get { .. }));
             }
         }
@@ -271,9 +273,8 @@ impl Flood {
         }
         let now = self.now;
         let is_due = |running: &Running| match running.state {
-            State::Gathering { until: due, .. } | State::Forgetting { again: due, .. } => {
-                running.deadline.min(due) <= now
-            }
+            State::Gathering { until, .. } => until <= now,
+            State::Forgetting { again, .. } => running.deadline.min(again) <= now,
         };
         let due: Vec<u64> = self.calls.iter().filter(|(_, running)| is_due(running)).map(|(&id, _)| id).collect();
         for id in due {
@@ -321,7 +322,7 @@ impl Flood {
         let ttl = self.options.time_to_live;
         let until = deadline.min(self.now + u64::from(ttl) * HOP_TICKS);
         let mine = self.items.version(&key).map(|version| (version.clone(), vec![self.me]));
-        let state = State::Gathering { until, hits: mine.into_iter().collect() };
+        let state = State::Gathering { until, latest: self.now.midpoint(deadline), hits: mine.into_iter().collect() };
         self.calls.insert(id, Running { request, call, deadline, state });
         self.mark_seen(self.me, id);
         for &node in self.neighbours.keys() {
@@ -368,7 +369,7 @@ impl Flood {
     fn on_hit(&mut self, from: NodeId, id: u64, version: Version, route: Vec<NodeId>) {
         let (now, me) = (self.now, self.me);
         let Some(running) = self.calls.get_mut(&id) else { return };
-        let State::Gathering { until, hits } = &mut running.state else { return };
+        let State::Gathering { until, hits, .. } = &mut running.state else { return };
         let credible = route.first() == Some(&me) && route.last() == Some(&from) && route.len() <= MAX_HOPS;
         if credible && hits.len() < MAX_HITS && version.stamp.counter <= Stamp::MAX_COUNTER {
             hits.push((version, route));
@@ -382,15 +383,12 @@ impl Flood {
 
     /// Continues a call after its query has ended.
     fn on_query_complete(&mut self, id: u64, running: Running, out: &mut Out) {
-        let Running { request, call, deadline, state: State::Gathering { hits, until } } = running else { return };
+        let Running { request, call, deadline, state: State::Gathering { hits, .. } } = running else { return };
         let newest = newest_hit(&hits).cloned();
         let holders: BTreeSet<NodeId> =
             hits.iter().filter_map(|(_, route)| route.last().copied()).filter(|&node| node != self.me).collect();
         let copies = hits.len();
         let result = match (call, newest) {
-            (Call::Get { .. } | Call::Remove { .. }, None) if until > self.now => {
-                Err(Failure::Unavailable("the query waits for a slow transfer, which may carry the key"))
-            }
             (Call::Get { .. }, None) => Ok(Answer { value: None, hops: vec![self.me], copies, messages: 0 }),
             (Call::Get { .. }, Some((version, hops))) => Ok(Answer { value: version.value, hops, copies, messages: 0 }),
             (Call::Set { key, value }, newest) => {

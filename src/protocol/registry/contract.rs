@@ -44,11 +44,6 @@ pub trait Steps: fmt::Debug {
     #[doc(hidden)]
     fn set_live(&mut self, _is_live: &dyn Fn(NodeId) -> bool) {}
 
-    /// Postpones by one tick the timeouts that wait for one of these peers: see
-    /// [`Host::on_transfers`](crate::host::Host::on_transfers). The deadlines of clients' calls stay.
-    #[doc(hidden)]
-    fn postpone_timeouts(&mut self, _peers: &[NodeId]) {}
-
     /// The node has learned the initial members.
     fn set_initial_members(&mut self, _initial: &Members) {}
 

@@ -145,8 +145,9 @@ fn watch_from<A: 'static>(
 
 /// A response of a watch is a *replay* if it has at least this many events.
 const REPLAY_EVENTS: usize = 16;
-/// While slow clients leave more bytes of replies unread, a replay is cut to [`REPLAY_EVENTS`].
+/// While slow clients leave more bytes of replies unread, the number of events in a replay is divided by the divisor.
 const REPLAY_BUDGET_BYTES: usize = 32 << 20;
+const SHORT_PAGE_DIVISOR: usize = 64;
 
 /// Plans the response of a watch that has found this many events in `state`. `prepare` gets the largest number of events
 /// that a response may have, and returns the function that builds that response.
@@ -162,7 +163,7 @@ pub(super) fn respond_with<S: Clone + Send + 'static, A, F: FnOnce(&S) -> Result
     if events < REPLAY_EVENTS {
         return Plan::Answer(full(state));
     }
-    let (state, short) = (state.clone(), prepare(REPLAY_EVENTS));
+    let (state, short) = (state.clone(), prepare(events.min(Limits::PAGE).div_ceil(SHORT_PAGE_DIVISOR)));
     Plan::Wait(Box::new(move || if unsent_bytes() < REPLAY_BUDGET_BYTES { full(&state) } else { short(&state) }))
 }
 

@@ -429,9 +429,14 @@ impl Driver {
         self.host.set_peer_latencies(|peer| round_trips.get(&peer).copied().map(latency));
         self.host.set_unanswered(|peer| unanswered.get(&peer).copied().map(in_ticks));
         let transfers = self.peers.transfers();
+        let of_overlays = Vec::from_iter(transfers.iter().filter(|it| it.is_of_overlay).map(|it| it.peer));
+        let transfers = Vec::from_iter(transfers.iter().map(|it| it.peer));
         for _ in 0..ticks {
             if !transfers.is_empty() {
                 self.host.on_transfers(&transfers);
+            }
+            if !of_overlays.is_empty() {
+                self.host.on_overlay_transfers(&of_overlays);
             }
             self.host.on_tick(&mut self.out);
             self.host.supervise(&mut self.out);

@@ -49,6 +49,7 @@ pub(super) use self::reachability::Reachability;
 use self::stream::Stream;
 use super::client::{CallError, Calling, PEER_TIMEOUT, decode};
 use super::wire::{self, Envelope, Item};
+use crate::node::Transfer;
 use crate::node::combining_queue::{CombiningQueue, Ended};
 use crate::node::input::Input;
 
@@ -111,6 +112,8 @@ struct InFlightRequest {
     progressed: Instant,
     /// Whether the request or its response is large, or is expected to be.
     is_bulk: bool,
+    /// Whether an overlay's values are what makes it large.
+    is_of_overlay: bool,
     is_retry: bool,
 }
 
@@ -142,7 +145,7 @@ impl State {
         let is_retry = std::mem::take(&mut self.is_retry);
         let (messages, now) = (self.messages.take_batch(), clock::now());
         let is_bulk = messages.iter().any(|Outgoing { message, .. }| message.repeats(message));
-        InFlightRequest { messages, since: now, progressed: now, is_bulk, is_retry }
+        InFlightRequest { messages, since: now, progressed: now, is_bulk, is_of_overlay: false, is_retry }
     }
 }
 
@@ -219,6 +222,11 @@ impl PeerConnection {
         }
         self.peer.traffic().sent.fetch_add(body.len() as u64, Ordering::Relaxed);
         request.is_bulk |= body.len() >= BULK_BYTES;
+        // A small request may get a large response.
+        request.is_of_overlay = request.messages.iter().any(|Outgoing { message, .. }| {
+            message.is_of_overlay()
+                && (message.weight() >= BULK_BYTES || body.len() < BULK_BYTES && !message.is_upkeep())
+        });
         state.in_flight = Some(request);
         Some(body)
     }
@@ -359,9 +367,11 @@ impl PeerConnection {
         }
     }
 
-    /// Whether a large call is taking long, but is still making progress.
-    pub(super) fn is_transferring(&self) -> bool {
-        self.state.lock().in_flight.as_ref().is_some_and(InFlightRequest::is_slow_transfer)
+    /// The large call that is taking long, but is still making progress.
+    pub(super) fn transfer(&self) -> Option<Transfer> {
+        let state = self.state.lock();
+        let request = state.in_flight.as_ref().filter(|request| request.is_slow_transfer())?;
+        Some(Transfer { peer: self.peer.peer(), is_of_overlay: request.is_of_overlay })
     }
 
     /// Called while the request in flight has no complete response. `has_progress` says whether the peer has just sent a

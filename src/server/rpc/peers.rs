@@ -23,9 +23,9 @@ use super::client::{Calling, Traffic};
 use super::connection::stepped::PeerRequest;
 use super::connection::{PeerConnection, Reachability, Shared};
 pub use crate::compat::in_rpc_peers::*;
-use crate::node::Transport;
 use crate::node::combining_queue::CombiningQueue;
 use crate::node::input::Input;
+use crate::node::{Transfer, Transport};
 
 /// The connections to all peers of a node, behind the lab's gates and link faults.
 pub(crate) struct Peers {
@@ -311,9 +311,8 @@ impl Transport for Peers {
         self.connections.read().iter().filter_map(|(node, both)| Some((*node, both.peer.unanswered()?))).collect()
     }
 
-    fn transfers(&self) -> Vec<NodeId> {
-        let connections = self.connections.read();
-        connections.iter().filter(|(_, both)| both.others.is_transferring()).map(|(node, _)| *node).collect()
+    fn transfers(&self) -> Vec<Transfer> {
+        self.connections.read().values().filter_map(|both| both.others.transfer()).collect()
     }
 
     fn link_fault(&self, to: NodeId) -> FaultAction {

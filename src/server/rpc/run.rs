@@ -437,7 +437,7 @@ fn execute(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipient)
             let (share, is_lock, mut generation) = (to.share.clone(), matches!(topic, Topic::Lock(_)), None);
             let look = move |host: &Host, last| match share.as_ref().and_then(Share::skip) {
                 Some(fault) => Some(Plan::Answer(Err(fault))),
-                None if is_lock && *generation.get_or_insert(host.generation()) != host.generation() => {
+                None if is_lock && *generation.get_or_insert_with(|| host.generation()) != host.generation() => {
                     Some(Plan::Answer(Err(RESTARTED.fault("the lab was restarted, which deleted the awaited lock"))))
                 }
                 None => watcher.lock().check(host, last),

@@ -23,7 +23,7 @@ use super::assembly::{Platform, assemble};
 use crate::node::driver::{Driver, TurnOutcome};
 use crate::node::input::Input;
 pub use crate::node::snapshot_writer::Job;
-use crate::node::{NodeError, Transport};
+use crate::node::{NodeError, Transfer, Transport};
 use crate::rpc::access::Principal;
 pub use crate::rpc::connection::stepped::{Link, LinkError, PeerRequest};
 use crate::rpc::handle::Handle;
@@ -207,7 +207,7 @@ impl Transport for TimedTransport {
         self.peers.unanswered()
     }
 
-    fn transfers(&self) -> Vec<NodeId> {
+    fn transfers(&self) -> Vec<Transfer> {
         self.peers.transfers()
     }
 

@@ -139,7 +139,7 @@ fn network(out: &mut Exposition, handle: &Handle, snapshot: &Snapshot) {
     out.family(name, GAUGE, "How long this node has been calling a peer without getting a response.");
     let (unanswered, transfers) = (handle.peers.unanswered(), handle.peers.transfers());
     for peer in traffic.keys().filter(|peer| snapshot.members.contains_key(peer)) {
-        let waited = unanswered.get(peer).filter(|_| !transfers.contains(peer));
+        let waited = unanswered.get(peer).filter(|_| transfers.iter().all(|it| it.peer != *peer));
         out.sample(name, &[("To", peer)], waited.map_or(0.0, |waited| waited.as_secs_f64()));
     }
     let name = "synod_network_peer_round_trip_time_seconds";

@@ -136,6 +136,25 @@ fn overlays_carry_large_values_at_2_mbit_per_second() {
     assert_eq!(call(1, "dht.set", json!(["key", value, options]))["copies"], 3);
 }
 
+/// As in 0.5.0, whatever keeps the link to one node busy.
+#[test]
+fn overlays_route_around_a_node_that_receives_a_slow_transfer() {
+    let mut cluster = Cluster::new(4);
+    cluster.proxies.insert(1, cluster.address(4));
+    let delay: Delay = |_, bytes| Duration::from_micros(if bytes > 4096 { 12 * bytes as u64 } else { 0 });
+    open_proxy([cluster.port(4), cluster.port(1)], 0, delay, Arc::default());
+    cluster.start(&THREE, &THREE, &["--new"]);
+    cluster.wait_until_ready(&THREE);
+    let call = |method: &str, params: Json| cluster.call::<Json>(3, method, &params).unwrap();
+    wait_for("a whole ring", || cluster.retry::<Json>(3, "dht.set", &("key", 1))["copies"] == 3);
+    // The value needs 12 s, and each call may take 10 s.
+    let (value, options) = ("x".repeat(1_000_000), json!({ "deadline_ms": 10_000 }));
+    call("dht.set", json!(["large", value, options]));
+    call("kv.put", json!(["large", value, options]));
+    assert_eq!(call("dht.get", json!(["key", options]))["value"], 1);
+    assert_eq!(call("flood.get", json!(["absent", options]))["found"], false);
+}
+
 /// The link loses large calls, but passes heartbeats and reads, so every node keeps its leader.
 #[test]
 fn the_doctor_reports_a_log_that_cannot_commit() {

@@ -27,8 +27,8 @@ use crate::host::{Host, Message, Out, Screening, bootstrap};
 use crate::recovery::message::Inquiry;
 use crate::recovery::state::Part;
 use crate::recovery::{Identity, Message as Recovery, PreVote};
+use crate::registry;
 use crate::types::NodeId;
-use crate::{log, registry};
 
 /// How often a restarted node repeats its inquiry, in ticks.
 const ASK_TICKS: u64 = 5;
@@ -137,7 +137,7 @@ impl Host {
             Message::Bully(_) | Message::Recovery(Recovery::Blank) => true,
             Message::Recovery(Recovery::Inquire(inquiry)) => inquiry.part == Part::Log,
             // A repair verifies the entries by their hash, and the sender may have their last intact copy.
-            Message::Log(log::Message::Fetched { epoch: None, piece: log::Piece::Entries { .. } }) => true,
+            Message::Log(message) if message.has_entries_for_repair() => true,
             _ if sender.pre_vote == Some(PreVote::StateLoss) => false,
             Message::Recovery(Recovery::Told(response)) => response.is_pre_vote,
             Message::Recovery(message) => matches!(message, Recovery::Memory { .. } | Recovery::Remember { .. }),

@@ -43,6 +43,7 @@ const MAX_HANDOFFS: usize = 32;
 #[derive(Debug, Clone)]
 pub(super) struct Operation {
     task: Task,
+    began: u64,
     deadline: u64,
     state: State,
     route: Vec<NodeId>,
@@ -94,6 +95,11 @@ impl Operation {
         }
     }
 
+    /// Whether this is a client's call that has used half of its time.
+    pub(super) const fn is_urgent(&self, now: u64) -> bool {
+        matches!(self.task, Task::Client { .. }) && now >= self.began.midpoint(self.deadline)
+    }
+
     /// Waits one tick longer, if the operation waits for one of these peers. Only a client's deadline stays.
     pub(super) fn postpone_timeout(&mut self, peers: &[NodeId]) {
         if peers.iter().any(|peer| self.waits_for(*peer))
@@ -124,6 +130,7 @@ impl Chord {
         let id = self.new_id();
         let operation = Operation {
             task,
+            began: self.now,
             deadline: self.now.saturating_add(deadline_ticks),
             state: State::Looking,
             route: Vec::new(),

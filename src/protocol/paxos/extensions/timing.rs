@@ -113,7 +113,6 @@ impl Paxos {
     /// [`Host::on_transfers`](crate::host::Host::on_transfers). The Offer of a small value is not postponed, because a
     /// classic ballot may find a majority without these peers.
     pub(crate) fn postpone_timeouts(&mut self, peers: &[NodeId]) {
-        mutant!(TransferTimesOut => return);
         for (instance, proposer) in &mut self.proposers {
             let may_wait = match proposer.phase {
                 Phase::Preparing { .. } | Phase::Accepting { .. } => true,
