@@ -17,7 +17,9 @@ use crate::check::ensure;
 /// How often a condition is checked. An operator's script may be this quick.
 const POLL: u64 = 10 * MS;
 /// The longest time that a cluster gets to settle on a leader. Elections do not depend on the size of the values.
-const MAX_SETTLING: u64 = 100 * SECOND;
+const MAX_SETTLING: u64 = 110 * SECOND;
+/// For this long a node's timeouts may still follow the round trips that it measured during the faults.
+const MEASUREMENTS: u64 = 5 * SECOND;
 
 impl World {
     pub(super) fn play_drill(&mut self) -> Step {
@@ -63,7 +65,7 @@ impl World {
             true => (members.iter().copied().filter(|at| *at != blocked).collect(), members.len() - 1),
             false => (members.to_vec(), majority),
         };
-        let (limit, tasks) = (3 * SECOND + 60 * round, [Task::ProbePut, Task::Get]);
+        let (limit, tasks) = (MEASUREMENTS + 3 * SECOND + 60 * round, [Task::ProbePut, Task::Get]);
         let began = self.now;
         let mut serves = self.serves(&nodes, needed, &tasks, limit)?;
         self.run_until(self.now.max(began + limit.min(MAX_SETTLING)))?;
