@@ -172,9 +172,15 @@ impl World {
     }
 
     /// Copies the directories of `others`, and lets the witness see their next starts. The witness may then be stopped,
-    /// to miss some writes. `None` if the members are changing.
+    /// to miss some writes. `None` if the members are changing or still recovering.
     fn make_old_copies(&mut self, witness: usize, others: &[usize]) -> Result<Option<Vec<Image>>, Stop> {
         let (patience, mut copies) = (self.patience(), Vec::new());
+        // A node that still recovers any part from an earlier loss takes a new incarnation at each start.
+        let is_whole = |host: &Host| Part::ALL.iter().all(|part| !host.recovery().is_lost(*part));
+        let are_whole = |world: &Self| others.iter().all(|at| world.machines[*at].host().is_some_and(is_whole));
+        if !self.run_until_true(patience, are_whole)? {
+            return Ok(None);
+        }
         self.serves(others, others.len(), &[Task::ProbePut, Task::Get], patience)?;
         for &at in others {
             self.crash(at, Crash::Process)?;
