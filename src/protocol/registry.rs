@@ -352,6 +352,10 @@ impl super::Message {
     pub const fn is_of_overlay(&self) -> bool {
         matches!(self, Self::Registered(Message::Overlay(_)))
     }
+
+    pub(crate) const fn is_of_two_phase_commit(&self) -> bool {
+        matches!(self, Self::Registered(Message::Tpc(_)))
+    }
 }
 
 /// Whether a protocol has tables that hold one of these parts.

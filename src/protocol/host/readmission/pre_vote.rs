@@ -27,7 +27,6 @@ use crate::host::{Host, Message, Out, Screening, bootstrap};
 use crate::recovery::message::Inquiry;
 use crate::recovery::state::Part;
 use crate::recovery::{Identity, Message as Recovery, PreVote};
-use crate::registry;
 use crate::types::NodeId;
 
 /// How often a restarted node repeats its inquiry, in ticks.
@@ -145,7 +144,7 @@ impl Host {
             Message::Registered(_) if sender.life.incarnation != self.recovery.peer(from).life.incarnation => false,
             // A participant's vote moves money, so its peer must become a witness of that directory. Two-phase commit
             // needs no majority, however, so it does not wait for a pre-vote that too few members are running to end.
-            Message::Registered(registry::Message::Tpc(_)) => !self.can_end_pre_vote_of(from),
+            _ if message.is_of_two_phase_commit() => !self.can_end_pre_vote_of(from),
             _ => !self.is_about_votes(message),
         };
         is_harmless.then_some(()).ok_or("the members have not accepted the sender's data directory yet")
