@@ -275,7 +275,7 @@ pub struct Counters {
     /// Chosen values that this node has learned.
     pub decisions: u64,
     /// Those of them that were chosen in a fast ballot.
-    pub(crate) fast_decisions: u64,
+    pub fast_decisions: u64,
     /// Transactions written.
     pub batches: u64,
     /// Records written in them.
