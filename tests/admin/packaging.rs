@@ -26,7 +26,7 @@ fn metrics_in(file: &str) -> BTreeSet<String> {
 
 #[test]
 fn the_dashboard_and_the_alerts_use_existing_metrics() {
-    let nodes = Nodes::lab(3);
+    let nodes = Nodes::production(3);
     let text = get(nodes.ports.at(0), "/metrics", &[]).body;
     let samples = text.lines().filter(|line| !line.starts_with('#'));
     let mut there: BTreeSet<&str> = samples.filter_map(|line| line.split(['{', ' ']).next()).collect();

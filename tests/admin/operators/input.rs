@@ -83,7 +83,11 @@ fn a_final_on_port_that_could_be_text_is_reported() {
     let nodes = Nodes::lab(1);
     let (work, port) = (Workdir::connect(&nodes), nodes.ports.first());
     work.run("synod create log").success();
-    for command in ["append log", "put k", "queue put q", "board post", "register write r"] {
+    for command in ["board post", "register write r"] {
+        let ran = work.run(&format!("synod {command} server started on {port}"));
+        assert!(ran.success()[0].contains(&format!(" on {port} (")) && ran.stderr.is_empty(), "{ran:?}");
+    }
+    for command in ["append log", "put k", "queue put q"] {
         work.fails(&format!("synod {command} server started on {port}"), 0, &format!("selects node {port}"));
         work.run(&format!(r#"synod -c '{command} "server started" on {port}'"#)).success();
     }
