@@ -15,8 +15,8 @@ pub use crate::compat::in_ask::*;
 use crate::service::reply::Reply;
 use crate::service::sessions::SessionIds;
 
-/// Identifies requests that a client has sent together, and that must take effect in the order of their request numbers.
-/// A run has either commands or linearizable reads.
+/// Identifies requests that a client has sent together, and that must take effect in the order of their request
+/// numbers. The requests of one run are either all commands or all linearizable reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[doc(hidden)]
 pub struct Run(pub u64);

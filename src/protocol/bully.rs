@@ -408,7 +408,8 @@ impl Bully {
     /// steps down and looks for a coordinator again. It sends no Resign, because the coordinator of the higher epoch
     /// will soon contact the nodes that promised that epoch.
     pub fn deposed(&mut self, epoch: Ballot, out: &mut Out) {
-        // A coordinator that stands again has given up its epoch itself, so it has no rival to wait for.
+        // A coordinator that stands in a forced election has given up its own epoch. No rival has deposed it, so it
+        // continues as a candidate.
         if epoch.node == self.id && matches!(self.phase, Phase::Electing { forced: true, .. }) {
             return;
         }
@@ -426,7 +427,7 @@ impl Bully {
     /// coordinator, this node suspects it at once. Before starting an election, the node polls all peers, and keeps the
     /// coordinator if any peer vouches for it.
     pub fn disconnected(&mut self, peer: NodeId, out: &mut Out) {
-        // A firewall that refuses connections says nothing about the process behind it.
+        // A firewall may refuse the connections to an unreachable peer although the peer's process is running.
         if self.is_trusted(peer) || self.is_unreachable(peer) {
             return;
         }

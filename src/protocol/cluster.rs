@@ -45,8 +45,8 @@ pub struct Cluster {
 
 /// A fast ballot has the number of its view in place of a node ID, so that number must fit into 31 bits.
 const BALLOT_NUMBERS: u64 = 1 << 31;
-/// A restore raises the log index to at least this, and releases up to 0.5.0 then numbered the views by that index. The
-/// fast ballots of such a cluster use the high bits of the view's number, from this bit on.
+/// A restore raises the log index to at least this, and releases up to 0.5.0 then numbered the views by that index.
+/// Such a number does not fit into a ballot, so the fast ballot drops its lowest `RESTORED_SHIFT` bits.
 const RESTORED_NUMBER: u64 = 1 << 40;
 const RESTORED_SHIFT: u32 = 17;
 
@@ -54,8 +54,9 @@ impl View {
     /// The number of the view after view `previous`, assigned when the log has grown by this many entries since the cluster
     /// was created or restored.
     ///
-    /// The number follows the log, so that a view which a forced recovery has dropped from the log is soon outranked. After
-    /// a billion entries it grows more slowly, to stay below [`BALLOT_NUMBERS`].
+    /// A forced recovery may drop a view from the log, while some node still has that view. The number grows with the
+    /// log, so that a later view soon outranks the dropped one. After a billion entries the number grows more slowly,
+    /// to stay below [`BALLOT_NUMBERS`].
     pub(crate) fn next_number(previous: u64, entries: u64) -> u64 {
         const EXACT: u64 = BALLOT_NUMBERS / 2;
         if previous >= BALLOT_NUMBERS {
@@ -200,7 +201,8 @@ synod_api::types::encoding::as_text!(Cluster);
 mod tests {
     use super::*;
 
-    /// Each view may use two fast ballots, and a joint view lies between any two views that have some.
+    /// A view uses the fast ballots n and n + 1. A membership change passes through a joint view, which has no fast
+    /// ballot, so two views later the number must exceed n + 1.
     #[test]
     fn fast_ballots_grow_with_the_views_and_fit_into_a_node_id() {
         for first in [0, 17, (1 << 30) - 3, 1 << 30, (1 << 43) - 1, (1 << 48) - (1 << 44)] {

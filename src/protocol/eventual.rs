@@ -244,7 +244,7 @@ impl Steps for Eventual {
         // If a removed node returns, its earlier progress must not count, because it may have lost its disk.
         self.known.retain(|peer, _| members.contains(*peer));
         self.repairs.retain(|peer, _| members.contains(*peer));
-        // Stops waiting for lost operations that only removed members knew.
+        // If only removed members knew of the operations that this node has lost, stop waiting for those operations.
         let covered = self.board.durable().versions.of(self.id);
         self.lost = self.lost.and_then(|_| self.own_clock_at_peers()).filter(|own| *own > covered);
         self.advance_recovery(!self.recovery.awaits_readmission, out);
@@ -260,7 +260,7 @@ impl Steps for Eventual {
         self.recovery.live.extend(self.members.others(self.id).filter(|peer| is_live(*peer)));
     }
 
-    /// A handoff needs boards that are newer than the membership change.
+    /// When a handoff begins, the boards that this node received earlier no longer count: they may lack later posts.
     fn set_acceptors(&mut self, acceptors: &Configuration, _: &mut Out) {
         self.previous.clone_from(&acceptors.previous);
         match self.previous {
@@ -431,8 +431,9 @@ impl Recoverable for Eventual {
         self.era += 1;
     }
 
-    /// Recovery is complete only once this node has its own operations again. The node advances its clock earlier, but
-    /// persists it only then. If recovery ended earlier, a restart could make the node reuse a lost stamp.
+    /// Recovery is complete only once this node has its own operations again. The node advances its clock in the first
+    /// stage of recovery, but persists the clock only when the second stage ends. If recovery ended earlier, a restart
+    /// could make the node reuse a lost stamp.
     fn recovered(&mut self, _: u64, out: &mut Out) -> bool {
         self.advance_recovery(true, out);
         self.copy_from(&Vec::from_iter(self.awaited()), out);

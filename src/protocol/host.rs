@@ -419,8 +419,9 @@ impl Host {
         self.strong.iter_mut().for_each(|strong| strong.postpone_timeouts(peers));
     }
 
-    /// Like [`Host::on_transfers`], for the transfers that carry an overlay's values. The overlays wait for no other
-    /// transfer, because they can route around a slow peer. For the same reason a call waits for at most half of its deadline.
+    /// Like [`Host::on_transfers`], for the transfers that carry an overlay's values. An overlay can route around a
+    /// slow peer. So its timeouts do not stand still for the transfers of other protocols, and a client's call waits
+    /// for a transfer for at most half of its deadline.
     #[doc(hidden)]
     pub fn on_overlay_transfers(&mut self, peers: &[NodeId]) {
         self.registered.overlay.iter_mut().for_each(|overlay| overlay.postpone_timeouts(peers));

@@ -627,9 +627,10 @@ impl Recovery {
         self.copying.insert(Part::Single);
     }
 
-    /// Discards the responses about Paxos instances, registers and keys, because the acceptors have changed. If `copies`
-    /// is set, this node is a new acceptor, and requests that state although it has lost nothing. A copy of the keys
-    /// outlasts the handoff, because no quorum makes up for a node that lacks them.
+    /// Discards the responses about Paxos instances, registers and keys, because the acceptors have changed. If
+    /// `copies` is set, this node is a new acceptor, and requests that state although it has lost nothing. The copying
+    /// of the hash table's keys continues after the handoff, because the hash table has no quorums that would make up
+    /// for a node without its keys.
     pub fn copy(&mut self, copies: bool) {
         self.inquiries.retain(|part, _| !part.is_copied());
         self.copying.retain(|part| !part.is_founders());

@@ -632,7 +632,8 @@ impl Replica {
         }
     }
 
-    /// On the leader, raises the version of a cluster that is in use without any command.
+    /// Raises the cluster version if this node leads and the log has no command yet. Clients that use only Paxos
+    /// instances never append a command, so the leader appends one itself.
     pub(crate) fn ensure_version(&mut self) {
         if self.log.leads().is_some() && self.versions().lacks_first_command() {
             self.propose(Action::Expire);

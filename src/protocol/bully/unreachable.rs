@@ -1,31 +1,34 @@
 //! Peers that can call this node, but that this node cannot call, for example behind a firewall.
 //!
-//! A response travels against the direction of its connection. So messages flow both ways on such a link, although
-//! only one side can start an exchange: a follower cannot forward a write, and a leader cannot replicate one. The
-//! transport therefore reports for how long this node's calls to each peer have had no response. A peer that keeps
-//! sending for two silence timeouts meanwhile is *unreachable*, until it responds again.
+//! Such a peer's calls arrive, and this node's responses return on the same connections, so the link seems to work. But
+//! this node cannot start an exchange: as a follower it cannot forward a write, and as the leader it cannot replicate
+//! one. The transport therefore reports for how long this node's calls to each peer have had no response. A peer that
+//! keeps sending for two silence timeouts without responding to a call is *unreachable*, until it responds again.
 //!
 //! 1. An unreachable peer does not count towards this node's majority.
-//! 2. If a majority responds without it, this node ignores the peer, and tells it so. The link then counts as cut in
-//!    both directions.
-//! 3. Otherwise no better majority exists. This node then responds to each heartbeat of the peer with its own, because
-//!    its broadcasts do not arrive there. So the peer counts this node's vote, and can lead and serve its own clients.
+//! 2. If the peers that do respond form a majority with this node, this node ignores the unreachable peer, and notifies
+//!    it. The link then counts as cut in both directions.
+//! 3. Otherwise this node has no majority, but can still be part of the peer's. This node's broadcasts do not reach the
+//!    peer, so it sends its heartbeat as the response to each of the peer's heartbeats. The peer then counts this
+//!    node's vote, and can lead and serve its own clients.
 
 use super::{Bully, Message};
 use crate::Out;
 use crate::types::NodeId;
 
 /// A peer becomes unreachable after this many silence timeouts without a response. If the peer is the leader, its
-/// followers give it up one silence timeout later. So a leader is replaced after three timeouts if it does not respond, but
-/// after one if it does not send. Responses get more time because clients' calls may queue ahead of a peer's call.
+/// followers then ignore its heartbeats, and start an election one silence timeout later. So a leader that sends
+/// heartbeats but responds to no call is replaced after three timeouts, and a silent leader after one. Responses get
+/// more time because clients' calls may queue ahead of a peer's call.
 const TIMEOUTS: u64 = 2;
 
 /// Whether this node's calls reach a peer.
 #[derive(Debug, Clone, Copy, Default, Hash)]
 pub(super) struct Calls {
-    /// Whether they have had no response for too long, as is also true of a peer that is down.
+    /// Whether the calls have had no response for too long. This is also true if the peer is down.
     are_unanswered: bool,
-    /// While a call has no response: the first and last tick of the peer's current run of messages.
+    /// While a call has no response: the ticks of the first and the last message that the peer has sent since it was
+    /// last silent for a whole timeout.
     heard: Option<(u64, u64)>,
     is_pending: bool,
     pub(super) is_unreachable: bool,
@@ -64,7 +67,8 @@ impl Bully {
             && self.form_majority(self.peers.iter().filter(|(_, it)| !it.calls.are_unanswered).map(|(id, _)| *id))
     }
 
-    /// Only a response can tell an ignored peer that it has lost this node's vote.
+    /// Ignores a message of an unreachable peer. If the peer's heartbeat claims a majority, responds with a heartbeat
+    /// that withdraws this node's vote, because only a response can reach the peer.
     pub(super) fn reject(&self, from: NodeId, message: &Message, out: &mut Out) {
         if matches!(message, Message::Heartbeat(beat) if beat.eligible) {
             out.send(from, Message::Heartbeat(self.heartbeat(false)));
@@ -75,7 +79,8 @@ impl Bully {
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
-/// A peer that has just started is not unreachable, although the calls from before its start have no response.
+/// Whether a peer has kept sending for long enough to count as unreachable. A peer that has just started has not
+/// responded to the calls from before its start either, so unanswered calls alone prove nothing.
 fn has_sent_for_long(ticks: u64, silence_ticks: u64) -> bool {
     mutant!(UnreachableLeaderStays => return false);
     ticks >= TIMEOUTS * silence_ticks

@@ -54,8 +54,9 @@ impl Eventual {
         }
     }
 
-    /// Removed members take no turn in anti-entropy. One that has not responded may be too far behind to serve anything
-    /// but a full state transfer, and cannot catch up.
+    /// Repeats the pending requests to removed members, which the regular polls skip. A removed member cannot catch up,
+    /// so it may be too far behind to serve anything but a full state transfer. If it has not responded yet, this node
+    /// therefore requests a full transfer.
     pub(super) fn repeat_requests_to_removed(&mut self, out: &mut Out) {
         for peer in Vec::from_iter(self.repairs.keys().copied().filter(|peer| !self.members.contains(*peer))) {
             self.repairs.entry(peer).and_modify(|repair| repair.whole |= repair.target.is_none());
@@ -107,7 +108,8 @@ impl Eventual {
         let is_continued = repair.record_page(&tell, clock);
         if let Some(reason) = tell.operations.iter().find_map(|operation| self.validate(operation).err()) {
             self.repairs.remove(&from);
-            // A board that cannot grow must not hold up a recovery or a handoff.
+            // This board is full and cannot take the page. Count the peer's board as received, or a recovery or a
+            // handoff would wait forever.
             if self.is_overfull() {
                 self.on_board(from, tell.repair, tell.newcomer, out);
             }

@@ -38,8 +38,9 @@ pub struct Have {
 pub struct Spread {
     /// The sender's progress, including this operation.
     pub have: Have,
-    /// The clock of the sender's previous operation; 0 if there is none. A provisional operation, which no version
-    /// vector may cover yet, has its own clock here. Releases up to 0.4.0 see a gap, and fetch it in a repair.
+    /// The clock of the sender's previous operation; 0 if there is none. While the sender recovers, its operations are
+    /// provisional: no version vector may cover them yet. For such an operation this field is the operation's own
+    /// clock. Releases up to 0.4.0 take that for a gap, and fetch the operation in a repair.
     pub previous: u64,
     /// The operation.
     pub operation: Operation,

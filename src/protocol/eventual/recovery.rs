@@ -1,18 +1,22 @@
 //! Copies the board to a node that has joined or lost its state, and from a member that is being removed.
 //!
-//! A version vector that covers a post which the node lacks means that the post was deleted, and the peers then delete
-//! it too. Any member may hold the last copy of a post. So a node recovers in two stages:
+//! If a node's version vector covers a post that its board lacks, the peers conclude that the post was deleted, and
+//! delete it too. A node that has lost posts must therefore get them back before its vector covers them. Any member may
+//! hold the last copy of a post. So a node recovers in two stages:
 //!
-//! 1. It is a *newcomer*, and rejects writes, until it has the boards of as many peers as a readmission needs. Peers that
-//!    are newcomers too cannot end this stage, unless they are all there is.
-//! 2. It is *provisional* until it has the boards of all peers. It accepts writes, but its version vector does not
-//!    cover them, because it would also cover the node's earlier operations.
+//! 1. The node is a *newcomer*, and rejects writes, until it has the boards of as many peers as a readmission needs.
+//!    One of those peers must be a *source*: it is no newcomer itself, or it has restarted with its log. If no peer is
+//!    a source, the node needs the boards of all peers.
+//! 2. The node is *provisional* until it has the boards of all peers. It accepts writes, but its version vector does
+//!    not cover them. A vector that covered a new write would also cover the node's earlier operations, which may still
+//!    be missing.
 //!
-//! The node is ready in the second stage, while it lacks no running peer's board. The stages are not persisted, so a
-//! restart repeats them. A node that restarts with its log is then as ready as if it were in the second stage.
+//! In the second stage, the node reports that it is ready if it has the board of every running peer. The stages are not
+//! persisted, so a restart repeats them. For a node that restarts with its log, the same rule of readiness applies in
+//! the first stage too.
 //!
-//! A board counts only if it was requested after the last state loss of any peer. Otherwise a post could move to a peer
-//! that was read already, from one that is wiped before it is read.
+//! A board counts only if it was requested after the last state loss of any peer. Otherwise the node could miss a post:
+//! it reads peer A, then peer B passes the post to A, and B is wiped before the node reads B.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,7 +29,8 @@ use crate::types::NodeId;
 /// The maximum number of [`STATE_LOSS_LEAP`] clock advances at once; together they stay below [`super::MAX_LEAP`].
 const MAX_STATE_LOSS_LEAPS: u64 = 200;
 
-/// How long a handoff waits for a running peer's next page, in ticks. A removed node may not know the requester.
+/// How long a handoff waits for a running peer's next page, in ticks. The wait is limited because a removed node may
+/// not know the requester, and then never responds.
 const STALL_TICKS: u64 = 300;
 
 #[derive(Debug, Clone, Default)]
@@ -55,7 +60,7 @@ impl Eventual {
         self.recovery.is_newcomer && (self.recovery.pending_leaps > 0 || self.members.len() > 1)
     }
 
-    /// Whether a peer may rely on this node's board to end its first stage.
+    /// Whether this node is a source: its board can end the first stage of a peer's recovery.
     pub(super) fn is_source(&self) -> bool {
         !self.is_newcomer() || self.recovery.has_log
     }
@@ -74,8 +79,9 @@ impl Eventual {
             && self.board.entries(None).all(|(id, entry)| id.server != node && entry.stamp.server != node)
     }
 
-    /// Records that this node [is new](Self::is_new) to a peer. If it is to enough of them, it has no lost operation to
-    /// wait for, so a peer may fail as soon as this node is added. One peer must still send the board.
+    /// Records that this node [is new](Self::is_new) to a peer. If enough peers report that, this node has never
+    /// written to the board, and has no lost operations to wait for. It then waits only for running peers, so a peer
+    /// may fail as soon as this node is added. One peer must still send the board.
     pub(crate) fn stop_awaiting(&mut self, peer: NodeId) {
         self.recovery.new_to.insert(peer);
     }
@@ -172,8 +178,8 @@ impl Eventual {
         self.recovery.has_log = false;
     }
 
-    /// The first stage needs as many boards as a readmission, and one from a source. Without any source, all boards that
-    /// exist must do.
+    /// Whether the first stage may end. It needs as many peers as a readmission does, and the board of one source. If
+    /// no peer is a source, it needs the boards of all peers.
     fn has_enough_boards(&self) -> bool {
         let Recovery { sources, new_to, .. } = &self.recovery;
         let is_source = |peer: &NodeId| sources.get(peer) == Some(&true);
@@ -184,7 +190,7 @@ impl Eventual {
             || !sources.is_empty() && peers().all(|peer| sources.contains_key(&peer))
     }
 
-    /// The second stage needs every peer that may hold an operation of this node.
+    /// Whether the second stage may end. It needs the board of every peer that may hold an operation of this node.
     fn has_own_operations(&self) -> bool {
         mutant!(CoversUnseenPosts => return !self.recovery.is_newcomer && self.lost.is_none());
         !self.recovery.is_newcomer && self.lost.is_none() && self.awaited().next().is_none()

@@ -131,8 +131,9 @@ pub(super) fn is_unused(host: &Host) -> bool {
         && !host.has_accepted()
 }
 
-/// Whether a repeated bootstrap may need this node to save a peer that has lost its state. Any other node stays out of
-/// it: a node that waits to join never learns that the cluster has since been used.
+/// Whether this node is an initial member that knows of no client data. Only such a node saves the boot ID of a peer
+/// that has lost its state and is still in its pre-vote, which a repeated bootstrap needs. A node that waits to join is
+/// excluded, because it never learns that the cluster has since been used.
 pub(super) fn is_unused_initial_member(host: &Host) -> bool {
     host.members().contains(host.id) && is_unused(host)
 }

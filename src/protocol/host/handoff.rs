@@ -10,7 +10,8 @@ use crate::types::NodeId;
 
 /// How often a new acceptor reports that it has copied the state, in ticks.
 const REPORT_TICKS: u64 = 3;
-/// How long a running acceptor may leave this node's calls without a response before no copy waits for it, in ticks.
+/// If a running acceptor has not responded to this node's calls for this many ticks, the node stops waiting for that
+/// acceptor's state.
 const UNANSWERED_TICKS: u64 = 100;
 
 /// The volatile state of the handoff; the recovery protocol tracks the copying.
@@ -64,7 +65,8 @@ impl Host {
     /// On a new acceptor, reports to the leader once the previous acceptors' state is copied. After the handoff the
     /// node copies the instances once more, from the current acceptors; only then may it use the fast ballot.
     pub(super) fn tick_handoff(&mut self, out: &mut Out) {
-        // Also ends the copy for an addition that the leader has abandoned, and that of the keys after a handoff.
+        // Outside a handoff, this node may still be copying: for an addition that the leader has abandoned, or the hash
+        // table's keys after a handoff. `finish_copying` ends those copies too.
         let is_handing_off = self.decides() && self.acceptors().previous.is_some();
         if !is_handing_off && self.recovery.finish_copying(&self.paxos.acceptors().members) && self.paxos.needs_copy() {
             self.paxos.mark_copied();

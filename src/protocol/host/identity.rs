@@ -249,8 +249,9 @@ impl Host {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Host {
-    /// Whether this node may use the fixed quorum and the vote file. Releases up to 0.4.0 know neither, so they wait until
-    /// no member can be downgraded. A lab shows the textbook's messages, and keeps every vote in its database.
+    /// Whether this node may use the fixed quorum and the vote file. Releases up to 0.4.0 know neither, so both
+    /// features stay off until the cluster version rules out a downgrade. A lab shows the textbook's messages, and
+    /// keeps every vote in its database.
     #[doc(hidden)]
     #[must_use]
     pub fn has_fast_votes(&self) -> bool {

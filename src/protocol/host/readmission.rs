@@ -114,7 +114,8 @@ impl Host {
         let (from, Some(identity)) = (sender.from, &sender.identity) else { return Ok(()) };
         let is_notice = matches!(message, Message::Recovery(message) if message.is_rollback_notice());
         let is_pre_vote_response = matches!(message, Message::Recovery(Recovery::Told(it)) if it.is_pre_vote);
-        // A node that has lost all its state cannot trust its records of its peers. The responders check each other.
+        // A node that has lost all its state cannot trust the boot IDs that it has saved for its peers. It compares the
+        // responses to its pre-vote with each other instead: see `recovery::witnesses`.
         if from == self.id || self.pre_vote() == Some(PreVote::StateLoss) && (is_notice || is_pre_vote_response) {
             return Ok(());
         }
@@ -270,14 +271,14 @@ impl Host {
     fn recover(&mut self, out: &mut Out) {
         let mut lost = self.recovery.durable().forgotten.clone();
         let is_bootstrap = Bootstrap::may_repeat(self);
-        // The end of a pre-vote discards the responses, which a repeated bootstrap still needs.
+        // Ending a pre-vote discards the responses. A repeated bootstrap needs them, so it only clears the mark.
         if !is_bootstrap && self.pre_vote().is_some() {
             return self.advance_pre_vote(out);
         }
         if is_bootstrap {
             self.recovery.set_pre_vote(None);
             self.adopt_contacts(out);
-            // A cluster without votes may still have posts.
+            // The eventual board continues its recovery, because a cluster that has never voted may still have posts.
             self.registered.each_mut().filter(|it| it.part() != Some(Part::Board)).for_each(|it| it.founded());
         }
         if lost.remove(&Part::Log) {

@@ -262,12 +262,14 @@ impl Host {
         Err("the sender has a different Paxos restart or reset count")
     }
 
-    /// Records a peer's count during a recovery, and returns whether to adopt it. A production cluster may have begun as a
-    /// lab, and a recovering node without instances has nothing to lose. But the count never decreases, and one peer's may
-    /// be wrong. So it needs as many acceptors as a readmission does, except in a forced recovery or a bootstrap.
+    /// Records a peer's restart count during a recovery, and returns whether to adopt that count. A production cluster
+    /// may have begun as a lab, and so have a count above 0. Adopting a count deletes all instances, which costs
+    /// nothing on a recovering node that has none. But a count never decreases, and a single peer's count may be wrong.
+    /// So as many acceptors as a readmission needs must report the count, except in a forced recovery or a bootstrap.
     fn inherits_count(&mut self, from: NodeId, count: RestartCount, message: &Message) -> bool {
         let is_empty = self.paxos.instance_count() == 0;
-        // Counts are recorded only once the node was empty, so any instances since then are copies.
+        // The first count is recorded only while this node has no instances. So if `peer_counts` has an entry, all
+        // instances are copies from peers.
         let has_own_instances = !is_empty && self.restarts.peer_counts.is_empty();
         if !self.recovery.is_lost(Part::Single) || has_own_instances {
             self.restarts.peer_counts.clear();

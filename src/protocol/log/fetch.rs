@@ -59,7 +59,7 @@ pub(super) struct Fetching {
     hash: u64,
     goal: u64,
     request_ticks: u64,
-    /// Whether the last request has timed out, and has not been repeated as a response to the source yet.
+    /// Whether the last request has timed out. The source's next message then gets the request again, as its response.
     is_overdue: bool,
 }
 

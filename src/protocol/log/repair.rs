@@ -116,7 +116,7 @@ impl Log {
         RETRY_TICKS.max(self.options.resend_ticks.saturating_mul(4))
     }
 
-    /// Keeps the next tick from counting as one without a source, because a chunk is on its way.
+    /// Called while a chunk is in transit, so that the next tick does not count as time in which the repair is stuck.
     pub(super) const fn postpone_repair(&mut self) {
         self.repair.stuck_ticks = self.repair.stuck_ticks.saturating_sub(1);
     }

@@ -34,7 +34,7 @@ pub fn points_of(node: NodeId, virtual_nodes: u32) -> Vec<Point> {
     points
 }
 
-/// A complete ring. No lookup relies on one.
+/// A ring with the points of all nodes. Lookups do not use it: they follow each node's routing tables.
 #[derive(Debug, Clone, Default)]
 pub struct Ring {
     points: BTreeMap<Position, NodeId>,

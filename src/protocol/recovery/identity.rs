@@ -41,7 +41,8 @@ pub struct Identity {
 pub enum PreVote {
     /// The directory has state, but may be an old copy.
     Restart,
-    /// The directory is empty, or has lost all its state. The real directory may only be elsewhere.
+    /// The directory is empty, or has lost all its state. The real directory may still exist, for example on a disk
+    /// that is not mounted.
     StateLoss,
 }
 

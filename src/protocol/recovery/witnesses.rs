@@ -58,9 +58,10 @@ impl Recovery {
         seen.any(|seen| life != seen.life && !is_newer(life, seen.life, seen.progress))
     }
 
-    /// Replaces this node's records of its peers with the newest ones of the members that have passed its pre-vote. A
-    /// node on an empty directory takes the cluster for unused at first, and may have saved another node's wrong start.
-    /// Returns the peers that have a newer incarnation than known before.
+    /// Replaces the boot IDs that this node has saved for its peers with the newest ones that the responses to its
+    /// pre-vote report. A node on an empty directory at first assumes that the cluster is unused, so it may have saved
+    /// the boot ID of a peer that had started on a wrong directory too. Returns the peers that have a newer incarnation
+    /// than known before.
     pub(crate) fn adopt_peer_states(&mut self, out: &mut Out) -> Vec<NodeId> {
         mutant!(PreVoteKeepsRecords | RecoversFromOldCopy => return Vec::new());
         let mut states: BTreeMap<_, _> = self.durable.heard.keys().map(|node| (*node, PeerState::default())).collect();

@@ -45,8 +45,8 @@ pub(super) struct Call {
     orphaned_ticks: Option<u64>,
     stage: CallStage,
     run: Option<Run>,
-    /// The next call of the run, if that went to the same leader. This call is then not submitted again until
-    /// [`Replica::settle_runs`] has found that this cannot change their order.
+    /// The next call of the run, if both calls went to the same leader. While this is set, this call is not submitted
+    /// again: [`Replica::settle_runs`] must first find that a new submission cannot change the order of the two calls.
     follower: Option<RequestId>,
 }
 
@@ -103,7 +103,8 @@ enum CallStage {
     SentTo(Ballot),
 }
 
-/// Whether a call that went to a former leader has taken effect. Of several calls, the greatest counts.
+/// Whether a call that went to a former leader has taken effect. The fate of several calls together is the maximum of
+/// their fates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Fate {
     NotApplied,
@@ -628,8 +629,8 @@ impl Call {
 }
 
 impl Replica {
-    /// Whether a call may go to the current leader. In a run, the pending call before it must be there already, and no
-    /// earlier leader may have applied a call after it.
+    /// Whether a call may go to the current leader. In a run, the preceding pending call must have gone to that leader
+    /// already. The call also waits while a former leader may have applied a later call of the run.
     fn take_turn(&mut self, request: RequestId) -> bool {
         mutant!(RunOvertakes => return true);
         let Some(&Call { run: run @ Some(_), follower, .. }) = self.calls.get(&request) else { return true };
@@ -637,7 +638,7 @@ impl Replica {
         match self.calls.range_mut(..request).rfind(|(_, call)| call.run == run) {
             _ if follower.is_some() => false,
             Some((_, earlier)) if Some(earlier.stage) == current => {
-                // A follower that has completed meanwhile stays: it is the evidence that a later call was applied.
+                // If `earlier.follower` names a completed call, keep it: it shows that a later call was applied.
                 earlier.follower.get_or_insert(request);
                 true
             }

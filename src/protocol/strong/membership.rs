@@ -156,8 +156,9 @@ impl Replica {
         true
     }
 
-    /// Appends an entry that says that `node` is no learner, and returns whether it could. The entry undoes one that
-    /// has just added the learner, and its commit shows that no later leader has added the node meanwhile.
+    /// Appends an entry that says that `node` is no learner, and returns whether it could. If the cancelled addition
+    /// has just made the node a learner, the new entry undoes that. Once the entry is committed, it also proves that no
+    /// later leader has added the node meanwhile.
     fn confirm_cancellation(&mut self, origin: Origin, node: NodeId) -> bool {
         let version = Change::Learn { node, address: "".into() }.version();
         if self.log.members().contains(node) || !self.versions().all_support(version) {

@@ -96,9 +96,10 @@ impl Host {
         }
     }
 
-    /// Ends the pre-vote if a peer that has passed its own needs this node. A restarted node may not know the current
-    /// members, or may reach only the leader. A request about the log shows that its sender reaches a majority. A removed
-    /// acceptor gets no such request, so any other counts too.
+    /// Ends this node's pre-vote if a peer that has passed its own pre-vote needs this node's vote or state. A
+    /// restarted node may be unable to collect enough responses: it may not know the current members, or may reach only
+    /// the leader. A request about the log is enough instead, because it shows that its sender reaches a majority. A
+    /// removed acceptor gets no requests about the log, so there any request about votes counts.
     pub(super) fn end_pre_vote_on_request(&mut self, message: &Message) {
         let Some(mark) = self.pre_vote() else { return };
         let is_forced = matches!(message, Message::Recovery(Recovery::Inquire(inquiry)) if inquiry.is_forced);
@@ -110,7 +111,7 @@ impl Host {
         }
     }
 
-    /// The peers have responded without saving this node's incarnation, so their responses cannot readmit it.
+    /// Discards the responses too: their senders have not saved this node's incarnation, so they cannot readmit it.
     fn end_pre_vote(&mut self) {
         self.recovery.set_pre_vote(None);
         self.recovery.discard_responses();
@@ -129,7 +130,7 @@ impl Host {
         accepting.count() >= members.blocking()
     }
 
-    /// Rejects a message whose sender is not saved, unless no quorum can come to depend on that message.
+    /// Rejects a message from a sender that is in its pre-vote, unless no quorum can come to depend on the message.
     pub(super) fn screen_unsaved(&self, from: NodeId, sender: &Identity, message: &Message) -> Screening {
         let is_harmless = match message {
             // The election has no votes, and shows operators that the sender is running.
@@ -142,8 +143,9 @@ impl Host {
             Message::Recovery(message) => matches!(message, Recovery::Memory { .. } | Recovery::Remember { .. }),
             // The eventual board must learn of a state loss before it handles the sender's messages.
             Message::Registered(_) if sender.life.incarnation != self.recovery.peer(from).life.incarnation => false,
-            // A participant's vote moves money, so its peer must become a witness of that directory. Two-phase commit
-            // needs no majority, however, so it does not wait for a pre-vote that too few members are running to end.
+            // A vote in two-phase commit moves money, so the receiver must first save the sender's boot ID, to detect a
+            // later rollback. But two-phase commit needs no majority. So if too few members are running to end the
+            // pre-vote, the message passes.
             _ if message.is_of_two_phase_commit() => !self.can_end_pre_vote_of(from),
             _ => !self.is_about_votes(message),
         };
@@ -185,7 +187,8 @@ impl Host {
         (!self.is_lab() && self.strong.is_some() && self.identity().life.start > 0).then_some(PreVote::Restart)
     }
 
-    /// A member that has stopped responding could not complete the readmission that would follow.
+    /// Discards old responses. A member that has stopped responding must not help to end the pre-vote, because it could
+    /// not take part in the readmission that follows.
     fn expire_responses(&mut self) {
         mutant!(CrashedPeerReadmits => return);
         let oldest = self.clock.now_ticks.saturating_sub(self.clock.timeout(RESPONSE_TICKS));

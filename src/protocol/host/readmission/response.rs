@@ -33,7 +33,7 @@ pub(super) fn respond(host: &Host, from: NodeId, inquiry: Inquiry, is_pre_vote: 
     let referral = matches!(part, Part::Log | Part::Single).then(|| referral(host));
     let retired = retired_prefixes_for(host, page.as_ref());
     let is_new_to_board = part == Part::Board && host.protocol::<Eventual>().is_some_and(|it| it.is_new(from));
-    // The records of a node that has lost all its state may come from a wrong start.
+    // A node that has lost all its state reports no boot IDs: they may come from a peer's start on a wrong directory.
     let seen = if host.pre_vote() == Some(PreVote::StateLoss) { Vec::new() } else { host.recovery.seen_boots() };
     let response = InquiryResponse {
         part,
@@ -73,7 +73,8 @@ fn page(host: &Host, to: NodeId, part: Part, after: Option<&str>, omits_learned:
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
-/// A page in response to a pre-vote promises every part with votes. A node that lacks one may need the requester's real
+/// Whether this node may send a page in response to a pre-vote. The page tells the requester that this node can restore
+/// every part that has votes. A node that lacks such a part sends no page, because it may need the requester's real
 /// directory for its own recovery.
 fn can_readmit(host: &Host) -> bool {
     mutant!(RecoveringPeerReadmits => return is_intact(host, Part::Log));

@@ -4,8 +4,8 @@
 //!
 //! - A recovering or new member must have its keys when it reports that it is ready. It copies them in the pages of
 //!   [`crate::recovery`].
-//! - A key that the owners in a forming ring lack may still exist. A request then also reads the members that will own
-//!   it, and a get fails if none of them is running.
+//! - While the ring is forming, a lookup may name the wrong owners. If those nodes lack the key, the request also reads
+//!   the members that will own the key in the complete ring. A get fails if none of those members is running.
 
 use std::collections::BTreeSet;
 
@@ -82,8 +82,8 @@ impl Chord {
         matches!(self.phase, Phase::Leaving { .. } | Phase::Left)
     }
 
-    /// A page of the keys after `after` that `owner` must hold once these are the members. Members that are missing
-    /// from the tables may be down or outside the ring, so `owner` gets their share too.
+    /// A page of the keys after `after` that `owner` must hold once these are the members. A member that is missing
+    /// from this node's routing tables may be down or outside the ring, so the shares are computed without that member.
     pub(crate) fn share(&self, owner: NodeId, members: &Members, after: Option<&str>) -> Page {
         let present = self.known_nodes().into_iter().chain((!self.has_left()).then_some(self.me));
         let ring = self.ring_of(present.filter(|node| members.contains(*node)).chain([owner]));
@@ -94,8 +94,8 @@ impl Chord {
         Page::Keys { rows: rows.into_iter().map(|(key, version)| Item { key, version }).collect(), more }
     }
 
-    /// Whether a read must wait, because the key may be on a member that has not responded: no rightful owner was read,
-    /// or not all were, and this node has just started.
+    /// Whether a read must wait, because the key may be on a member that has not responded. The read waits if it has
+    /// reached none of the key's owners in the complete ring. Just after this node's start, it waits for all.
     pub(super) fn awaits_owners(&self, at: Position, read: &[NodeId]) -> bool {
         let is_any_read = self.cluster.ring.owners(at, self.options.replicas).iter().any(|node| read.contains(node));
         self.unread_owners(at, read).next().is_some() && (!is_any_read || self.now < START_TICKS)

@@ -100,7 +100,8 @@ impl Operation {
         matches!(self.task, Task::Client { .. }) && now >= self.began.midpoint(self.deadline)
     }
 
-    /// Waits one tick longer, if the operation waits for one of these peers. Only a client's deadline stays.
+    /// Waits one tick longer, if the operation waits for one of these peers. The deadline of a key's handoff moves too,
+    /// but the deadline of a client's call does not.
     pub(super) fn postpone_timeout(&mut self, peers: &[NodeId]) {
         if peers.iter().any(|peer| self.waits_for(*peer))
             && let State::Asking { until, .. } | State::Writing { until, .. } = &mut self.state

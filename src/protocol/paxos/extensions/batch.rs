@@ -3,8 +3,9 @@
 //!
 //! Requests wait in an outbox until [`Paxos::flush`]. That only delays them, so they still follow the records that they
 //! depend on. Those to the node itself leave last, so that its own acceptor syncs while the others do. The Commits of
-//! fast ballots wait for the next request or tick, because no client waits for them; on a busy node, up to 50 ms. So does
-//! Chosen, a Commit that names the value by its hash, for an acceptor that has voted for it.
+//! fast ballots wait for the next request or tick, because no client waits for them; on a busy node, up to 50 ms.
+//! Chosen messages wait in the same way. Chosen replaces the Commit for an acceptor that has voted for the value, and
+//! carries only the value's hash.
 //!
 //! A peer gets batches only after its Learn or Learned has shown that it understands them.
 

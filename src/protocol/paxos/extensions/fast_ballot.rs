@@ -15,9 +15,9 @@
 //! | `0.n` | all acceptors | until the cluster version is raised |
 //! | `0.(n+1)` | the *fixed quorum*: the majority with the highest IDs | afterwards |
 //!
-//! Nodes learn of the raise at different times, so both ballots may run at once. A node outside the fixed quorum may then
-//! hold an unchosen value of `0.n`, which the higher number outranks. No view needs that number: a joint view lies
-//! between any two views that have fast ballots.
+//! Nodes learn of the raise at different times, so both ballots may run at once. A node outside the fixed quorum may
+//! then hold an unchosen value of `0.n`, which the higher number outranks. No other view uses `0.(n+1)`, because the
+//! view after n is a joint view, which has no fast ballot.
 //!
 //! The number n must fit into a node ID, which [`View`] ensures from command version 11 on.
 //!
@@ -29,8 +29,8 @@
 //! - A new acceptor may lack a value that was chosen in an earlier view, and an Offer that it accepted would outrank
 //!   that value. So after a membership change a node sends no Offer until it has copied the instances of a majority.
 //! - A wiped acceptor may accept a second value in one fast ballot, and a copy of the first would tie with it. So an
-//!   Offer ends when its proposer learns of a new incarnation. Only acceptors copy a fast acceptance, and one of the
-//!   current view only if they are in its quorum.
+//!   Offer ends when its proposer learns of a new incarnation. Only an acceptor may copy a peer's acceptance of a fast
+//!   ballot. If the ballot belongs to the current view, the acceptor must also be in the ballot's quorum.
 //! - A rolled-back node may accept an Offer before it finds out. Recovery replaces that acceptance by a peer's.
 //!
 //! An Offer needs the slowest acceptor of its quorum. While one is down, late, or more than twice as far away as the
@@ -61,7 +61,8 @@ pub(super) struct Readiness {
     is_bootstrapping: bool,
     /// Whether this node's Offers go to the fixed quorum.
     is_fixed: bool,
-    /// Whether all later views will have higher fast ballots, even if the numbers of the views are too large for a ballot.
+    /// Whether the cluster version ensures that each later view has higher fast ballots. Until then, a node sends no
+    /// Offer in a view whose number is too large for a ballot.
     has_ordered_views: bool,
     /// The members that did not vote in time in a fast ballot, and have sent no message since.
     silent: BTreeSet<NodeId>,
@@ -115,7 +116,8 @@ impl Paxos {
         let phase = Phase::Offering { ballot, value, tag, quorum, accepted: Tally::default() };
         proposer.enter(phase, self.now_ticks, self.ext.latency.majority);
         if is_majority {
-            // No other majority will respond and show how long a round trip takes now.
+            // The Offer goes to only one majority, so no faster majority can respond and show how long a round trip
+            // takes now. The timeout therefore comes from the latency that was measured earlier.
             let until_ticks = self.now_ticks + self.ext.latency.classic_ballot() + OFFER_TICKS;
             proposer.timer.until_ticks = proposer.timer.until_ticks.min(until_ticks);
         }

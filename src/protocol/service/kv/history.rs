@@ -319,7 +319,8 @@ impl History {
         of_entry.filter(move |change| *change.event.key == *key)
     }
 
-    /// The first change of a key in one entry, unless it is compacted. It leads to an earlier entry, so a walk ends.
+    /// The first change of a key in one log entry, unless it is compacted. The change before it must be in an earlier
+    /// entry, so that a loop which follows the changes backwards always ends.
     fn first_change_in_entry<'a>(&'a self, counter: u64, key: &str) -> Option<&'a Change> {
         self.changes_in_entry(counter, key).last().filter(|first| first.previous() < counter)
     }
