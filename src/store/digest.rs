@@ -278,7 +278,8 @@ pub(super) struct Counts {
     pub(super) generation: u64,
     /// A copy of the `followed` flag of the `node` row, in case that row is corrupt.
     pub(super) followed: bool,
-    /// Whether the vote file is part of the state. The row has no column for it, but its checksum covers the format.
+    /// Whether the vote file is part of the state. The `batches` row has no column for this flag. The flag determines
+    /// the database's format number, which the row's checksum covers.
     pub(super) has_vote_file: bool,
     pub(super) digests: Digests,
 }

@@ -96,7 +96,7 @@ pub(super) struct Inspection {
     /// The batches in the vote file that follow the database. Their log entries are part of `durable` and
     /// `batches`; their other records are not part of `durable` or `counts`.
     pub(super) frames: Vec<Frame<'static>>,
-    /// Those entries. A repair writes them.
+    /// The log entries of `frames`. A repair writes them to the database.
     pub(super) new_row: Option<NewRow>,
     /// Whether the vote file has synced batches that are not in `frames`, and that the database may lack.
     pub(super) has_stranded_votes: bool,
@@ -241,7 +241,8 @@ impl Inspection {
             line.origin.is_some_and(|(generation, _)| generation == own.0) && recovery.forgotten.is_empty()
         };
         let line = line.filter(|line| !is_restored || is_own(line));
-        // If the seal counts batches of the vote file, the database is compared with the base of that file.
+        // A seal that was written during the vote file's lap describes the database and that file together. In that
+        // case, compare the database with the lap's base instead of the seal.
         let base = votes.base().filter(|base| line.is_some_and(|line| line.is_of_lap(*base)));
         let sealed_batches = line.map_or((0, 0), |line| (line.log, line.single));
         let (of_lap, line) = (base.and(line), base.as_ref().or(line));
@@ -260,7 +261,7 @@ impl Inspection {
         let counts = row.unwrap_or_default();
         let noted = line.and_then(|line| line.state).map_or(0, |state| state.noted);
         (durable.generation, durable.followed) = own;
-        // The header has the format of the `batches` row, unless that row is corrupt.
+        // The `batches` row may be corrupt, so read the format from the database's header.
         let format: i64 = connection.pragma_query_value(None, "user_version", |row| row.get(0))?;
         let counts = Counts {
             generation: own.0,
@@ -744,7 +745,8 @@ pub(super) fn begin(connection: &Connection, id: NodeId) -> rusqlite::Result<()>
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
-/// Whether the database is in the state that a lap continues. Otherwise it has the lap already, or never led to it.
+/// Whether the database is a lap's base: the state in which the lap began. Otherwise the database contains the lap
+/// already, or belongs to another history.
 fn is_base(base: &SealRecord, log_batches: u64, counts: &Counts, digests: &Digests) -> bool {
     mutant!(VoteFileOfAnyDatabase => return true);
     log_batches <= base.log
@@ -761,7 +763,8 @@ impl Inspection {
             VoteContent::Unreadable => Some("has a corrupt header"),
             VoteContent::Valid(found) if is_continued => found.is_truncated.then_some("is truncated"),
             VoteContent::Valid(found) => {
-                // The boot ID has the number of synced batches that the last start found.
+                // The boot ID has the number of synced batches that the last start found. If the vote file has more,
+                // and the database is not marked, that start was by a release that ignores the file.
                 let since_base = self.durable.recovery.life.progress.checked_sub(found.base.log + found.base.single)?;
                 let is_skipped = !self.counts.has_vote_file && since_base < found.synced.log + found.synced.single;
                 is_skipped.then_some("was ignored by an earlier release")
@@ -770,13 +773,15 @@ impl Inspection {
     }
 }
 
-/// The batch counts of the vote file are a lower bound like those of the seal, also for a database that is not its base.
+/// Like the seal, the vote file counts synced batches, and the database must have at least as many. That holds even if
+/// the database is not the base of the file's lap.
 fn bounds_any_database() -> bool {
     mutant!(VoteFileBoundsNothing => return false);
     true
 }
 
-/// Whether a database that a lap does not continue may lack it. A marked database changes only together with its lap.
+/// Whether a database that is not the base of a lap may lack the lap's synced batches. A marked database cannot lack
+/// them, because its first change after the base also writes the lap.
 fn may_lack_lap(counts: &Counts, found: &Found) -> bool {
     mutant!(VoteFileDeletedUnread => return false);
     !counts.has_vote_file && found.synced != Synced::default()

@@ -367,7 +367,7 @@ pub(super) struct NewRow {
 }
 
 impl NewRow {
-    /// Adds the entries of a batch to a log that ends at `after` unless it has a new row already.
+    /// Adds the log entries of a batch to `row`. If there is no row yet, begins one at `after`, the end of the log.
     pub(super) fn extend(row: &mut Option<Self>, after: (u64, u64), records: &[AnyRecord], batch: u64) {
         for (_, entries) in appends(records) {
             let row = row.get_or_insert_with(|| Self { after, entries: Vec::new(), batch });

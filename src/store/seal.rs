@@ -243,7 +243,8 @@ pub(super) fn path(dir: &Path, id: NodeId, elsewhere: Option<&Path>) -> PathBuf 
     others.into_iter().flatten().find(|path| path.exists()).unwrap_or(usual)
 }
 
-/// Marks a data directory whose seal is kept elsewhere. Since 0.5.0 it holds the path of the last start, for messages.
+/// Marks a data directory whose seal is kept elsewhere. Since 0.5.0 the file holds the path that the seal had at the
+/// last start, for error messages.
 const EXTERNAL: &str = "seal.external";
 
 /// Marks a data directory with its own seal. Up to 0.4.0 there was none, and up to 0.3.0 neither
@@ -319,8 +320,8 @@ pub(super) fn owner(path: &Path) -> Option<NodeId> {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl SealRecord {
-    /// This seal while the vote file has synced batches, of which `single` are not counted yet. Its digest must not vouch
-    /// for the database alone.
+    /// The seal to write while the vote file has synced batches. `single` of those batches are not counted in `self`
+    /// yet. The digest is inverted, so that the database without the vote file does not match the seal.
     pub(super) fn with_votes(self, single: u64) -> Self {
         let state = self.state.map(|state| SealState { digest: !state.digest, ..state });
         mutant!(VoteFileSealVouchesForDatabase => let state = self.state);

@@ -102,9 +102,10 @@ pub struct Sqlite {
     seal: Seal,
     /// The content of the seal.
     sealed: Option<SealRecord>,
-    /// Whether the external seal is left as it was found, because this database has lost all its state. The real
-    /// directory may only be elsewhere, after a wrong `--data` or before its disk is mounted, and would look rolled back
-    /// beside a newer seal. It stays valid until this one recovers a part, because the node cannot vote before.
+    /// Whether the external seal is left as it was found, because this database has lost all its state. The node's real
+    /// directory may still exist, after a wrong `--data` or before its disk is mounted, and would look rolled back
+    /// beside a newer seal. The real directory stays valid until the node recovers a part of its state in this
+    /// database, because the node cannot vote before then.
     keeps_seal: bool,
     /// The node's incarnation.
     incarnation: u64,
@@ -177,7 +178,8 @@ impl Sqlite {
                 notes.push(Finding::unrepaired(recovery_tables::DATABASE, DATABASE_MISSING.to_owned()));
             }
             Some(_) => {}
-            // The seal is first written after the database, so that database is lost.
+            // The seal is first written after the database is created. So an unreadable seal beside a new database
+            // means that an earlier database is lost.
             None if is_new => notes.extend(found.finding(found == SealContent::Unreadable)),
             None => notes.extend(found.finding(!was_old && loading::has_synced_batches(&connection).map_err(failed)?)),
         }
@@ -286,7 +288,7 @@ impl Sqlite {
             self.write_seal()?;
         }
         if kept_seal && !self.keeps_seal {
-            // The vote file and its mark were kept with the seal.
+            // `keeps_seal` has also kept the old vote file and the database's mark. Remove both now.
             self.close_votes()?;
         }
         if self.is_disk_low && !was_disk_low {
@@ -500,8 +502,9 @@ impl Sqlite {
         self.is_loaded = false;
         vote_file::sync(self.dir())?;
         let mut inspection = self.inspect(self.sealed.as_ref())?;
-        // A directory that is intact by itself, and contradicts only the seal on another disk, was rolled back as a whole.
-        // It may lack only log entries, but a partial recovery would invalidate the real directory at once.
+        // A directory that is intact by itself, and contradicts only the seal on another disk, was rolled back as a
+        // whole. Report all its state as lost, even if it lacks only log entries: recovering just the log would
+        // invalidate the node's real directory at once.
         if self.seal.is_external() && inspection.has_lost_only_log() && self.inspect(None)?.is_intact() {
             let what = "the directory is older than its seal".to_owned();
             self.notes.push(Finding::unrepaired(recovery_tables::DATABASE, what));
@@ -579,11 +582,13 @@ impl Sqlite {
         Ok(durable)
     }
 
-    /// Repairs the database inside a transaction, and quarantines the removed rows. The same transaction takes the lap,
-    /// because the repaired database is no longer its base. Returns the catalog without the lap, and the lap's changes.
+    /// Repairs the database inside a transaction, and quarantines the removed rows. The same transaction writes the
+    /// vote file's lap, because the repaired database is no longer the lap's base. Returns the catalog without the lap,
+    /// and the lap's changes.
     fn repair(&self, inspection: &Inspection, at: &str) -> rusqlite::Result<(Counts, Catalog, Option<Changes>)> {
         let (counts, mut catalog) = inspection.repair(&self.connection, at)?;
-        // The next snapshots delete the state files, which may be those of a lost snapshot.
+        // If no snapshot was loaded, the state files may belong to a lost snapshot. Quarantine them too, because later
+        // snapshots would delete them.
         let with_states = inspection.durable.log.snapshot.is_none();
         let file = match quarantine::save_removed(self.dir(), &self.connection, with_states) {
             Ok(file) => file,

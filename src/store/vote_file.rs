@@ -110,8 +110,9 @@ impl VoteFile {
     pub(super) fn create(dir: &Path, base: &str) -> Result<Option<Self>, StoreError> {
         let path = dir.join(FILE);
         let Ok(mut file) = File::create_new(&path) else { return Ok(None) };
-        // The blocks must be written, not only allocated, or each sync would also commit the file system's journal. Larger
-        // writes may get larger pages of the cache, all of which each sync would write.
+        // The blocks must be written, not only allocated, or each sync would also commit the file system's journal.
+        // Write one page at a time: after a larger write, the kernel may cache the file in larger units, and each sync
+        // would write a whole unit.
         let filled = (0..BYTES / PAGE_BYTES).try_for_each(|_| file.write_all(&[0; PAGE_BYTES]));
         let Ok((opened, dir)) = filled.and_then(|()| Ok((FileId::of(&path)?, File::open(parent_dir(&path))?))) else {
             _ = fs::remove_file(&path);

@@ -34,7 +34,8 @@ impl Sqlite {
     pub(super) fn append_votes(&mut self, records: &[Record], at: &str, sync: bool) -> Result<bool, StoreError> {
         let Votes { lap, file, is_allowed, .. } = &self.votes;
         let is_usable = *is_allowed && !self.is_disk_low && !self.keeps_seal;
-        // Archiving a value also moves the rows of this table, which would renumber the lap's values.
+        // The table `decided` must be empty. Archiving the next value would move its rows to the archive first, which
+        // would change the numbers of the lap's values.
         let is_archiving = self.counts.digests.of(Table::Decided) == 0;
         let may_sync = lap.ticks < LAP_TICKS && batch_kinds(records) != (false, false) && self.may_sync_votes();
         if !is_usable || !is_archiving || sync && !may_sync || records.iter().any(|record| weight(record) > MAX_WEIGHT)
@@ -62,11 +63,11 @@ impl Sqlite {
 
     /// Creates the vote file and marks the database; `None` if either is impossible now.
     fn create_votes(&mut self) -> Result<Option<VoteFile>, StoreError> {
-        // Without its database, the directory may be another node's.
+        // If the database is gone, the path may now lead to another node's directory, so create no file there.
         if crate::Store::is_missing(self) {
             return Ok(None);
         }
-        // A marked database needs its file at all times, so the mark of a former file goes first.
+        // A marked database must have a valid vote file at all times. So clear the mark of an earlier file first.
         self.close_votes()?;
         if self.counts.has_vote_file {
             return Ok(None);
@@ -109,8 +110,8 @@ impl Sqlite {
         self.archive.set_buffered(self.votes.lap.value_count());
     }
 
-    /// Ends the lap, clears the mark and deletes the file, unless the disk is full. Like the seal, the file stays while
-    /// its database may only be elsewhere.
+    /// Ends the lap, clears the mark and deletes the file, unless the disk is full. While `keeps_seal` is set, the file
+    /// stays too, because it may belong to the node's real database.
     pub(super) fn close_votes(&mut self) -> Result<(), StoreError> {
         self.end_lap()?;
         if !self.votes.lap.is_empty() || self.keeps_seal || !self.set_mark(false)? {
@@ -151,7 +152,8 @@ impl Sqlite {
         Ok(self.counts == counts)
     }
 
-    /// A sync makes all earlier batches durable, so it must be the database's if that has unsynced ones.
+    /// Whether a synced batch may go to the vote file. A sync must make all earlier batches durable, so while the
+    /// database has unsynced batches, the synced batch goes to the database.
     fn may_sync_votes(&self) -> bool {
         mutant!(VoteFileOvertakesDatabase => return true);
         self.votes.is_database_synced
@@ -163,7 +165,8 @@ impl Sqlite {
         self.has_synced_votes()
     }
 
-    /// A transaction that ends a lap always counts as a change, so that the lap cannot be replayed on top of it.
+    /// Whether this transaction ends a lap. It then always raises a batch count, so that the database no longer matches
+    /// the lap's base, and the next start cannot apply the lap a second time.
     pub(super) fn changes_base(&self) -> bool {
         mutant!(VoteFileKeepsBase => return false);
         !self.votes.lap.is_empty()

@@ -29,8 +29,9 @@ pub(crate) struct Lap {
 }
 
 impl Lap {
-    /// The lap of these frames, without its log entries. It fills the file, so the next write ends it. Unless the database
-    /// is intact, the cursors and the commit index are dropped, because they may cover data that it has lost.
+    /// The lap of these frames, without its log entries. The lap counts as filling the whole file, so that the next
+    /// write ends the lap. Unless the database is intact, the cursors and the commit index are dropped, because they
+    /// may cover data that the database has lost.
     pub(crate) fn of(frames: &[Frame<'_>], is_intact: bool, is_archived: impl Fn(&Instance) -> bool) -> Self {
         let mut lap = Self::default();
         frames.iter().for_each(|frame| lap.add(frame, super::BYTES, &is_archived));
