@@ -114,7 +114,7 @@ pub(crate) struct Cluster {
     /// This shell's lock as a user of the local lab: see [`sharing`].
     users: Option<File>,
     keeper: Option<Child>,
-    /// What `--base-port 0` has chosen. It is released after the nodes have stopped.
+    /// The ports and the directory that `--base-port 0` has chosen. They are released after the nodes have stopped.
     free_ports: Option<FreePorts>,
 }
 

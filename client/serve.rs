@@ -159,7 +159,8 @@ const fn status_of(kind: io::ErrorKind) -> Status {
     }
 }
 
-/// The failure to listen on a Unix socket. Like a port or a directory, one that is in use may be free at the next start.
+/// The failure to listen on a Unix socket. A socket that another process uses may be free at the next start, so that
+/// case does not count as a mistake in the options.
 fn socket_failure(path: &Path, why: &impl ToString) -> Failure {
     (if UnixStream::connect(path).is_ok() { Status::Unavailable } else { Status::Usage }, why.to_string())
 }
@@ -273,7 +274,7 @@ fn detach() -> Result<Status, String> {
     let mut command = Command::new(this_program().map_err(failed)?);
     command.args(env::args_os().skip(1).filter(|word| word != "--detach")).process_group(0).stdin(Stdio::null());
     let mut child = command.stdout(input.try_clone().map_err(failed)?).stderr(input).spawn().map_err(failed)?;
-    // The command holds this process's ends of the pipe, which must be closed for the child's exit to end the output.
+    // `command` holds this process's write ends of the pipe. Close them, so that reading ends when the child exits.
     drop(command);
     let mut nodes = String::new();
     for line in BufReader::new(output).lines().map_while(Result::ok) {

@@ -101,7 +101,7 @@ fn print_repair(console: &mut Console, Repair { checks, now, forced, otherwise, 
     print_steps(console, "last_resort", last, otherwise);
 }
 
-/// Prints commands under a title, or as this member of the JSON output.
+/// Prints commands under `title`. In the JSON output they are the value of `member`.
 fn print_steps(console: &mut Console, member: &'static str, title: &str, steps: &[Step]) {
     console.put(member, json!(steps));
     if !steps.is_empty() {

@@ -1,7 +1,8 @@
 //! Chooses the ports of a lab for `--base-port 0`.
 //!
-//! A lab needs consecutive ports, and must keep a node's port while that node is down. So it leases the ports by binding a
-//! UDP socket to each. That does not affect TCP, excludes other such labs, and ends however the process does.
+//! A lab needs consecutive ports, and must keep a node's port while that node is down. So the lab leases the ports by
+//! binding a UDP socket to each. Such a lease does not affect TCP, but keeps other labs from choosing the port. The
+//! kernel ends the lease when the process exits, even on SIGKILL.
 
 use std::hash::{BuildHasher, RandomState};
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};

@@ -65,7 +65,7 @@ struct State {
 impl Processes {
     /// Registers a node that is not running yet, with its directory and a client for it.
     pub(super) fn add(&self, port: Port, dir: PathBuf, client: Client) -> Arc<Process> {
-        // The link faults and the record of an earlier lab have ended with it.
+        // If no node listens on the port, the stored record and link faults belong to an earlier lab, so delete them.
         if !super::is_listening(port) {
             Files::shared(&dir, port.node()).remove();
             _ = std::fs::remove_file(links::file_of(&dir, port.node()));
@@ -81,10 +81,11 @@ impl Processes {
         self.0.lock().values().filter_map(id).collect()
     }
 
-    /// Has the running nodes of a lab follow a restart or reset that they have missed while they were down. They would do
-    /// so at their first message from another node, but a client's call could come first, and get the earlier value.
+    /// A node that was down has missed the lab's restarts and resets. This makes each running node catch up with them.
+    /// The node would also catch up at its first message from a peer, but a client's call could come first, and get a
+    /// value that the restart has deleted.
     pub(super) fn align_restarts(&self) {
-        /// The part that matters here of the result of `lab.restart_local`, and its argument.
+        /// The only member of the result of `lab.restart_local` that is needed here. `Order` is the argument.
         #[derive(Deserialize)]
         struct Report {
             era: Era,
@@ -100,7 +101,8 @@ impl Processes {
         let eras = Vec::from_iter(running.filter_map(|process| Some((process, era_of(process)?))));
         let Some(era) = eras.iter().map(|(_, era)| *era).max() else { return };
         for (process, _) in eras.into_iter().filter(|(_, own)| *own < era) {
-            // The era determines what is deleted. This extent starts no election, and keeps the link faults set since.
+            // The era alone determines what the node deletes. `DefaultInstance` only keeps the node from starting an
+            // election, and from clearing the link faults that were set after the restart.
             let order = Order { era, extent: Extent::DefaultInstance };
             if let Err(error) = process.client.call::<_, Report>("lab.restart_local", &(order,)) {
                 debug!("node {} has not followed the last restart: {error}", process.port);

@@ -32,8 +32,9 @@ const POLL: Duration = Duration::from_millis(20);
 const BRIEF_LAB_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Cluster {
-    /// Starts a lab for `synod up`. A command that runs at the same time waits for this lab. If the command was first, and
-    /// has started a lab for itself, this waits until that has stopped, or until `is_cancelled` returns `true`.
+    /// Starts a lab for `synod up`. A command that runs at the same time waits for this lab. If the command was first,
+    /// and has started a lab for itself, this function waits until that lab has stopped, or until `is_cancelled`
+    /// returns `true`.
     pub(crate) fn start_alone(local: &LocalArgs, is_cancelled: impl Fn() -> bool) -> Result<Self, ClusterError> {
         if local.base_port == 0 {
             return Self::start_on_free_ports(local);
@@ -45,7 +46,8 @@ impl Cluster {
             if !is_brief || Self::listening(local).is_empty() || Instant::now() >= deadline {
                 break start;
             }
-            // The command may be waiting for another command, which needs this lock to join the lab.
+            // Unlock while waiting: the command that owns the lab may wait for a second command, as in a pipeline, and
+            // the second command needs this lock to join the lab.
             drop(start);
             if is_cancelled() {
                 return Err(interrupted());

@@ -1,8 +1,9 @@
 //! The connection that `lock` and `watch` pass to their programs in the environment.
 //!
-//! The user's own variables stay, except that a relative path becomes absolute. If they select another cluster, nothing is
-//! passed. The passed settings belong together, so they come with a record, and a `synod` command that selects another
-//! cluster undoes them all.
+//! Such a command is a *wrapper*. It keeps the variables that the user has set, but makes a relative path absolute. If
+//! the user's variables select another cluster than the wrapper uses, the wrapper passes nothing. The passed address,
+//! user and certificates are valid only together, so `SYNOD_INHERITED` records them. If the program runs
+//! `synod --connect OTHER`, that command ignores all of them.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -21,9 +22,9 @@ const TLS_CA: &str = "SYNOD_TLS_CA";
 const CLIENT_CERT: &str = "SYNOD_CLIENT_CERT";
 /// Holds a [`Record`] as JSON.
 const RECORD: &str = "SYNOD_INHERITED";
-/// The record's entry for all known addresses, which the user's own `SYNOD_CONNECT` may lack.
+/// The key in a [`Record`] for all known addresses of the cluster. The user's own `SYNOD_CONNECT` may list only some.
 const ADDRESSES: &str = "addresses";
-/// The record's entry for the addresses of a local lab, which `synod` calls without the user's credentials and TLS.
+/// The key in a [`Record`] for a local lab's addresses, which `synod` calls without the user's credentials and TLS.
 const LAB: &str = "lab";
 
 /// For each variable, the value that the wrapper has passed, and the user's own.
@@ -83,7 +84,8 @@ impl Connection {
 }
 
 impl ConnectArgs {
-    /// Completes a wrapper's settings, or undoes them if these arguments select a cluster of their own.
+    /// If these arguments select the wrapper's cluster, adds the other addresses that the wrapper knows. If they select
+    /// another cluster, drops the settings that the wrapper has passed.
     pub(super) fn with_inheritance(mut self) -> Self {
         let Some(passed_connect) = passed(CONNECT) else { return self };
         let is_same_context =
@@ -103,7 +105,7 @@ impl ConnectArgs {
         self
     }
 
-    /// These arguments without a cluster that only a wrapper has selected.
+    /// Drops the settings that a wrapper has passed, unless an option or the user's own variables select a cluster.
     pub(crate) fn without_inherited_cluster(mut self) -> Self {
         if !self.is_named_by_option() && own(CONNECT).is_none() && own(CONTEXT).is_none() {
             self.undo_inheritance();

@@ -175,7 +175,8 @@ pub(crate) struct Command {
     pub(crate) warnings: Vec<Warning>,
     /// See [`Definition::takes_node`].
     pub(crate) on: Option<Port>,
-    /// The node of a final `on <port>` that may have been meant as data. The shell reports it, unless the result does.
+    /// The node of a final `on <port>` that the user may have meant as data. The shell warns that these words select a
+    /// node. A command whose result names the node anyway clears this field.
     pub(crate) ambiguous_node: Option<Port>,
     /// The other reading of a line such as `put motd listening on 8080`, in which `on <port>` is data.
     as_data: Option<Box<Self>>,

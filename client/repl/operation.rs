@@ -37,7 +37,7 @@ pub(crate) struct Origin {
     subject: Subject,
     /// When the command began, and then when it ended. A fault is certain to be in effect only from then on.
     since: Instant,
-    /// Whether each node's time was recorded when the command began.
+    /// Whether the shell read each node's clock when the command began, to find the command's events in the record.
     is_marked: bool,
     /// The command's own explanation, if it knows more than the nodes record.
     report: Option<Vec<String>>,
@@ -214,7 +214,7 @@ impl Lab {
     }
 }
 
-/// Whether more is expected of an operation of this age; `None` unless it belongs to a Paxos instance.
+/// Whether to wait for more messages of an operation of this age; `None` unless it belongs to a Paxos instance.
 fn is_settling(operation: &operation::Operation, whole: &Trace, age: Duration) -> Option<bool> {
     let timeout = if operation.subject == Subject::Repair { ELECTION_TIMEOUT } else { DELIVERY_TIMEOUT };
     operation.history(whole).map(|history| age < timeout && operation.is_settling(&history))

@@ -56,10 +56,10 @@ pub(crate) struct Runner<'a> {
     program: &'a Program<'a>,
     /// Dropped first, so that the shell does not adopt the daemons that the supervisor leaves.
     tree: ProcessTree,
-    /// That of the current run, or of the first one before it begins.
+    /// The supervisor of the current run. The first run's supervisor is started in advance.
     supervisor: Supervisor,
     has_run: bool,
-    /// Those of earlier runs, which may have left descendants.
+    /// The supervisors of earlier runs, whose programs may have left descendants.
     earlier: Vec<Supervisor>,
 }
 

@@ -120,7 +120,7 @@ impl Lab {
         read.map_err(|error| Failed::usage(format!("{file}: {error}")))
     }
 
-    /// The events of the last run, without those that describe the record.
+    /// The events of the last run, without bookkeeping events such as `Era` and `Gap`.
     pub(super) fn last_trace(&self) -> Result<Trace, Failed> {
         self.race_or(|lab| {
             let mut trace = non_empty(lab.merged(Span::Run))?;
@@ -188,7 +188,7 @@ impl Lab {
     fn merged_within(&self, times: impl Fn(u32) -> Range<u64>) -> Trace {
         let acceptors = Vec::from_iter(self.cluster.acceptors().iter().map(|port| port.number()));
         let reader = self.trace_cache.reader.lock();
-        // The nodes' states are for the stage.
+        // Only the stage on the web page uses `State` events.
         reader.merged(&acceptors, self.trace_cache.started_us, |node, row| {
             row.name() != Name::State && times(node).contains(&row.us)
         })

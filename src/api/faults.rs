@@ -24,7 +24,8 @@ pub struct FaultKind {
 pub const START_NODES: &str = "start the nodes that are down";
 
 /// The start of the message of a [`BAD_OPTION`] fault that means a conflict: `kv.incr` found no integer, or the sum
-/// overflows. A fault has only a code and a string, and that code is released, so this prefix is part of the wire format.
+/// overflows. Released clients expect that code, and a fault has only a code and a string. So only this prefix
+/// identifies the conflict, and it is part of the wire format.
 #[doc(hidden)]
 pub const NO_SUM: &str = "cannot add ";
 

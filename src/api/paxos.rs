@@ -64,8 +64,8 @@ pub struct Proposed {
 }
 
 impl Proposed {
-    /// Whether the called node got another's value accepted in a ballot of its own. The value may or may not have been
-    /// chosen before: one promise that reports it binds the proposer.
+    /// Whether `node` adopted another proposer's value, and got it accepted in a ballot of its own. The value need not
+    /// have been chosen before: a proposer must adopt it even if only one promise reports it.
     #[doc(hidden)]
     #[must_use]
     pub fn is_adopted_by(&self, node: NodeId) -> bool {

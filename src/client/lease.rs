@@ -167,8 +167,8 @@ impl Renewer {
         thread.map(|_| Self { lease, is_stopped }).map_err(failed)
     }
 
-    /// Stops the renewals and makes the call that ends the lease, unless that has been done. A lost lease needs no call,
-    /// and retries end with the lease.
+    /// Stops the renewals and makes the call that ends the lease, unless that has been done. If the lease is lost, this
+    /// returns an error without a call. The call is retried only until the lease expires.
     pub(crate) fn end(
         &mut self,
         caller: Caller,

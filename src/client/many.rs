@@ -61,7 +61,8 @@ impl Client {
             result.map_err(|error| item.request.iter().cloned().fold(error, Error::with_request_id))
         };
         let (mut pairs, mut results) = (pairs.into_iter().fuse().peekable(), Vec::new());
-        // A call with an unknown outcome could still take effect after a later one for its name.
+        // The names for which a call has had an unknown outcome. That call could still take effect and overwrite a
+        // later value, so later calls for the name fail unsent.
         let mut in_doubt = HashSet::new();
         while pairs.peek().is_some() {
             let (mut jobs, mut bytes) = (Vec::<Result<Job>>::new(), 0);

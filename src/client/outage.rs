@@ -1,4 +1,4 @@
-//! Reports when a wait loses the cluster, and when it has it again.
+//! Reports when the cluster becomes unavailable during a waiting call, such as a watch, and when it is available again.
 
 use std::fmt;
 use std::time::{Duration, Instant};
@@ -26,7 +26,7 @@ impl Outage {
 
     pub(crate) fn on_response(&mut self, method: &str) {
         self.since = None;
-        // A node without a majority still responds to long polls.
+        // A node without a majority still responds to long polls, so such a response does not end the outage.
         if self.is_reported && !method.ends_with(".watch") && !method.ends_with(".observe") {
             self.end();
         }

@@ -58,7 +58,7 @@ pub struct Picture {
     pub names: Names,
     /// The events of the rows that were omitted at the beginning.
     pub(super) earlier: Vec<usize>,
-    /// The index of each row's step; empty if each row is one.
+    /// For each row, the index of the step that shows it; empty if each row is a step of its own.
     pub(super) steps: Vec<usize>,
     /// The rules that a client's calls break.
     pub(super) violations: Vec<Violation>,

@@ -32,14 +32,15 @@ pub(crate) fn client_lanes(events: &[Event]) -> Vec<u32> {
     if lanes.len() == 1 { vec![CLIENT] } else { lanes }
 }
 
-/// The one of these lanes from which a client sends this ballot.
+/// The lane, among `lanes`, of the client that sends this ballot.
 #[doc(hidden)]
 #[must_use]
 pub fn client_lane(lanes: &[u32], ballot: Number) -> u32 {
     Some(own_lane(ballot)).filter(|lane| lanes.contains(lane)).unwrap_or(CLIENT)
 }
 
-/// A proposer is known by the second number of its ballots. In a Unix time, that number is only the fraction of a second.
+/// The second number of a ballot identifies its proposer: ballot `2.1` belongs to proposer 1. In a ballot that is a
+/// Unix time, the second number is only a fraction of a second, and identifies nobody.
 const fn own_lane((round, proposer): Number) -> u32 {
     let is_time = round >= 1_000_000_000 && proposer >= 100;
     if proposer == 0 || is_time { CLIENT } else { PROPOSER | proposer }

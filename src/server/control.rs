@@ -102,7 +102,8 @@ pub fn restart(nodes: &impl Nodes, scope: Scope) -> Result<Vec<String>, Error> {
     if restarted.is_empty() {
         return Err(Error::Unavailable("unavailable: no node is reachable; nothing was reset".to_owned()));
     }
-    // Nodes of earlier releases neither heal the links of those that are down, nor wait for each other.
+    // Nodes of earlier releases do not heal the links of stopped nodes in a restart, and do not wait for each other. So
+    // do both here.
     network::heal(nodes)?;
     agreed_statuses(nodes)?;
     if scope == Scope::Agreement {

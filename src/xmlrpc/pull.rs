@@ -214,7 +214,7 @@ impl<'de> Pull<'de> {
     #[cold]
     fn fail(&mut self, error: Error) -> DecodeError {
         self.stop(match error {
-            // The messages of these would repeat names of any length.
+            // For these errors, quick-xml's messages would quote the tag names, which may have any length.
             Error::IllFormed(IllFormedError::MismatchedEndTag { .. } | IllFormedError::UnmatchedEndTag(_)) => {
                 "unmatched end tag".to_owned()
             }

@@ -1,8 +1,8 @@
 //! The commands that repair a cluster, as a pure function of the [`Observation`]. A repair may take several rounds, because
 //! each round can only use what the running nodes report.
 //!
-//! The advice is ordered by what it can lose. A node cannot tell a lost disk from one that is not mounted, so every
-//! command that can lose data comes after the checks of the directories that would make it needless.
+//! The advice is ordered by what it can lose. A node cannot tell a lost disk from one that is not mounted, so the
+//! checks of the directories come first. If they find the state on some disk, no command that can lose data is needed.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -147,7 +147,7 @@ pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
         otherwise = order_by_phase(rivals.iter().map(|process| recover(process, " --discard", true)));
     }
     let may_lose_data = now.iter().chain(&forced).chain(&otherwise).any(|step| step.loses_data);
-    // Of two rival clusters, either may be the one that runs on the wrong directories.
+    // If the nodes form two rival clusters, either cluster may run on the wrong directories, so check all members.
     let own = if rivals.is_empty() { corrupt } else { members.iter().collect() };
     let diverged = diverged.iter().filter(|_| rivals.is_empty());
     let suspects = own.into_iter().chain(&empty).chain(&rivals).chain(diverged);

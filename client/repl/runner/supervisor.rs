@@ -1,8 +1,9 @@
 //! The process between the shell and one run of a program. It starts the program, reaps its orphans, and kills them all if
 //! the shell dies. It exits after the last of them.
 //!
-//! Its stdin is a socket, which the kernel closes however the shell exits. The shell passes its own stdin through it, and
-//! then both exchange lines of JSON. A shell that is done with its programs kills the supervisor, which spares them.
+//! Its stdin is a socket, which the kernel closes however the shell exits. The shell passes its own stdin through it,
+//! and then both exchange lines of JSON. When the shell no longer needs the supervisor, it kills the supervisor, so the
+//! program's remaining descendants keep running.
 //!
 //! The program stays in the shell's process group, with the terminal and its signals. The supervisor then begins its own
 //! session, so that it outlives a `kill -9 %1`. Another group in the same session would change whether the shell's group

@@ -53,7 +53,8 @@ impl Serialize for Ballot {
     }
 }
 
-/// The doubles that are Unix times, in seconds or milliseconds. A smaller one is a ballot that has lost its quotes.
+/// The doubles that are Unix times, in seconds or milliseconds. A smaller double, such as 3.8000, is probably the
+/// ballot `"3.8000"` written without quotes.
 const TIMES: std::ops::Range<f64> = 1e9..9e15;
 
 /// A ballot is accepted as the string `"3.8000"`, a pair `[round, node]`, a struct with `round` and `node`, or a round

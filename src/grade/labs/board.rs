@@ -224,7 +224,8 @@ impl Client {
         for (read, node) in reads.into_iter().zip(1..) {
             let early = run.response(read)?.map(|page| self.names(&page.body)).unwrap_or_default();
             let evidence = format!("Server {node} showed {}; the final order is {}.", as_list(&early), as_list(&last));
-            // Older posts reveal a page that lists the newest post first.
+            // If a page lists the newest post first, the early board is a suffix of the final one. Accept a suffix only
+            // if the board has older posts, because only they reveal the direction of the list.
             require(last.starts_with(&early) || has_older_posts && last.ends_with(&early), &ONE_ORDER, evidence)?;
         }
         Ok(())
@@ -449,7 +450,8 @@ impl Client {
         let is_complete = allowed.iter().any(|set| boards.iter().all(|board| has_posts(board, set)));
         let sets = allowed.iter().map(|set| as_list(set)).collect::<Vec<_>>().join(" or ");
         let evidence = format!("Expected {sets} in the same order on all servers, but {}.", seen.join(", "));
-        // A duplicate is named only if no post is missing or restored, so that it does not hide such a defect.
+        // Report a duplicate only if no post is missing and no deleted post is back. Otherwise the report of the
+        // duplicate would hide those defects.
         let distinct = |names: &str| names.chars().collect::<BTreeSet<_>>();
         let has_right_names = allowed.iter().any(|set| boards.iter().all(|board| distinct(board) == distinct(set)));
         require(is_complete || !has_right_names, &NO_DUPLICATES, &evidence)?;

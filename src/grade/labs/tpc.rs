@@ -203,7 +203,7 @@ impl TwoPhaseCommit {
     fn participant_restart(&self, run: &mut Run) -> ScriptResult {
         run.require_restarts()?;
         run.require_proxies()?;
-        // The grader repeats the `setup` call after a restart, and its purpose may be to set the balance.
+        // The grader repeats the `setup` call after a restart. Skip this check if that call may set the balance.
         if run.submission().settings().setup.as_ref().is_none_or(|it| it.passes_peers() && !it.passes_constant()) {
             self.restart_after_commit(run)?;
             run.wipe()?;

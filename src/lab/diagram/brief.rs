@@ -18,7 +18,8 @@ pub(super) fn rows(events: &[Event], rows: &[Row]) -> Vec<Row> {
     brief
 }
 
-/// Moves the candidacies and answers that the winner's next messages have overtaken to the others of their election.
+/// An Election or Answer message may arrive after the winner's next messages. Moves each such late message up to the
+/// other messages of its election.
 fn gather_candidacies(events: &[Event], rows: &[Row]) -> Vec<Row> {
     let mut gathered: Vec<Row> = Vec::new();
     // The row after the current election's candidacies, and the event that ends it.
@@ -31,7 +32,8 @@ fn gather_candidacies(events: &[Event], rows: &[Row]) -> Vec<Row> {
             (None, Name::BullyElection) => election = victory(events, row.first).map(|end| (gathered.len() + 1, end)),
             (Some((next, _)), Name::BullyElection | Name::BullyAnswer) => {
                 if let (Some(last), Shape::Arrows(arrows)) = (gathered[*next..].last_mut(), &mut row.shape) {
-                    // States stay in place, and nothing may report the winner before it has won.
+                    // Only the arrows move up; the row's other events stay. An Answer that names the leader is not
+                    // drawn, because it would appear before the leader has won.
                     arrows.retain(|it| events[it.ends.1].detail() != Detail::Stance(Stance::HasLeader));
                     last.events.extend(row.events.extract_if(.., |at| arrows.iter().all(|it| it.ends.1 != *at)));
                 }
@@ -77,7 +79,7 @@ fn add(events: &[Event], rows: &mut Vec<Row>, row: Row) {
         }
         return;
     }
-    // The messages of a broadcast that arrive come before those that do not.
+    // If a broadcast reaches only some nodes, draw the delivered messages above the undelivered ones.
     let is_rest = |last: &Row| {
         let is_undelivered = |it: &Arrow| it.is_single_decree && it.fate != Delivery::Arrives;
         is_settled(&row) && last.arrows().first().is_some_and(is_undelivered) && is_same_exchange(last, &row)
@@ -92,13 +94,15 @@ fn completed_by(events: &[Event], rows: &[Row], row: &Row) -> Option<usize> {
             |last: &Row| !last.lanes_with(Mark::Other).iter().any(|it| row.lanes_with(Mark::Other).contains(it));
         return rows.last().filter(|last| last.label == row.label && is_new(last)).map(|_| rows.len() - 1);
     }
-    // In single-decree Paxos the moment at which a request arrives is the lesson.
+    // In single-decree Paxos only responses may move, because the outcome depends on when each request arrives.
     let may_move =
         !row.arrows().first()?.is_single_decree || matches!(row.tone, Tone::Promise | Tone::Accepted | Tone::Reject);
-    // A state must not appear before its causes. That of a follower depends only on the announcement.
+    // A row that changes a node's state must stay below the causes of that change. A Coordinator message may move,
+    // because it is the only cause of the follower's new state.
     let has_state = row.events.iter().any(|&at| events[at].name() == Name::State);
     let has_effect = row.quorum.is_some() || has_state && events[row.first].name() != Name::BullyCoordinator;
-    // The vote that completes a majority may join the row just above, once a late message between them has moved.
+    // A row with such an effect stays in place, with one exception: the Paxos vote that completes a majority may join
+    // the row just above. The two rows become adjacent when a late message between them has moved up.
     let reach =
         if !has_effect { rows.len() } else { usize::from(row.quorum.is_some() && row.arrows()[0].is_single_decree) };
     for (at, earlier) in rows.iter().enumerate().rev().take(reach).filter(|_| may_move && is_settled(row)) {
@@ -106,7 +110,7 @@ fn completed_by(events: &[Event], rows: &[Row], row: &Row) -> Option<usize> {
         if is_settled(earlier) && is_same_exchange(earlier, row) && !is_cause {
             return Some(at);
         }
-        // A late vote must not displace one of the majority.
+        // A late vote must not move above the row that completed the majority, or it would seem to be part of it.
         if is_cause || is_boundary(events, earlier) || earlier.quorum.is_some() && earlier.tone == row.tone {
             break;
         }
@@ -128,8 +132,8 @@ fn is_same_exchange(one: &Row, other: &Row) -> bool {
     all(|a, b| a.from == b.from && a.to != b.to) || all(|a, b| a.to == b.to && a.from != b.from)
 }
 
-/// Reduces an election with several candidates to the messages of the first and of the winner, or else of the last that no
-/// node has outranked. The other candidates share a row between them.
+/// Reduces an election with several candidates to the messages of the first candidate and of the best. The best is the
+/// winner, or else the last candidate that no node has outranked. The others share one row.
 fn contest(events: &[Event], rows: &[Row]) -> Option<Vec<Row>> {
     let named = |name| rows.iter().flat_map(Row::arrows).filter(move |arrow| events[arrow.ends.1].name() == name);
     let (candidacies, answers) = (named(Name::BullyElection), named(Name::BullyAnswer));
@@ -144,7 +148,7 @@ fn contest(events: &[Event], rows: &[Row]) -> Option<Vec<Row>> {
         let (tone, first, down) = (Tone::Election, arrow.ends.1, rows[0].down.clone());
         Row { shape, label, tone, is_key: false, quorum: None, down, first, events: Vec::new() }
     };
-    // A candidate may stand repeatedly. The first one's first attempt counts, and the best one's last.
+    // A candidate may stand repeatedly. Draw the first attempt of the first candidate, and the last of the best.
     let exchange = |lane: usize| {
         let sent = Vec::from_iter(candidacies.clone().filter(|arrow| arrow.from == lane).cloned());
         let received = Vec::from_iter(answers.clone().filter(|arrow| arrow.to == lane).cloned());

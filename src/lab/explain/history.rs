@@ -107,7 +107,7 @@ fn of_instance(events: Vec<Event>, instance: &str) -> Vec<Event> {
             Name::Ignored => calls.get(&at).is_some_and(|&call| is_own(&events[call])),
             Name::Mark => instance == Instance::DEFAULT && event.is_race_mark(),
             Name::Answered | Name::Era | Name::Gap | Name::Skew => true,
-            // The explanation of Basic Paxos does not apply to production nodes, which these identify.
+            // Only production nodes send these messages. They show that the explanation of Basic Paxos does not apply.
             Name::Vote | Name::Batch => true,
             _ => matches!(event.kind, Kind::Crash | Kind::Start),
         };
@@ -123,7 +123,7 @@ fn of_instance(events: Vec<Event>, instance: &str) -> Vec<Event> {
 /// Each node's events keep their order, and no receipt passes another ballot, a call, a fault or a gate.
 fn group_broadcasts(events: &[Event]) -> Vec<Event> {
     let mut keys = Vec::from_iter(0..events.len());
-    // For each node, the key of its last event, and the request that it is handling if that was moved.
+    // `last` has, for each node, the sort key of its last event, and the moved request that it is handling, if any.
     let (mut sends, mut last) = (BTreeMap::new(), BTreeMap::<Option<u32>, (usize, Option<&Event>)>::new());
     for (at, event) in events.iter().enumerate() {
         let (earliest, handling) = last.get(&event.node).copied().unwrap_or_default();

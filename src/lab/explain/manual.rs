@@ -23,7 +23,7 @@ pub(crate) fn calls<E: Borrow<Event>>(events: &[E]) -> BTreeMap<usize, usize> {
             // The trace lacks the response.
             open.remove(&event.node);
         }
-        // The server's threads record other calls meanwhile, without a clock.
+        // Meanwhile the server's threads record other calls, in events that have no vector clock.
         let is_of_driver = !event.clock.is_empty() || event.is_manual_call();
         calls.extend(open.get(&event.node).filter(|_| is_of_driver).map(|&call| (at, call)));
         if event.ends_manual_call() {

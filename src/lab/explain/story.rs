@@ -34,7 +34,7 @@ pub struct Story {
     states: BTreeMap<u32, Vec<(usize, Acceptor)>>,
     /// For each node, the values proposed by clients that may still be waiting there for a response.
     requested: BTreeMap<u32, Vec<String>>,
-    /// The ballots and the running nodes between which a Prepare or a Promise was lost.
+    /// Each pair is a ballot and a running acceptor, for which the Prepare or the Promise was lost.
     losses: BTreeSet<(Number, u32)>,
     /// Whether the trace may lack votes.
     pub(crate) has_gap: bool,
@@ -156,8 +156,8 @@ impl Ballot {
         group_nodes(self.promises.iter().filter_map(|promise| Some((promise.accepted.as_ref()?, promise.node))))
     }
 
-    /// A client may have more promises than it needs, and may use any majority of them. If some majority leads to this
-    /// value, drops the promises that would not.
+    /// A client may have more promises than it needs, and may use any majority of them. If some majority lets the
+    /// client send `value`, drops the promises outside that majority which report a higher accepted ballot.
     fn keep_promises_for(&mut self, value: Option<&str>, majority: usize) {
         let reports = self.promises.iter().filter_map(|promise| promise.accepted.as_ref());
         let source = reports.filter(|(_, reported)| Some(&**reported) == value).map(|(number, _)| *number).max();

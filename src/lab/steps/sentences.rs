@@ -28,7 +28,7 @@ impl Context<'_> {
             None if self.event.name() == Name::Propose => {
                 (self.describe_local(&words, &self.to), self.unlearned_note())
             }
-            // The row of the omitted candidates has no time of its own: they may have yielded already.
+            // This row stands for omitted candidates. They may have yielded by now, so use the past tense.
             None if self.event.name() == Name::BullyElection => {
                 (format!("{} also stood in this election.", self.names.list(&self.to)), words.why.to_owned())
             }

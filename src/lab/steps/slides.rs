@@ -23,7 +23,7 @@ pub struct Slide {
     is_folded: bool,
 }
 
-/// The slides of a picture, whose rows get their numbers.
+/// Groups the rows of a picture into slides, and stores the index of each row's slide in the picture.
 #[must_use]
 pub fn of(trace: &Trace, picture: &mut Picture) -> Vec<Slide> {
     let deck = Deck { trace, picture, steps: super::of(trace, picture) };
@@ -40,8 +40,9 @@ pub fn of(trace: &Trace, picture: &mut Picture) -> Vec<Slide> {
     slides
 }
 
-/// Draws the repeated rounds of a lone proposer as one row, as their slide shows them. The rows of `slides` then no longer
-/// apply. Competing proposers keep their rows, because each one's messages are the reason for the other's next round.
+/// Draws the repeated rounds of a lone proposer as one row, as their slide shows them. Afterwards the row indexes in
+/// `slides` are invalid. Competing proposers keep their rows, because each one's messages are the reason for the
+/// other's next round.
 pub fn fold_rows(trace: &Trace, picture: &mut Picture, slides: &[Slide]) {
     for slide in slides.iter().rev().filter(|slide| slide.is_folded) {
         let rows = &picture.rows[slide.rows.clone()];

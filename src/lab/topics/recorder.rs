@@ -62,7 +62,7 @@ impl Recorder {
         NodeState::with_last_used(host, &mut self.inner.lock().last_used)
     }
 
-    /// Notes the use of a register. That of a file or lock is in the log.
+    /// Notes the use of a register. Files and locks need no such note, because the replicated log shows their use.
     pub fn use_register(&self, name: &str) {
         self.inner.lock().last_used.insert(Topic::Quorum.name().to_owned(), name.to_owned());
     }

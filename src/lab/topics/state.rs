@@ -50,7 +50,7 @@ pub struct NodeState {
     pub register: Option<(String, String)>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lock: Option<Lock>,
-    /// The names of these three, if they are not the scenarios' [`NAME`].
+    /// The names of the file, the register and the lock above, where they differ from the scenarios' [`NAME`].
     pub names: ObjectNames,
     /// The objects that were last used, unless those are the scenarios' own.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -107,7 +107,7 @@ pub struct Entry {
     /// Whether an earlier entry has the same request ID, so that this one changes nothing.
     #[serde(default)]
     pub is_duplicate: bool,
-    /// Whether it is an applied write to a file, and has changed none.
+    /// Whether the entry is a write to a file that was applied, but changed no file.
     #[serde(default)]
     pub is_refused: bool,
 }

@@ -1,5 +1,5 @@
-//! The events that describe a lab's record instead of its run: which restart the others belong to, and where some are
-//! missing. They have the kind `note`, and no diagram draws them.
+//! The events that describe a lab's record instead of its run: which restart the other events belong to, and where
+//! events are missing. Bookkeeping events have the kind `note`, and no diagram draws them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -41,7 +41,7 @@ impl Era {
         }
     }
 
-    /// The era of all instances but `default`, which alone is deleted by a reset.
+    /// This era without its resets. A reset deletes only the instance `default`, so this is the era of all others.
     #[must_use]
     pub const fn at_last_restart(self) -> Self {
         Self { resets: 0, ..self }
@@ -91,7 +91,7 @@ impl Gap {
         }
     }
 
-    /// An event that says so, for all instances.
+    /// A `Gap` event with this cause, which applies to all instances.
     #[must_use]
     pub fn row(self, us: u64) -> Row {
         Row::local(us, Kind::Note, Some(Name::Gap), Facts { note: Some(self.as_str().to_owned()), ..Facts::default() })

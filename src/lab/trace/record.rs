@@ -110,8 +110,9 @@ impl Files {
     }
 }
 
-/// Whether an event applies to a record whose oldest event has the number `first`. The gaps at the beginning of a file
-/// stand for the file before it, and so apply only once that file is gone.
+/// Whether an event applies to a record whose oldest event has the number `first`. Each file begins with `Gap` events
+/// which say that the previous file was discarded. They are written in advance, so they apply only once the previous
+/// file is really gone.
 #[must_use]
 pub fn applies(row: &Row, first: u64) -> bool {
     let is_of_older_file = || row.name() == Name::Gap && row.about.note.as_deref() == Some(Gap::Discarded.as_str());
@@ -167,8 +168,8 @@ pub(super) struct Writer {
     /// The number of the current file's first event, and that file's size.
     first: u64,
     bytes: usize,
-    /// A Paxos record that is not written to the store yet, and the driver's events after it. If the node were killed
-    /// now, these would be events that never happened.
+    /// The events that wait for the store: a Paxos `Save` that is not written yet, and the driver's events after it. If
+    /// the node were killed now, the save would be lost, and the lab's record must not show it or its effects.
     unsaved: Vec<Entry<'static>>,
     last_us: u64,
     is_down: bool,
@@ -192,7 +193,8 @@ impl Writer {
         writer.state = None;
         writer.append(Era::of_durable(durable).entry());
 
-        // A stored lab has votes from before its record, and a power failure may have cost the record's end.
+        // Find the votes that the node has stored but the record lacks. The data directory may be older than the
+        // record, or a power failure may have cut off the record's end.
         let entries = segments.iter().flat_map(Segment::frames).filter_map(Entry::decode);
         let saves = entries.filter(|entry| entry.kind == Kind::Save);
         let vote = |Entry { about, .. }| Some((about.instance?, about.ballot?, about.value.is_some()));
@@ -239,7 +241,7 @@ impl Writer {
         self.file.as_ref().map(|_| (self.files.clone(), self.extent.clone()))
     }
 
-    /// Records a crash, in place of the event that it may have torn.
+    /// Removes a partly written last event, and records the crash unless it is recorded already.
     fn end_process(&mut self, us: u64) {
         if let Some(Err(error)) = self.file.as_ref().map(|file| file.set_len(self.bytes as u64)) {
             self.give_up(&error);
@@ -299,10 +301,11 @@ impl Writer {
         self.write(entry);
     }
 
-    /// Replaces the older file. The new one begins with all that a reader must know once the present one is gone.
+    /// Replaces the older file with a new one. The current file will be discarded next, so the new file begins with a
+    /// summary of it: the era, the gaps and the node's state.
     fn continue_in_other_file(&mut self, why: Gap) {
         self.begin_file();
-        // These summarise the past, so they take the time of the last event.
+        // The summary describes the past, so its events take the time of the last event.
         let us = self.last_us;
         let state = self.state.clone().map(|state| Entry::local(Kind::Tell, state));
         let gaps = gaps(why, self.instances.clone());

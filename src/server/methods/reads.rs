@@ -145,7 +145,8 @@ fn watch_from<A: 'static>(
 
 /// A response of a watch is a *replay* if it has at least this many events.
 const REPLAY_EVENTS: usize = 16;
-/// While slow clients leave more bytes of replies unread, the number of events in a replay is divided by the divisor.
+/// While slow clients leave at least this many bytes of responses unread, a replay returns a shorter page: its number
+/// of events is divided by `SHORT_PAGE_DIVISOR`.
 const REPLAY_BUDGET_BYTES: usize = 32 << 20;
 const SHORT_PAGE_DIVISOR: usize = 64;
 

@@ -521,8 +521,8 @@ impl TracePage {
 
     /// The node's start, in microseconds after `origin`. The page was requested at `asked`, and has just arrived.
     ///
-    /// No message orders a client's calls to different nodes, so their times must. The wall clock is exact for nodes on
-    /// this machine. For other nodes, the round trip bounds the error.
+    /// Vector clocks do not order a client's calls to different nodes, so a merged trace orders those calls by time.
+    /// The wall clock is exact for nodes on this machine. For other nodes, the round trip bounds the error.
     #[doc(hidden)]
     #[must_use]
     pub fn start_after(&self, origin: Instant, asked: Instant) -> i64 {

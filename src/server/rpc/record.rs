@@ -137,7 +137,7 @@ struct ViolationRow {
 }
 
 impl ViolationRow {
-    /// The row, after the time of its event.
+    /// Returns the time of the violation's event, and the violation's row.
     fn of(violation: Violation, history: &Trace, instance: &str) -> (Option<u64>, Self) {
         let event = &history.events[violation.at];
         let row = Self {
@@ -169,8 +169,8 @@ impl Method for Check {
 }
 
 fn check(record: &Trace) -> Checked {
-    // Give each instance only its own events, and those of none, so that the time does not grow with the square of the
-    // number of instances.
+    // Check each instance with only its own events and the events that belong to no instance. Otherwise the time would
+    // grow with the square of the number of instances.
     let mut own: BTreeMap<Option<&str>, Vec<usize>> = BTreeMap::new();
     let is_relevant = |(_, event): &(usize, &Event)| !matches!(event.name(), Name::Answered | Name::Mark);
     for (at, event) in record.events.iter().enumerate().filter(is_relevant) {

@@ -65,7 +65,7 @@ pub struct RestartOptions {
 
 impl Options for RestartOptions {}
 
-/// [`RestartOptions`] with all options. Callers build that struct, so it cannot gain a field.
+/// [`RestartOptions`] plus `only_default`. Programs build that public struct with literals, so it cannot gain a field.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct ExtentOptions {
@@ -178,7 +178,7 @@ fn restart_lab(handle: &Handle, extent: Extent) -> Result<(Era, Restarted), Faul
     let later = reports.values().map(|report| report.era).filter(|era| era.after(extent).is_ahead_of(own));
     let order = Order { era: later.fold(own, Era::max).after(extent), extent };
 
-    // This node goes first, so that its fault is definite.
+    // This node restarts first. If that fails, no node has restarted, so the fault is definite.
     restart_local(handle, Some(order))?;
     let mut reports = call_peers(&mut peers, Some(order));
     reports.retain(|_, report| report.era >= order.era);

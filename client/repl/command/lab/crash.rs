@@ -25,7 +25,8 @@ Example:
 };
 
 fn crash(lab: &mut Lab, &port: &Port) -> Ended {
-    // A production node's events die with it, and the last node of a lab leaves none that could return them.
+    // Read the events before the kill. A production node keeps them only in memory, and once the last node of a lab has
+    // crashed, no node is left to return them.
     lab.read_record();
     let killed_us = unix_us();
     if lab.cluster.is_own() {

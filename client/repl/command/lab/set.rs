@@ -164,7 +164,8 @@ fn propose(lab: &mut Lab, (value, on): &(Literal, Port)) -> Ended {
     Ok(Status::Refused)
 }
 
-/// The first ballot that a majority accepted, which no node knows. `None` unless the trace shows it for certain.
+/// The first ballot that a majority accepted. No single node knows this ballot, so it comes from the trace; `None`
+/// unless the trace shows it for certain.
 fn first_majority(history: &Trace, last: Ballot) -> Option<String> {
     let story = Story::of(history).filter(|_| rules::gaps(&history.events).is_empty())?;
     let first = story::shown(story.chosen.as_ref()?.ballot);

@@ -156,7 +156,8 @@ impl Request {
         if is_whole {
             return Ok(Picture::named(trace, self.scope, max_rows, names));
         }
-        // A race and a simulation deliver each message at a moment that matters.
+        // In a race or a simulation the order of the deliveries matters, so its Paxos messages are not regrouped. Only
+        // the record of an ordinary lab has `Era` events.
         let is_ordinary = trace.events.iter().any(|event| event.name() == Name::Era);
         if !is_ordinary && !trace.instances().is_empty() {
             return Ok(Picture::named(trace, self.scope, max_rows, names).until_answered());

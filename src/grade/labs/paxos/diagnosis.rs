@@ -176,8 +176,9 @@ impl Session<'_> {
         self.findings.after_failed_call.filter(|_| found.follows_failed_call()).filter(explains)
     }
 
-    /// A missed Commit that is blamed on a failed call is also a defect of its own, if the value is not learned over
-    /// intact connections either.
+    /// A node has missed a Commit and never learned the value, and the diagnosis blames the handling of a failed call.
+    /// If the node does not learn the value in a control run without failed calls either, it also lacks a way to catch
+    /// up. Returns that second defect.
     fn missing_catch_up(&mut self, found: &Counterexample) -> Result<Option<Failure>, Stop> {
         let is_missed = found.steps.iter().any(|it| matches!(it, Step::Send(Some(Phase::Commit), _)));
         if !is_missed || found.violation.rule != rules::LEARNING || self.explanation(found).is_none() {

@@ -80,7 +80,8 @@ struct NodeRecord {
     /// What to add to the node's times to get this machine's, and the round trip that bounds the error.
     offset_us: i64,
     error_us: u64,
-    /// Whether the node's own port refused the last call, and whether that refresh read all its events nevertheless.
+    /// `is_down`: the node's own port refused the last call. `is_current`: the last refresh read all the node's events,
+    /// possibly through another node.
     is_down: bool,
     is_current: bool,
     /// When the caller killed the node.
@@ -117,7 +118,7 @@ impl Reader {
     fn in_parallel(&mut self, task: impl Fn(NodeId, &mut NodeRecord) + Sync) {
         let task = &task;
         thread::scope(|scope| {
-            // Without a thread, the node keeps the events that it has.
+            // If a thread cannot be started, this refresh skips that node.
             for (&node, record) in &mut self.nodes {
                 _ = thread::Builder::new().name("record".to_owned()).spawn_scoped(scope, move || task(node, record));
             }
@@ -164,7 +165,7 @@ impl Reader {
         let earliest_us = || self.nodes.values().filter_map(|other| Some(other.rows.front()?.us)).min();
         let known_us = seen_us.or_else(earliest_us).unwrap_or(origin_us);
         let crashed_us = record.killed_us.unwrap_or_else(|| received.fold(known_us, u64::max).saturating_add(1));
-        // A caller that kills a node reads its events first.
+        // A node that the caller has killed has no gap, because the caller reads the node's events before the kill.
         let gap = (!record.is_current && record.killed_us.is_none()).then(|| Gap::Unreachable.row(known_us));
         gap.into_iter().chain(record.is_down.then(|| crash(crashed_us))).collect()
     }

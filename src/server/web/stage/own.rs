@@ -48,7 +48,8 @@ pub(super) fn trace(operation: &Operation, whole: &Trace, topic: Topic) -> Trace
             Some(_) if response.is_indefinite() => "the outcome is unknown",
             Some(_) => "the call is refused",
         };
-        // The eventual board responds before its messages arrive. Elsewhere, the response ends the story.
+        // The eventual board responds before its messages arrive. So its caption goes at the response, and the caption
+        // of any other topic at the end.
         let is_response = |event: &Event| Response::of(event).is_some_and(|it| it.id == response.id);
         let at = events.iter().position(is_response).filter(|_| topic == Topic::Eventual).unwrap_or(events.len());
         let running = whole.header.nodes.len() - context(&events).iter().filter(|it| it.kind == Kind::Crash).count();

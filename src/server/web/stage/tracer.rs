@@ -57,7 +57,8 @@ impl Tracer {
     /// Fetches the new events of all nodes.
     pub(super) fn refresh(&mut self, nodes: &Nodes, caller: &Caller) {
         if self.is_watching {
-            // The record has the changes, so ask only for those after any event that a node can have.
+            // This call only keeps the node recording its changes, which arrive with the lab's record. With `i64::MAX`
+            // as `since`, the response lists none of them.
             let watch = |node| nodes.call::<_, IgnoredAny>(node, caller, "lab.state", &(i64::MAX, WATCH_MS)).ok();
             nodes.in_parallel(nodes.all().into_iter(), watch);
         }
