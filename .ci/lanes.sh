@@ -86,15 +86,15 @@ finish() {
   for name in "${selected[@]}"; do
     ! grep -qs ^FAILED "$logs/$name.result" || tail --verbose --lines 90 "$logs/$name.log"
   done
-  printf '\n%-14s %-8s %8s %8s\n' lane result 'wall s' 'CPU s'
+  printf '\n%-16s %-8s %8s %8s\n' lane result 'wall s' 'CPU s'
   for name in "${all[@]}"; do
     wants "$name" || continue
     result='NOT RUN' wall=0 user=0 system=0
     [ ! -e "$logs/$name.result" ] || read -r result wall user system <"$logs/$name.result"
     [ "$result" = passed ] || failed=$((failed + 1))
-    printf '%-14s %-8s %8d %8d\n' "$name" "$result" "$wall" $((user + system))
+    printf '%-16s %-8s %8d %8d\n' "$name" "$result" "$wall" $((user + system))
   done
-  printf '%-14s %-8s %8d\n' total "$failed failed" "$SECONDS"
+  printf '%-16s %-8s %8d\n' total "$failed failed" "$SECONDS"
   [ "$failed" = 0 ]
 }
 
