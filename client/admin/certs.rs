@@ -157,7 +157,7 @@ fn make_authority(args: &AuthorityArgs) -> Result<String, CertsError> {
     let mut params = params(Vec::new(), "Synod certificate authority", until)?;
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    let key = KeyPair::generate()?;
+    let key = generate_key()?;
     files.write(&params.self_signed(&key)?, &key)?;
     Ok(format!(
         "{} is the new CA certificate, valid until {until}.\n{} is its private key: anyone who has it can issue \
@@ -213,12 +213,17 @@ fn issue(
     params.use_authority_key_identifier_extension = true;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = usages;
-    let key = KeyPair::generate()?;
+    let key = generate_key()?;
     files.write(&params.signed_by(&key, &authority.issuer)?, &key)?;
     Ok((files, authority, until))
 }
 
 /// The parameters common to all certificates. Validity starts yesterday, to tolerate clock skew.
+/// Generates a P-256 key. A TLS handshake with P-384, the library's default, takes much longer.
+fn generate_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+}
+
 fn params(addresses: Vec<String>, name: &str, until: Date) -> Result<CertificateParams, rcgen::Error> {
     let mut params = CertificateParams::new(addresses)?;
     params.distinguished_name.push(DnType::CommonName, name);

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{TryRecvError, channel};
 use std::thread;
 
-use rcgen::{CertificateParams, KeyPair, date_time_ymd};
+use rcgen::{CertificateParams, KeyPair, PKCS_ECDSA_P256_SHA256, date_time_ymd};
 use synod::api::{Got, Version, Whose, Wrote};
 use synod::protocol::faults::FORBIDDEN;
 use synod::rpc::access::basic;
@@ -75,6 +75,7 @@ fn two_commands_set_up_tls_for_a_cluster() {
     for name in ["ca", "node1"] {
         let key = dir.path(&format!("certs/{name}.key"));
         assert!(fs::read_to_string(&key).unwrap().starts_with("-----BEGIN PRIVATE KEY-----"), "PKCS#8");
+        assert_eq!(KeyPair::from_pem(&fs::read_to_string(&key).unwrap()).unwrap().algorithm(), &PKCS_ECDSA_P256_SHA256);
         assert_eq!((mode(&key), mode(&key.with_extension("pem"))), (0o600, 0o644));
     }
     assert_eq!(fs::read_dir(dir.path("certs")).unwrap().count(), 4, "nothing is left beside them");
