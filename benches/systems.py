@@ -38,6 +38,22 @@ class Peers(NamedTuple):
 INSTALLED = Peers()
 
 
+class Conditions(NamedTuple):
+    """What makes a cluster slower than it is on loopback with this machine's disk."""
+
+    delay_proxy: tuple[str, ...] = ()  # The command line of `peer-delay`, without its ports.
+    sync_delay_us: int = 0
+
+    def prefix(self) -> list[str]:
+        """The command that delays a server's syncs. Unlike a preloaded library, strace also affects a Go program."""
+        calls = "fsync,fdatasync"
+        options = ["-DfqqZ", "--seccomp-bpf", "--signal=none", f"--trace={calls}", f"--inject={calls}:delay_exit={self.sync_delay_us}"]
+        return ["strace", *options] if self.sync_delay_us else []
+
+
+PLAIN = Conditions()
+
+
 class Server(NamedTuple):
     command: list[str]
     client_port: int
@@ -100,19 +116,37 @@ class Running(NamedTuple):
         return sum(time.clock_gettime(~process.pid << 3 | 2) for process in self.processes if process.returncode is None)
 
 
+class Links(NamedTuple):
+    """The ports of a cluster."""
+
+    own: list[int]  # Where each server listens for its peers.
+    called: list[int]  # Where its peers call it: the same port, or a proxy's.
+    spare: list[int]  # At least three more for each server.
+
+
 @contextmanager
-def cluster(system: str | list[str], nodes: int, certs: Path | None = None, peers: Peers = INSTALLED) -> Iterator[Running]:
+def cluster(
+    system: str | list[str], nodes: int, certs: Path | None = None, peers: Peers = INSTALLED, conditions: Conditions = PLAIN
+) -> Iterator[Running]:
     """Runs "etcd", "zookeeper", or a command line of `synod serve`. `certs` is a directory from `create_credentials`."""
     with tempfile.TemporaryDirectory() as directory, ExitStack() as stack:
-        if isinstance(system, list):
-            servers = configure_synod(system, Path(directory), nodes, certs)
-        else:
-            servers = {"etcd": configure_etcd, "zookeeper": configure_zookeeper}[system](Path(directory), nodes, certs, peers)
-        running = Running(servers, [])
-        for server in servers:
-            process = stack.enter_context(subprocess.Popen(server.command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
+
+        def start(command: list[str]) -> subprocess.Popen[bytes]:
+            process = stack.enter_context(subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
             stack.callback(process.kill)
-            running.processes.append(process)
+            return process
+
+        ports = free_ports(5 * nodes)
+        own, ports = ports[:nodes], ports[nodes:]
+        called, ports = (ports[:nodes], ports[nodes:]) if conditions.delay_proxy else (own, ports)
+        links = Links(own, called, ports)
+        if isinstance(system, list):
+            servers = configure_synod(system, Path(directory), links, certs)
+        else:
+            servers = {"etcd": configure_etcd, "zookeeper": configure_zookeeper}[system](Path(directory), links, certs, peers)
+        if conditions.delay_proxy:
+            start([*conditions.delay_proxy, *(f"{proxy}:{port}" for proxy, port in zip(called, own))])
+        running = Running(servers, [start(conditions.prefix() + server.command) for server in servers])
         leader = running.leader()
         if certs and system == "etcd":
             for words in ["user add root:secret", "user grant-role root root", "auth enable"]:
@@ -132,21 +166,21 @@ def create_credentials(synod: Path, certs: Path) -> str:
     return run(synod, "credentials", "add", "root", "--role", "admin", "--file", certs / "credentials.toml").split()[0]
 
 
-def configure_synod(serve: list[str], directory: Path, nodes: int, certs: Path | None) -> list[Server]:
-    ports = free_ports(nodes)
-    command = [*serve, *(f"--member={port}=127.0.0.1:{port}" for port in ports)]
+def configure_synod(serve: list[str], directory: Path, links: Links, certs: Path | None) -> list[Server]:
+    command = [*serve, *(f"--member={port}=127.0.0.1:{called}" for port, called in zip(links.own, links.called))]
     if certs:
         files = {"tls-cert": "node.pem", "tls-key": "node.key", "tls-ca": "ca.pem"}
         files |= {"credentials": "credentials.toml", "cluster-secret": "cluster.secret"}
         command += ["--open-metrics", *(f"--{option}={certs / file}" for option, file in files.items())]
     ca = certs / "ca.pem" if certs else None
-    return [Server([*command, f"--id={port}", f"--data={directory}/{port}"], port, port, ca) for port in ports]
+    own = [[f"--id={port}", f"--listen=127.0.0.1:{port}", f"--data={directory}/{port}"] for port in links.own]
+    return [Server(command + options, port, port, ca) for options, port in zip(own, links.own)]
 
 
-def configure_etcd(directory: Path, nodes: int, certs: Path | None, peers: Peers) -> list[Server]:
-    ports = free_ports(3 * nodes)
-    urls = [f"{'https' if certs else 'http'}://127.0.0.1:{port}" for port in ports]
-    cluster = ",".join(f"node{node}={urls[nodes + node]}" for node in range(nodes))
+def configure_etcd(directory: Path, links: Links, certs: Path | None, peers: Peers) -> list[Server]:
+    nodes, ports = len(links.own), links.spare
+    urls, own, called = ([f"{'https' if certs else 'http'}://127.0.0.1:{port}" for port in each] for each in [ports, links.own, links.called])
+    cluster = ",".join(f"node{node}={called[node]}" for node in range(nodes))
     servers = []
     for node in range(nodes):
         options = {
@@ -155,8 +189,8 @@ def configure_etcd(directory: Path, nodes: int, certs: Path | None, peers: Peers
             "initial-cluster": cluster,
             "listen-client-urls": urls[node],
             "advertise-client-urls": urls[node],
-            "listen-peer-urls": urls[nodes + node],
-            "initial-advertise-peer-urls": urls[nodes + node],
+            "listen-peer-urls": own[node],
+            "initial-advertise-peer-urls": called[node],
             "listen-metrics-urls": f"http://127.0.0.1:{ports[2 * nodes + node]}",
             "quota-backend-bytes": str(8 << 30),
             "bcrypt-cost": "4",  # Every connection logs in, before the measurement.
@@ -169,17 +203,18 @@ def configure_etcd(directory: Path, nodes: int, certs: Path | None, peers: Peers
     return servers
 
 
-def configure_zookeeper(directory: Path, nodes: int, certs: Path | None, peers: Peers) -> list[Server]:
-    ports = free_ports(4 * nodes)
-    members = [f"server.{node + 1}=127.0.0.1:{ports[nodes + node]}:{ports[2 * nodes + node]}" for node in range(nodes)]
+def configure_zookeeper(directory: Path, links: Links, certs: Path | None, peers: Peers) -> list[Server]:
+    nodes, ports = len(links.own), links.spare
     servers = []
     for node in range(nodes):
+        quorum_ports = [*links.called[:node], links.own[node], *links.called[node + 1 :]]
+        members = [f"server.{at + 1}=127.0.0.1:{port}:{ports[nodes + at]}" for at, port in enumerate(quorum_ports)]
         data = directory / str(node)
         data.mkdir()
         (data / "myid").write_text(str(node + 1))
         settings = [f"dataDir={data}", f"clientPort={ports[node]}", "clientPortAddress=127.0.0.1", "tickTime=2000"]
         settings += ["initLimit=10", "syncLimit=5", "maxClientCnxns=0", "admin.enableServer=false", *members]
-        client_port = ports[3 * nodes + node if certs else node]
+        client_port = ports[2 * nodes + node if certs else node]
         if certs:
             (data / "own.pem").write_text((certs / "node.key").read_text() + (certs / "node.pem").read_text())
             settings += [f"secureClientPort={client_port}", "secureClientPortAddress=127.0.0.1", "ssl.clientAuth=none"]

@@ -87,7 +87,7 @@ fn load(args: &LoadArgs, interrupted: &AtomicBool) -> Result<Status, Failure> {
                     addresses.join(", ")
                 );
             }
-            Testbed::connect(addresses, &connection.calling()?)?
+            Testbed::connect(addresses, &connection.calling()?, args.direct)?
         }
         None => Testbed::start(&args.own, args.tls, args.journal, Duration::ZERO)?,
     };

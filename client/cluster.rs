@@ -317,6 +317,11 @@ impl Cluster {
         self.routes.replacements.get(&port).map_or(address, String::as_str)
     }
 
+    /// Makes [`Self::route`] prefer the user-supplied addresses, also for members whose listed addresses work.
+    pub(crate) fn prefer_given_addresses(&mut self) {
+        self.routes.replacements.extend(self.routes.extra.iter().cloned());
+    }
+
     /// Whether the members' listed addresses are used. Otherwise they may lead nowhere, or elsewhere, from here.
     pub(crate) fn is_direct(&self) -> bool {
         self.routes.replacements.is_empty()

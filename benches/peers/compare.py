@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
 """Compare Synod's throughput and latency with etcd's and ZooKeeper's on this machine.
 
-Needs cargo and Debian's etcd-server, etcd-client, zookeeper, protobuf-compiler and libprotobuf-dev. For other builds of the peers,
+Needs cargo, strace and Debian's etcd-server, etcd-client, zookeeper, protobuf-compiler and libprotobuf-dev. For other builds of the peers,
 also unpack their etcd-server, etcd-client and libzookeeper-java into one directory with `dpkg -x`, and name it with --peers.
 
-All clusters stay up for the whole run. Each is warmed on every workload until its rate is flat. Each round then measures a row's
-systems one after another, in rotating order, so that a change in the machine's speed affects all of them.
+There is one table for each setup: plain loopback, 1 ms of delay in each direction between the nodes, and 4 ms added to each
+sync. Clients reach their node without delay. All clusters of a setup stay up for its whole table. Each is warmed on every workload
+until its rate is flat. Each round then measures a row's systems one after another, in rotating order, so that a change in the
+machine's speed affects all of them.
 
 Samples go to stderr. The table goes to stdout, also after an interrupt. It shows medians over the rounds; a ratio is the median
 of the rounds' ratios, with their range. A measurement with a failed request is omitted and reported, and the exit code is 1.
@@ -27,7 +29,7 @@ from typing import NamedTuple
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 from driver import ratio
-from systems import Peers, Running, cluster, create_credentials
+from systems import Conditions, Peers, Running, cluster, create_credentials
 
 HERE = Path(__file__).resolve().parent
 START = time.monotonic()
@@ -53,6 +55,22 @@ FLAT_SLICES, FLAT_BOUNDS = 3, (0.9, 1.05)
 QUIET, SETTLE_TIMEOUT_SECONDS = 0.2, 5
 
 Sample = dict[str, float]
+
+
+class Setup(NamedTuple):
+    title: str
+    clients: list[int]
+    link_delay_us: int = 0
+    sync_delay_us: int = 0
+
+
+SETUPS = {
+    "loopback": Setup("On loopback", [1, 64]),
+    "delay": Setup("With 1 ms each way between the nodes", [1, 4, 16], link_delay_us=1000),
+    "slow-sync": Setup("With 4 ms added to each sync", [1, 8, 64], sync_delay_us=4000),
+}
+# The only workloads of the slower setups.
+WRITES = ["propose-journal", "put"]
 
 
 class Load(NamedTuple):
@@ -93,6 +111,14 @@ def rows_of(workload: str, client_counts: list[int], at: str) -> list[Row]:
     return rows if is_read or at == "any" else [*rows, Row(workload, most, None)]
 
 
+def rows_in(setup: Setup, args: argparse.Namespace) -> list[Row]:
+    clients = args.clients or setup.clients
+    if setup.link_delay_us or setup.sync_delay_us:
+        return [Row(workload, n, shared(n)) for workload in args.workloads if workload in WRITES for n in clients]
+    workloads = [workload for workload in args.workloads if not (args.node_down and workload == "propose-random")]
+    return [row for workload in workloads for row in rows_of(workload, clients, args.at)]
+
+
 def instances_needed(load: Load) -> int:
     """How many instances a cluster stores before it is measured."""
     if not load.workload.startswith("propose"):
@@ -111,8 +137,8 @@ def log(message: str) -> None:
 
 
 class Comparison:
-    def __init__(self, args: argparse.Namespace, rows: list[Row], certs: Path | None) -> None:
-        self.args, self.rows, self.certs = args, rows, certs
+    def __init__(self, args: argparse.Namespace, setup: Setup, certs: Path | None) -> None:
+        self.args, self.setup, self.rows, self.certs = args, setup, rows_in(setup, args), certs
         self.peer_load = build_load_generator()
         self.clusters: dict[str, Running] = {}
         self.samples: dict[Load, dict[int, Sample]] = defaultdict(dict)  # By round.
@@ -124,19 +150,21 @@ class Comparison:
         return row.loads(self.args.baseline is not None and row.workload in self.args.baseline_workloads)
 
     def start(self, stack: ExitStack) -> None:
+        delay = self.setup.link_delay_us
+        conditions = Conditions((str(self.peer_load.with_name("peer-delay")), str(delay)) if delay else (), self.setup.sync_delay_us)
         for name in dict.fromkeys(load.system for row in self.rows for load in self.loads(row)):
             log(f"starting {name}")
             program = self.args.baseline if name.endswith(BASELINE) else self.args.synod
             serve = [str(program), "serve", "--decided-format", "files" if name.startswith("synod-files") else "journal"]
             system = name if name in PEERS else serve
-            self.clusters[name] = stack.enter_context(cluster(system, self.args.nodes, self.certs, self.args.peers))
+            self.clusters[name] = stack.enter_context(cluster(system, self.args.nodes, self.certs, self.args.peers, conditions))
         if self.args.node_down:
             for running in self.clusters.values():
                 running.kill_follower()
 
     def warm_up(self) -> None:
         """The workloads take turns, so that the JVM compiles for all of them, and none uses up the time."""
-        most, deadline = max(self.args.clients), time.monotonic() + self.args.warm_up
+        most, deadline = max(self.args.clients or self.setup.clients), time.monotonic() + self.args.warm_up
         rates: dict[Load, list[float]] = {load: [] for row in self.rows for load in self.loads(Row(row.workload, most, shared(most)))}
         self.not_flat = list(rates)
         while self.not_flat and time.monotonic() < deadline:
@@ -169,10 +197,11 @@ class Comparison:
             servers = [leader, *(server for server in running.servers if at == "any" and server != leader)]
             addresses, ca = ",".join(server.address for server in servers), [self.certs / "ca.pem"] if self.certs else []
             return [self.peer_load, load.system, addresses, load.workload, load.clients, load.connections, ramp, seconds, *ca]
-        command = [self.args.synod, "bench", "--json", "--connect", leader.address, "--clients", load.clients]
+        addresses = ",".join(server.address for server in running.servers) if self.setup.link_delay_us else leader.address
+        command = [self.args.synod, "bench", "--json", "--connect", addresses, "--clients", load.clients]
         command += ["--warm-up", ramp, "--seconds", seconds]
         command += ["--workload", *(["propose", "--random-names"] if load.workload == "propose-random" else [load.workload])]
-        command += ["--connections", load.connections, "--at", at] if load.connections else ["--library"]
+        command += ["--connections", load.connections, "--at", at, "--direct"] if load.connections else ["--library"]
         return command + (["--user", "root", "--tls-ca", self.certs / "ca.pem"] if self.certs else [])
 
     def measure(self, phase: str, load: Load, seconds: float) -> Sample | None:
@@ -197,7 +226,7 @@ class Comparison:
         return sample
 
     def print_table(self) -> None:
-        print(f"Operations per second (median / 99th percentile latency in ms), beside {self.args.peers.versions()}\n")
+        print(f"\n{self.setup.title}: operations per second (median / 99th percentile latency in ms), beside {self.args.peers.versions()}\n")
         others = ["etcd", "ZooKeeper", *(["baseline"] if self.args.baseline else [])]
         titles = ["workload", "clients", "connections", "Synod", *others, *(f"to {other}" for other in others)]
         print(f"| {' | '.join(titles)} |\n" + "|---" * len(titles) + "|")
@@ -248,35 +277,38 @@ def main() -> None:
     parser.add_argument("--baseline-workloads", nargs="+", choices=WORKLOADS, default=["propose-journal", "propose", "put"])
     parser.add_argument("--peers", type=lambda path: Peers(Path(path).resolve()), default="/", help="the peers' root directory")
     parser.add_argument("--workloads", nargs="+", choices=WORKLOADS, default=list(WORKLOADS))
-    parser.add_argument("--clients", nargs="+", type=int, default=[1, 64], help="reads and random names use only the largest")
+    parser.add_argument("--setups", nargs="+", choices=SETUPS, default=list(SETUPS))
+    parser.add_argument("--clients", nargs="+", type=int, help="instead of each setup's own; reads and random names use only the largest")
     parser.add_argument("--nodes", type=int, default=3)
     parser.add_argument("--tls", action="store_true", help="use TLS and credentials, for clients and between the nodes")
     parser.add_argument("--at", choices=["leader", "any"], default="leader", help="the nodes that clients call")
     parser.add_argument("--node-down", action="store_true", help="kill one follower; clients call the leader")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=2, help="the length of each measurement")
-    parser.add_argument("--warm-up", type=float, default=900, help="the time limit of all warm-ups together, in seconds")
+    parser.add_argument("--warm-up", type=float, default=900, help="the time limit of a setup's warm-ups together, in seconds")
     args = parser.parse_args()
     if args.node_down and args.at == "any":
         parser.error("--node-down excludes --at any")
-    if any(clients < 1 or clients % shared(clients) for clients in args.clients):
+    if any(clients < 1 or clients % shared(clients) for clients in args.clients or []):
         parser.error(f"--clients must be from 1 to {SHARED_CONNECTIONS}, or a multiple of {SHARED_CONNECTIONS}")
     if not (args.peers.class_path()[0].exists() and Path(args.peers.program("etcd")).exists()):
         parser.error("install etcd-server, etcd-client, zookeeper, protobuf-compiler and libprotobuf-dev first")
-    workloads = [workload for workload in args.workloads if not (args.node_down and workload == "propose-random")]
-    rows = [row for workload in workloads for row in rows_of(workload, args.clients, args.at)]
 
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    with tempfile.TemporaryDirectory() as certs, ExitStack() as stack:
+    has_failed = False
+    with tempfile.TemporaryDirectory() as certs:
         if args.tls:
             os.environ["SYNOD_SECRET"] = create_credentials(args.synod, Path(certs))
-        comparison = Comparison(args, rows, Path(certs) if args.tls else None)
-        comparison.start(stack)
-        stack.callback(comparison.print_table)
-        comparison.warm_up()
-        for number in range(args.rounds):
-            comparison.run_round(number)
-    sys.exit(bool(comparison.failed))
+        for setup in (SETUPS[name] for name in args.setups if rows_in(SETUPS[name], args)):
+            with ExitStack() as stack:
+                comparison = Comparison(args, setup, Path(certs) if args.tls else None)
+                comparison.start(stack)
+                stack.callback(comparison.print_table)
+                comparison.warm_up()
+                for number in range(args.rounds):
+                    comparison.run_round(number)
+            has_failed |= bool(comparison.failed)
+    sys.exit(has_failed)
 
 
 if __name__ == "__main__":

@@ -89,6 +89,11 @@ pub(crate) struct LoadArgs {
     #[command(flatten)]
     pub(crate) connection: ConnectArgs,
 
+    /// Send the load to the addresses of --connect, even if the members list other addresses that work, such as a
+    /// proxy's.
+    #[arg(long, conflicts_with = "library")]
+    pub(crate) direct: bool,
+
     /// The operations that clients issue.
     #[arg(long, value_enum, default_value_t = Workload::Put)]
     pub(crate) workload: Workload,

@@ -101,10 +101,13 @@ impl Testbed {
         Ok(Self { nodes, round_trip: Duration::ZERO, cluster, _data: Some(data) })
     }
 
-    /// Discovers the nodes of a running cluster.
-    pub(super) fn connect(addresses: &[String], calling: &Calling) -> Result<Self, Failure> {
+    /// Discovers the nodes of a running cluster. With `is_direct`, a node at one of these addresses is called there.
+    pub(super) fn connect(addresses: &[String], calling: &Calling, is_direct: bool) -> Result<Self, Failure> {
         let calling = Calling { timeout: STATUS_TIMEOUT, ..calling.clone() };
-        let cluster = Cluster::connect(addresses, &Calling { timeout: SETUP_TIMEOUT, ..calling.clone() })?;
+        let mut cluster = Cluster::connect(addresses, &Calling { timeout: SETUP_TIMEOUT, ..calling.clone() })?;
+        if is_direct {
+            cluster.prefer_given_addresses();
+        }
         let nodes = Arc::new(Nodes::from_cluster(&cluster, &calling)?);
         Ok(Self { nodes, round_trip: Duration::ZERO, cluster, _data: None })
     }
