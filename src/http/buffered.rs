@@ -1,5 +1,6 @@
 //! A socket with read and write buffers, independent of HTTP. Each read or write has a timeout, which may be zero.
 
+use std::cell::Cell;
 use std::io::{self, ErrorKind, Read};
 use std::mem;
 use std::net::{Shutdown, TcpStream};
@@ -17,6 +18,12 @@ const BUFFER_BYTES: usize = 4 << 10;
 const MAX_IDLE_BUFFER_BYTES: usize = 16 << 10;
 /// The longest timeout: adding a larger `Duration` to an `Instant` may overflow.
 const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+
+thread_local! {
+    /// The read buffer of the last connection that this thread has parked. Reusing it for the next connection saves an
+    /// allocation that is too large for the allocator's thread cache.
+    static SPARE_BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+}
 
 /// The moment `timeout` from now.
 pub(super) fn deadline(timeout: Duration) -> Instant {
@@ -118,6 +125,11 @@ impl BufferedSocket {
         self.socket.is_drained && !self.has_buffered_input()
     }
 
+    /// Records that the poller has seen an event, so that the socket may hold bytes.
+    pub(super) const fn set_readable(&mut self) {
+        self.socket.is_drained = false;
+    }
+
     /// Consumes the first `count` bytes of [`BufferedSocket::unread`].
     pub(super) fn consume(&mut self, count: usize) {
         debug_assert!(count <= self.end - self.start);
@@ -140,7 +152,10 @@ impl BufferedSocket {
     /// Frees the empty buffers, before the connection is parked.
     pub(super) fn free(&mut self) {
         if self.start == self.end {
-            self.buffer = Vec::new();
+            let buffer = mem::take(&mut self.buffer);
+            if buffer.len() == BUFFER_BYTES {
+                SPARE_BUFFER.set(buffer);
+            }
         }
         if !self.has_unsent() {
             (self.out, self.sent) = (Vec::new(), 0);
@@ -151,6 +166,9 @@ impl BufferedSocket {
     /// arrived. The buffer doubles when it is full of unconsumed bytes, so a caller that consumes nothing must enforce
     /// its own size limit.
     pub(super) fn fill(&mut self, mut timeout: Duration) -> Result<usize, SocketError> {
+        if self.buffer.is_empty() {
+            self.buffer = SPARE_BUFFER.take();
+        }
         if self.end == self.buffer.len() {
             self.buffer.copy_within(self.start..self.end, 0);
             (self.start, self.end) = (0, self.end - self.start);

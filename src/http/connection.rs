@@ -1,6 +1,7 @@
 //! A client connection, which serves requests until either side closes it.
 //!
-//! A connection is a state machine. A pool thread advances it, and returns it to the poller when it would block.
+//! A connection is a state machine. One thread at a time advances it, and returns it to the poller when it would block.
+//! The poller's own thread takes only steps that are short whatever the client does, and leaves the others to the pool.
 
 use std::any::Any;
 use std::net::{SocketAddr, TcpStream};
@@ -20,7 +21,7 @@ use super::deferred::{ReplySender, ReplyState};
 use super::gzip;
 use super::head::{Head, Plan};
 use super::parked::{EvictionRank, ParkInfo};
-use super::poller::Poller;
+use super::poller::{Poller, Served};
 use super::reply::{ALLOW, REFUSAL, Refusal, Reply, ReplyOptions};
 use super::session::Session;
 use super::shutdown::Wait;
@@ -33,8 +34,12 @@ const MAX_IDLE_BUFFER_BYTES: usize = 16 << 10;
 /// A client that has transferred this many bytes in one phase counts as fast. Its dedicated thread then waits on the
 /// socket instead of parking the connection.
 const FAST_BYTES: u64 = 16 << 10;
-/// The most connections with a dedicated thread. Beyond that, sharing a few threads is cheaper.
-const MAX_DEDICATED_THREADS: usize = 32;
+/// The poller's thread handles no request whose body is larger than this many bytes.
+const QUICK_BODY_BYTES: usize = 8 << 10;
+/// How often the poller's thread reads or writes a socket before it passes the connection to the pool. This suffices to
+/// send a reply, and to read a small request that arrives in two parts. It keeps a client that sends without pause from
+/// occupying the thread.
+const POLLER_OPERATIONS: u8 = 4;
 /// How long a dedicated thread waits for a peer's next request. The wait covers two heartbeat intervals, so a heartbeat
 /// wakes this thread directly instead of going through the poller.
 const PEER_WAIT: Duration = Duration::from_millis(110);
@@ -106,6 +111,10 @@ pub(super) struct Connection {
     calls: u64,
     /// Present while a thread is dedicated to the connection, because its client sends requests back to back.
     dedicated_thread: Option<Arc<()>>,
+    /// While the poller's thread serves the connection, how many more times it may use the socket.
+    poller_operations: Option<u8>,
+    /// Whether the service has called the last request quick, which predicts that the next one is quick too.
+    is_quick: bool,
     /// When the connection was given to the poller.
     parked: Instant,
     /// Whether the client is another node of the cluster.
@@ -119,6 +128,8 @@ pub(super) struct Connection {
 enum Halt {
     /// The connection would block, and must be parked.
     Wait,
+    /// The next step may take long, so the poller's thread must leave it to the pool.
+    NeedsPool,
     /// The server sends the refusal, and closes the connection.
     Refused(Refusal),
     /// The server closes the connection between two requests, without a reply.
@@ -170,6 +181,8 @@ impl Connection {
             refusal_form: Reply::line,
             calls: 0,
             dedicated_thread: None,
+            poller_operations: None,
+            is_quick: false,
             parked: now,
             is_node: false,
             unsent: None,
@@ -213,22 +226,25 @@ impl Connection {
         self.parked = Instant::now();
     }
 
-    /// Unparks the connection, and returns whether it gets a dedicated thread. It gets one if the client has continued
-    /// quickly and [`MAX_DEDICATED_THREADS`] is not reached. The reference count of `dedicated_threads` tracks how many
-    /// connections have such a thread.
-    pub(super) fn resume(&mut self, dedicated_threads: &Arc<()>) -> bool {
-        let began = if self.phase == Phase::Idle { self.began } else { self.parked };
-        let is_quick = self.calls > 0 && began.elapsed() < self.inline_wait();
-        let is_dedicated = is_quick && Arc::strong_count(dedicated_threads) <= MAX_DEDICATED_THREADS;
-        self.dedicated_thread = is_dedicated.then(|| Arc::clone(dedicated_threads));
-        is_dedicated
+    /// Records that input has arrived since the socket was last read.
+    pub(super) const fn set_readable(&mut self) {
+        self.socket.set_readable();
     }
 
-    /// Records that the deferred reply was sent. Returns whether the connection can stay parked for the next request.
-    pub(super) fn has_replied(&mut self) -> bool {
-        let can_wait = self.reply_options.keep_alive && self.socket.is_drained();
-        self.enter(if can_wait { Phase::Idle } else { Phase::Reply });
-        can_wait
+    /// Whether the connection probably has nothing but a quick call to read.
+    pub(super) fn expects_quick_call(&self) -> bool {
+        self.is_quick && !self.has_unsent()
+    }
+
+    /// Whether the client has continued so soon that a thread should wait for it instead of parking the connection.
+    pub(super) fn is_busy(&self) -> bool {
+        let began = if self.phase == Phase::Idle { self.began } else { self.parked };
+        self.calls > 0 && began.elapsed() < self.inline_wait()
+    }
+
+    /// Lets the next thread that serves the connection wait for its client. `token` counts that thread.
+    pub(super) fn dedicate(&mut self, token: Arc<()>) {
+        self.dedicated_thread = Some(token);
     }
 
     /// Whether the connection counts against the connection limit.
@@ -309,18 +325,19 @@ impl Connection {
         self.unsent = (phase == Phase::Reply).then(|| Unsent::new(self.socket.output_capacity()));
     }
 
-    /// Serves the connection until it ends or would block. Returns the connection if it would block, so that the caller
-    /// can park it.
-    pub(super) fn serve(mut self: Box<Self>) -> Option<Box<Self>> {
+    /// Serves the connection until it ends or would block. In the poller's thread it also stops before a long step.
+    pub(super) fn serve(mut self: Box<Self>, is_poller: bool) -> Served {
+        self.poller_operations = is_poller.then_some(POLLER_OPERATIONS);
         loop {
             match self.advance() {
                 Ok(()) => {}
-                Err(Halt::Wait) => return Some(self),
+                Err(Halt::Wait) => return Served::Waits(self),
+                Err(Halt::NeedsPool) => return Served::NeedsPool(self),
                 Err(Halt::Refused(refusal)) => self.refuse(refusal),
                 // Half-close and keep reading. After a full close, further bytes from the client would cause a TCP
                 // reset, and the client could lose the last reply.
                 Err(Halt::Close) if self.socket.end().is_ok() => self.enter(Phase::Ended),
-                Err(Halt::Close | Halt::Gone) => return None,
+                Err(Halt::Close | Halt::Gone) => return Served::Closed,
             }
         }
     }
@@ -362,6 +379,14 @@ impl Connection {
         if waits { self.inline_wait() } else { Duration::ZERO }
     }
 
+    /// Counts a read or a write against the limit of the poller's thread.
+    fn count_operation(&mut self) -> Result<(), Halt> {
+        if let Some(left) = &mut self.poller_operations {
+            *left = left.checked_sub(1).ok_or(Halt::NeedsPool)?;
+        }
+        Ok(())
+    }
+
     /// Reads at least one more byte.
     fn fill(&mut self) -> Result<(), Halt> {
         self.flush()?;
@@ -370,6 +395,7 @@ impl Connection {
         if self.io_bytes > 0 && self.has_timed_out() {
             return Err(self.on_timeout());
         }
+        self.count_operation()?;
         match self.socket.fill(self.timeout()) {
             Ok(count) => {
                 self.io_bytes += count as u64;
@@ -389,6 +415,7 @@ impl Connection {
             if self.io_bytes > 0 && self.has_timed_out() {
                 return Err(self.on_timeout());
             }
+            self.count_operation()?;
             match self.socket.flush(self.timeout()) {
                 Ok(count) => self.io_bytes += count as u64,
                 Err(SocketError::WouldBlock) => return Err(self.wait()),
@@ -460,7 +487,15 @@ impl Connection {
             }
             return self.fill();
         }
-        let Some(Incoming { head, plan, .. }) = self.incoming.take() else { return Err(Halt::Gone) };
+        let Some(incoming) = self.incoming.take() else { return Err(Halt::Gone) };
+        self.is_quick = !incoming.plan.gzipped
+            && self.body.len() <= QUICK_BODY_BYTES
+            && self.service.is_quick(&self.request(&incoming.head, incoming.head.method.clone(), false));
+        if !self.is_quick && self.poller_operations.is_some() {
+            self.incoming = Some(incoming);
+            return Err(Halt::NeedsPool);
+        }
+        let Incoming { head, plan, .. } = incoming;
         if plan.gzipped && plan.framing != Framing::Absent {
             let coded = mem::take(&mut self.body);
             gzip::decode(&coded, &mut self.body, self.options.max_body_bytes)?;
@@ -496,6 +531,13 @@ impl Connection {
         Ok(())
     }
 
+    fn request<'a>(&'a self, head: &'a Head, method: Method, is_direct: bool) -> Request<'a> {
+        let (path, query, headers) = (&*head.path, &*head.query, head.headers());
+        let reply_sender = &self.reply_sender;
+        let (body, peer, certified) = (&*self.body, self.peer, self.certified.as_deref());
+        Request { method, path, query, headers, body, peer, certified, reply_sender, is_direct }
+    }
+
     /// Calls the service. The second result is `false` if it panicked.
     fn call_service(&mut self, head: &Head, is_direct: bool) -> (Reply, bool) {
         let method = match &head.method {
@@ -505,13 +547,10 @@ impl Connection {
             Method::Head | Method::Options => Method::Get,
             other => other.clone(),
         };
-        let (path, query, headers) = (&*head.path, &*head.query, head.headers());
-        let reply_sender = &self.reply_sender;
-        let (body, peer, certified) = (&*self.body, self.peer, self.certified.as_deref());
-        let request = Request { method, path, query, headers, body, peer, certified, reply_sender, is_direct };
+        let request = self.request(head, method, is_direct);
         // Unwind safe: nothing uses the request after a panic. The service must keep its shared state consistent
         // itself.
-        current_call::begin(Arc::clone(&self.reply_sender), self.is_node);
+        current_call::begin(Arc::clone(&self.reply_sender), self.is_node, self.poller_operations.is_none());
         let answered = panic::catch_unwind(AssertUnwindSafe(|| self.service.answer(&request)));
         self.is_node = current_call::end();
         match answered {
@@ -546,10 +585,7 @@ impl Connection {
         }
         match self.reply_sender.take(if self.dedicated_thread.is_some() { INLINE_WAIT } else { Duration::ZERO }) {
             None => Err(Halt::Wait),
-            Some(ReplyState::Sent) if self.reply_options.keep_alive => {
-                self.enter(Phase::Idle);
-                Ok(())
-            }
+            Some(ReplyState::Sent) if self.reply_options.keep_alive => self.await_request(),
             Some(ReplyState::Sent) => Err(Halt::Close),
             Some(ReplyState::Ready(reply)) => {
                 self.reply(reply);
@@ -582,8 +618,14 @@ impl Connection {
         if !self.reply_options.keep_alive {
             return Err(Halt::Close);
         }
+        self.await_request()
+    }
+
+    /// Ends an exchange. If the socket was empty at the last read, the next request will cause a poller event, so only a
+    /// dedicated thread reads now.
+    fn await_request(&mut self) -> Result<(), Halt> {
         self.enter(Phase::Idle);
-        Ok(())
+        if self.dedicated_thread.is_none() && self.socket.is_drained() { Err(Halt::Wait) } else { Ok(()) }
     }
 
     /// Sends a streaming reply, which has no `Content-Length` and ends when the connection closes. Blocks this thread

@@ -11,6 +11,7 @@ struct CurrentCall {
     reply_sender: Arc<ReplySender>,
     /// Whether the caller is another node of the cluster.
     is_node: bool,
+    may_block: bool,
 }
 
 thread_local! {
@@ -18,8 +19,8 @@ thread_local! {
 }
 
 /// Sets this thread's current call.
-pub(super) fn begin(reply_sender: Arc<ReplySender>, is_node: bool) {
-    CURRENT_CALL.set(Some(CurrentCall { reply_sender, is_node }));
+pub(super) fn begin(reply_sender: Arc<ReplySender>, is_node: bool, may_block: bool) {
+    CURRENT_CALL.set(Some(CurrentCall { reply_sender, is_node, may_block }));
 }
 
 /// Clears this thread's current call. Returns whether its client is another node of the cluster.
@@ -50,6 +51,12 @@ pub fn caller_is_a_node() {
 #[doc(hidden)]
 pub fn is_peer_connection() -> bool {
     CURRENT_CALL.with_borrow(|served| served.as_ref().is_some_and(|served| served.is_node))
+}
+
+/// Whether the service may block this thread. It must not block the poller's thread, on which all connections depend.
+#[doc(hidden)]
+pub fn may_block() -> bool {
+    CURRENT_CALL.with_borrow(|served| served.as_ref().is_none_or(|served| served.may_block))
 }
 
 /// Runs a blocking operation. If this thread belongs to the pool, another one serves further calls meanwhile.

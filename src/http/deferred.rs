@@ -7,8 +7,9 @@
 //! hundreds of clients that saved a tenth of the cost of a call.
 //!
 //! A connection has at most one deferred response: it handles the next request only after sending the previous
-//! response. In simple cases the producing thread writes the response itself, without blocking. Otherwise a pool thread
-//! compresses the response, or the connection sends it or its remainder.
+//! response. A parked connection sends its response itself, so that the producing thread spends no time on many sockets.
+//! For a busy connection, the producing thread writes the response without blocking, which saves a thread switch. A pool
+//! thread compresses a large response, and sends what does not fit into the socket's buffer.
 
 use std::io;
 use std::mem;
@@ -25,6 +26,9 @@ use super::reply::Reply;
 use super::session::Session;
 use super::socket::{send_now, send_without_pause};
 use crate::sync::{AtomicBool, Condvar, Mutex, MutexGuard, TcpStream};
+
+/// The poller's thread sends no reply whose body is larger than this many bytes.
+const SMALL_REPLY_BYTES: usize = 16 << 10;
 
 /// Sends the deferred replies of one connection.
 pub(super) struct ReplySender {
@@ -182,14 +186,19 @@ impl ReplySender {
             _ = self.stream.shutdown(Shutdown::Both);
         }
         let mut state = self.state.lock();
-        let is_parked = matches!(*state, ReplyState::Deferred(Deferral { is_parked: true, .. }));
-        let has_replied = is_parked && matches!(next, ReplyState::Sent);
-        let before = mem::replace(&mut *state, if has_replied { ReplyState::NotDeferred } else { next });
+        let body_bytes = match &next {
+            ReplyState::Ready(reply) => reply.body.len(),
+            ReplyState::Sent => 0,
+            _ => usize::MAX,
+        };
+        let before = mem::replace(&mut *state, next);
         drop(state);
-        match (is_parked, has_replied) {
-            (true, true) => self.poller.has_replied(self.id),
-            (true, false) => self.poller.resume_by_id(self.id),
-            (false, _) => {
+        match &before {
+            ReplyState::Deferred(Deferral { is_parked: true, gzip, .. }) => {
+                let limit = if *gzip { gzip::WORTHWHILE_BYTES } else { SMALL_REPLY_BYTES };
+                self.poller.resume(self.id, body_bytes <= limit);
+            }
+            _ => {
                 self.finished.notify_one();
             }
         }
@@ -204,7 +213,7 @@ impl ReplySender {
     /// thread compresses a large reply; otherwise a pool thread compresses it.
     fn deliver(self: Arc<Self>, mut reply: Reply, is_worker: bool) {
         let (gzip, is_direct) = match &*self.state.lock() {
-            ReplyState::Deferred(deferral) => (deferral.gzip, deferral.is_direct),
+            ReplyState::Deferred(it) => (it.gzip, it.is_direct && (is_worker || !it.is_parked)),
             // The client has gone.
             _ => return,
         };
@@ -250,8 +259,7 @@ impl ReplySender {
 
     /// Serialises the reply, and encrypts it if the connection uses TLS.
     fn encode(&self, reply: Reply) -> Vec<u8> {
-        const HEAD_BYTES: usize = 256;
-        let mut bytes = Vec::with_capacity(HEAD_BYTES + reply.body.len());
+        let mut bytes = Vec::new();
         reply.print(HTTPVersion(1, 1), None, true, &mut bytes);
         match &self.session {
             Some(session) => session.encrypt(&bytes),

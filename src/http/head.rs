@@ -44,8 +44,9 @@ impl Head {
     pub(super) fn parse(bytes: &[u8], options: &Options) -> Result<Option<Self>, Refusal> {
         let too_large = Refusal::new(431, "the request headers are too large");
         // Allocate the header slots on the heap. On the stack they would touch pages that stay allocated until the
-        // thread exits.
-        let mut slots = Box::new_uninit_slice(options.max_headers);
+        // thread exits. A short head gets only the slots that it can fill, because a small allocation is faster.
+        let lines = bytes.iter().filter(|byte| **byte == b'\n').count();
+        let mut slots = Box::new_uninit_slice(options.max_headers.min(lines));
         let mut parsed = httparse::Request::new(&mut []);
         let len = match parsed.parse_with_uninit_headers(bytes, &mut slots) {
             Ok(httparse::Status::Complete(len)) if len <= options.max_head_bytes => len,

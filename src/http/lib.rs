@@ -1,11 +1,11 @@
 //! A synchronous HTTP/1.0 and HTTP/1.1 server.
 //!
 //! A waiting connection uses no thread: the poller holds it while it is idle, while a slow client sends a request or
-//! reads a response, and while a deferred response is pending. When the connection is ready, a pool thread reads the
-//! request head, derives the body's framing from the head alone, reads the body, calls the [`Service`] and writes the
-//! [`Reply`]. The thread stays with a busy client for a few milliseconds, then returns the connection to the poller.
-//! It stays with a peer from one heartbeat to the next. This crate does not parse XML-RPC, and the service never sees
-//! a socket.
+//! reads a response, and while a deferred response is pending. When the connection is ready, a thread reads the request
+//! head, derives the body's framing from the head alone, reads the body, calls the [`Service`] and writes the [`Reply`].
+//! The poller's own thread does that for small calls that the service can start without blocking, and also sends small
+//! deferred responses. All other work goes to a pool thread, which stays with a busy client for a few milliseconds, and
+//! with a peer from one heartbeat to the next. This crate does not parse XML-RPC, and the service never sees a socket.
 //!
 //! | Module | Contents |
 //! |---|---|
@@ -131,7 +131,7 @@ use tiny_http::{HTTPVersion, Method};
 use self::connection::Connection;
 use self::connection_table::{ConnectionSlot, ConnectionTable, Full, SlotKind};
 #[doc(hidden)]
-pub use self::current_call::{caller_is_a_node, caller_is_gone, is_peer_connection, while_blocked};
+pub use self::current_call::{caller_is_a_node, caller_is_gone, is_peer_connection, may_block, while_blocked};
 pub use self::deferred::DeferredReply;
 use self::deferred::{Deferral, ReplySender};
 pub use self::descriptors::raise_limit;
@@ -255,6 +255,13 @@ pub trait Service: Send + Sync + 'static {
     ///
     /// After a panic the server responds with 500, logs the panic, and closes this connection only.
     fn answer(&self, request: &Request<'_>) -> Reply;
+
+    /// Whether the service can handle this small request in a few microseconds, without waiting for a disk, another
+    /// thread or a costly hash. The poller's thread may then call [`Service::answer`], in which [`may_block`] is false.
+    #[doc(hidden)]
+    fn is_quick(&self, _request: &Request<'_>) -> bool {
+        false
+    }
 
     /// Whether a path accepts POSTs. The server responds with 404 for other paths, before it reads the body.
     fn takes(&self, path: &str) -> bool {

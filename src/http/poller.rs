@@ -4,15 +4,20 @@
 //! registered while it is served, because deregistering and registering again would cost two system calls per request.
 //! The poller records the events that occur meanwhile.
 //!
+//! The poller's thread itself starts the calls that the service calls quick, and sends the small deferred replies of parked
+//! connections. With many connections, that saves two thread switches per call, and the thread that has produced the
+//! replies can go on to its next disk sync. The poller's thread never waits for a client or for the service.
+//!
 //! A few clients send their next request immediately. Each such connection gets a dedicated thread that reads the
-//! socket directly, which is fastest. These sockets are deregistered, so that a request wakes only one thread.
+//! socket directly, which gives the lowest latency. These sockets are deregistered, so that a request wakes only one thread.
 
 use std::collections::HashMap;
-use std::io;
 use std::net::IpAddr;
+use std::panic::{self, AssertUnwindSafe};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use std::{io, mem};
 
 use super::connection::Connection;
 use super::connection_table::ConnectionTable;
@@ -25,6 +30,19 @@ use crate::sync::{AtomicBool, Instant, Mutex, race, thread};
 const TICK: Duration = Duration::from_millis(1);
 /// How often the poller checks during a shutdown whether all connections have ended.
 const TICK_AT_CLOSING: Duration = Duration::from_millis(10);
+/// The most connections with a dedicated thread. Beyond that, sharing a few threads is cheaper.
+const MAX_DEDICATED_THREADS: usize = 32;
+/// The same limit for the connections with quick calls, which can share the poller's thread.
+const MAX_QUICK_THREADS: usize = 2;
+
+/// Why a thread has stopped serving a connection.
+pub(super) enum Served {
+    /// The connection would block, and must be parked.
+    Waits(Box<Connection>),
+    /// The next step may take too long for the poller's thread.
+    NeedsPool(Box<Connection>),
+    Closed,
+}
 
 /// The parked connections, and the thread pool for the active ones.
 pub(super) struct Poller {
@@ -33,6 +51,8 @@ pub(super) struct Poller {
     connections: Arc<ConnectionTable>,
     /// Counts the connections that have a dedicated thread: each of them holds a clone of this `Arc`.
     dedicated_threads: Arc<()>,
+    /// The same count for the connections with quick calls.
+    quick_threads: Arc<()>,
     /// Whether the server has stopped accepting connections.
     has_stopped_accepting: AtomicBool,
     state: Mutex<State>,
@@ -43,6 +63,8 @@ struct State {
     parked: Parked<Box<Connection>>,
     /// For each registered socket, the events that have occurred since its connection was last served.
     watched: HashMap<u64, Readiness>,
+    /// The parked connections whose deferred replies the poller's thread must send.
+    replied: Vec<u64>,
     /// The time at which the poller wakes without an event.
     sleeps_until: Option<Instant>,
 }
@@ -63,6 +85,7 @@ impl Poller {
             pool: Arc::default(),
             connections,
             dedicated_threads: Arc::default(),
+            quick_threads: Arc::default(),
             has_stopped_accepting: AtomicBool::new(false),
             state: Mutex::default(),
         });
@@ -94,24 +117,43 @@ impl Poller {
         }
     }
 
+    /// The token of a dedicated thread for a connection, if its client is busy and such a thread is available.
+    fn dedicated_thread(&self, connection: &Connection) -> Option<Arc<()>> {
+        let (threads, limit) = match connection.expects_quick_call() {
+            true => (&self.quick_threads, MAX_QUICK_THREADS),
+            false => (&self.dedicated_threads, MAX_DEDICATED_THREADS),
+        };
+        (Arc::strong_count(threads) <= limit && connection.is_busy()).then(|| Arc::clone(threads))
+    }
+
     /// Submits a connection to the thread pool. Returns `true` if the job was queued because all workers are busy. The
     /// poller must then check soon whether the pool has stalled.
     fn submit_to_pool(self: &Arc<Self>, mut connection: Box<Connection>) -> bool {
-        let id = connection.id();
-        let has_own_thread = connection.resume(&self.dedicated_threads);
-        if has_own_thread && self.state.lock().watched.remove(&id).is_some() {
+        let token = self.dedicated_thread(&connection);
+        let has_own_thread = token.is_some();
+        token.into_iter().for_each(|token| connection.dedicate(token));
+        if has_own_thread && self.state.lock().watched.remove(&connection.id()).is_some() {
             self.watcher.deregister(connection.descriptor());
         }
         let poller = Arc::clone(self);
-        let serve = Box::new(move || match connection.serve() {
-            Some(connection) => poller.park(connection),
-            None => poller.close(id),
-        });
+        let serve = Box::new(move || poller.serve_here(connection, false));
         if has_own_thread {
             self.pool.spawn_blocking(serve);
             return false;
         }
         self.pool.run(serve)
+    }
+
+    /// Serves a connection in the calling thread.
+    fn serve_here(self: &Arc<Self>, connection: Box<Connection>, is_poller: bool) {
+        let id = connection.id();
+        // Unwind safe: a panic drops the connection, and all shared data is protected by locks.
+        let served = panic::catch_unwind(AssertUnwindSafe(|| connection.serve(is_poller)));
+        match served.inspect_err(|_| synod_base::error!("http: a connection handler panicked; this is a bug")) {
+            Ok(Served::Waits(connection)) => self.park(connection),
+            Ok(Served::NeedsPool(connection)) => _ = self.submit_to_pool(connection),
+            Ok(Served::Closed) | Err(_) => _ = self.state.lock().watched.remove(&id),
+        }
     }
 
     /// Runs a job that may take a while or block.
@@ -145,7 +187,7 @@ impl Poller {
             state.watched.insert(id, Readiness::default());
         }
         if state.can_continue(&connection) {
-            state.clear_readiness(id);
+            state.pass_readiness(&mut connection);
             drop((state, guard));
             return self.serve(connection);
         }
@@ -160,35 +202,21 @@ impl Poller {
         }
     }
 
-    /// Resumes a parked connection so that it can send its deferred reply, or the unsent part of that reply.
-    pub(super) fn resume_by_id(self: &Arc<Self>, id: u64) {
-        let connection = self.state.lock().take(id);
-        if let Some(connection) = connection {
-            self.serve(connection);
-        }
-    }
-
-    /// Handles a parked connection whose deferred reply another thread has sent. The connection stays parked if it only
-    /// has to wait for the next request; otherwise a pool thread resumes it.
-    pub(super) fn has_replied(self: &Arc<Self>, id: u64) {
+    /// Resumes a parked connection whose deferred reply is complete. If at most a small reply is left to send, the poller's
+    /// thread does that, and otherwise a pool thread.
+    pub(super) fn resume(self: &Arc<Self>, id: u64, is_small: bool) {
         let mut state = self.state.lock();
-        let Some(mut connection) = state.parked.remove(id) else { return };
-        if connection.has_replied() && (race!(ForgottenEvent) || !state.can_continue(&connection)) {
-            let wakes = state.insert(connection);
+        if is_small {
+            state.replied.push(id);
+            let is_asleep = state.sleeps_until.take().is_some();
             drop(state);
-            if wakes {
+            if is_asleep {
                 self.wake();
             }
-            return;
+        } else if let Some(connection) = state.take(id) {
+            drop(state);
+            self.serve(connection);
         }
-        state.clear_readiness(id);
-        drop(state);
-        self.serve(connection);
-    }
-
-    /// Removes the readiness state of a closed connection.
-    fn close(&self, id: u64) {
-        self.state.lock().watched.remove(&id);
     }
 
     /// Evicts the connection that [`Parked::eviction_candidate`] chooses, to make space for a new one. A connection in
@@ -240,6 +268,7 @@ impl Poller {
                     thread::sleep(TICK_AT_CLOSING);
                 }
             }
+            self.send_replies();
             if self.is_closing() {
                 if !was_closing {
                     self.recompute_deadlines();
@@ -257,6 +286,9 @@ impl Poller {
     fn timeout(self: &Arc<Self>) -> Option<Duration> {
         let is_behind = self.pool.grow_if_stalled();
         let mut state = self.state.lock();
+        if !state.replied.is_empty() && !race!(ForgottenReply) {
+            return Some(Duration::ZERO);
+        }
         let now = Instant::now();
         let due = state.parked.next_due().map(|(due, _)| due);
         let tick = if is_behind {
@@ -291,8 +323,18 @@ impl Poller {
         }
         let connection = if state.can_continue(connection) { state.take(event.id) } else { None };
         drop(state);
-        if let Some(connection) = connection {
-            self.submit_to_pool(connection);
+        match connection {
+            Some(it) if it.expects_quick_call() && self.dedicated_thread(&it).is_none() => self.serve_here(it, true),
+            Some(connection) => _ = self.submit_to_pool(connection),
+            None => {}
+        }
+    }
+
+    fn send_replies(self: &Arc<Self>) {
+        let replied = mem::take(&mut self.state.lock().replied);
+        for id in replied {
+            let connection = self.state.lock().take(id);
+            connection.into_iter().for_each(|connection| self.serve_here(connection, true));
         }
     }
 
@@ -328,9 +370,13 @@ impl State {
         can_move && !connection.is_deferred()
     }
 
-    /// Clears the events of a connection that is about to use its socket. A half-close by the client stays recorded.
-    fn clear_readiness(&mut self, id: u64) {
-        if let Some(readiness) = self.watched.get_mut(&id) {
+    /// Passes the recorded events to a connection that is about to be served, and clears them. A half-close by the client
+    /// stays recorded.
+    fn pass_readiness(&mut self, connection: &mut Connection) {
+        if let Some(readiness) = self.watched.get_mut(&connection.id()) {
+            if readiness.is_readable && !race!(ForgottenEvent) {
+                connection.set_readable();
+            }
             let is_read_closed = readiness.is_read_closed;
             *readiness = Readiness { is_readable: is_read_closed, is_writable: false, is_read_closed };
         }
@@ -349,8 +395,8 @@ impl State {
 
     /// Unparks a connection.
     fn take(&mut self, id: u64) -> Option<Box<Connection>> {
-        let connection = self.parked.remove(id)?;
-        self.clear_readiness(id);
+        let mut connection = self.parked.remove(id)?;
+        self.pass_readiness(&mut connection);
         Some(connection)
     }
 }

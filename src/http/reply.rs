@@ -157,7 +157,9 @@ impl Reply {
 
     /// Appends the whole reply to `out`. `connection` is the value of the `Connection` header, if any.
     pub(super) fn print(self, version: HTTPVersion, connection: Option<&str>, with_body: bool, out: &mut Vec<u8>) {
+        const HEAD_BYTES: usize = 256;
         let has_body = self.has_body();
+        out.reserve(HEAD_BYTES + if with_body { self.body.len() } else { 0 });
         let body = self.print_head(version, has_body, out);
         if let Some(connection) = connection {
             out.extend_from_slice(b"Connection: ");

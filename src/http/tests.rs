@@ -11,12 +11,13 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tiny_http::Method;
 
-use super::{DeferredReply, Options, Reply, Request, Server, Service, caller_is_a_node};
+use super::{DeferredReply, Options, Reply, Request, Server, Service, caller_is_a_node, may_block};
 
 mod closing;
 mod deferred;
 mod full;
 mod gzip;
+mod quick;
 mod stream;
 mod tls;
 
@@ -65,8 +66,15 @@ impl Service for Echo {
                 let _deferred = request.defer();
                 panic!("as asked")
             }
+            (_, _, body) if body.starts_with(b"quick") => {
+                Reply::xml(if may_block() { "may block" } else { "must not block" })
+            }
             (_, _, body) => Reply::xml(body),
         }
+    }
+
+    fn is_quick(&self, request: &Request<'_>) -> bool {
+        request.body.starts_with(b"quick") || request.body.starts_with(b"later")
     }
 }
 

@@ -401,6 +401,19 @@ impl Host {
         self.strong.iter_mut().for_each(|strong| strong.set_latency(self.clock.latency_ticks));
     }
 
+    /// Sets how many batches of log entries may be in flight, and returns that number. `of` gives the number of requests
+    /// that may be in flight to a peer, if the peer responds. Only the nearest majority counts, because a more distant
+    /// member delays no call.
+    #[doc(hidden)]
+    pub fn set_windows(&mut self, of: impl Fn(NodeId) -> Option<u32>) -> u32 {
+        let members = self.current_members();
+        let mut windows = Vec::from_iter(members.others(self.id).filter_map(of));
+        windows.sort_unstable();
+        let batches = windows.into_iter().take(members.majority() - 1).next_back().unwrap_or(1);
+        self.strong.iter_mut().for_each(|strong| strong.set_window(batches));
+        batches
+    }
+
     /// Refines [`Host::set_latency`] by the latency of each peer that responds.
     #[doc(hidden)]
     pub fn set_peer_latencies(&mut self, of: impl Fn(NodeId) -> Option<u64>) {

@@ -97,7 +97,8 @@ pub struct Options {
     pub batch_entries: usize,
     /// The maximum size of the commands in one Accept or one fetched chunk, in bytes.
     pub batch_bytes: usize,
-    /// The maximum number of Accepts in flight to one follower.
+    /// The maximum number of Accepts in flight to one follower. A node on a slow network adds one for each further batch
+    /// that it keeps in flight.
     pub window: u32,
     /// Whether the leader sends new entries at once to only as many followers as a majority needs. The other followers
     /// get the entries in batches: every fifth tick, or at once if a follower of the quorum is late. This makes a write
@@ -212,6 +213,8 @@ pub struct Log {
     /// The options as configured.
     base_options: Options,
     latency_ticks: u64,
+    /// How many batches a leader may have in flight besides the first.
+    extra_batches: u32,
     /// Whether the election reports a stable cluster.
     is_quiet: bool,
     /// The first entry that this node appends if it becomes the leader of an empty log.
@@ -260,6 +263,7 @@ impl Log {
             options,
             base_options: options,
             latency_ticks: 0,
+            extra_batches: 0,
             is_quiet: false,
             first_entry: Command::Noop,
             contacts: BTreeMap::new(),
@@ -357,6 +361,11 @@ impl Log {
         };
     }
 
+    /// Sets how many batches a leader may have in flight.
+    pub(crate) const fn set_window(&mut self, batches: u32) {
+        self.extra_batches = batches.saturating_sub(1);
+    }
+
     pub(crate) const fn set_quiet(&mut self, is_quiet: bool) {
         self.is_quiet = is_quiet;
     }
@@ -391,10 +400,17 @@ impl Log {
         }
     }
 
-    /// Whether this node leads and has an uncommitted batch in flight; new entries then join the next batch.
+    /// Whether this node leads and has an uncommitted batch in flight.
     #[must_use]
     pub fn is_writing(&self) -> bool {
         matches!(&self.role, Role::Leader(leading) if leading.is_writing(self.durable.committed))
+    }
+
+    /// Whether this node leads and has as many batches in flight as it may; new entries then join the next batch.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_window_full(&self) -> bool {
+        matches!(&self.role, Role::Leader(leading) if leading.batches_in_flight(self.durable.committed) > self.extra_batches)
     }
 
     /// Whether this node is confirming its leadership for a batch of reads; a new read then waits for the next batch.

@@ -389,6 +389,10 @@ impl Replica {
         self.log.set_latency(ticks);
     }
 
+    pub(super) const fn set_window(&mut self, batches: u32) {
+        self.log.set_window(batches);
+    }
+
     pub(super) fn postpone_timeouts(&mut self, peers: &[NodeId]) {
         if self.log.postpone_timeouts(peers) {
             self.bully.postpone_victory();

@@ -15,8 +15,8 @@
 //! | `peer-send` | 1 per blocked send | finishes a request that did not fit into the socket's buffer |
 //! | `lookup` | 1 per running lookup | resolves a host name, while callers use its last good addresses |
 //! | `http-accept` | 1 per listener | accepts connections on the TCP port or the Unix socket |
-//! | `http-poller` | 1 per listener | watches all idle, slow and waiting connections; see [`crate::rpc::http`] |
-//! | `http-N` | a pool per listener | parses requests and starts calls; grows by one per blocking call or event stream |
+//! | `http-poller` | 1 per listener | watches all waiting connections, starts small calls and sends their replies; see [`crate::rpc::http`] |
+//! | `http-N` | a pool per listener | serves all other requests; grows by one per blocking call or event stream |
 //! | `encoder-N` | 2 per process | encodes and sends large responses; started by the first one |
 //! | `page-poll`, `page-call` | 0 or 1; 1 per call | fetch the nodes' state while a web page is open |
 //! | `restart` | 1 per peer | calls the other nodes during a lab's restart |
@@ -85,6 +85,9 @@ pub(crate) trait Transport: Send + Sync {
 
     /// The typical round trip to each peer that responds.
     fn round_trips(&self) -> BTreeMap<NodeId, Duration>;
+
+    /// How many requests may be in flight to a peer.
+    fn window(&self, peer: NodeId) -> u32;
 
     /// For each peer that owes a response, how long this node has been calling it without getting any.
     fn unanswered(&self) -> BTreeMap<NodeId, Duration>;

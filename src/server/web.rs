@@ -95,7 +95,7 @@ use crate::rpc::http::{self, RefusalForm, Reply, Request, is_for_calls, is_rpc2}
 use crate::rpc::json::{OPENAPI, early_refusal, method_of};
 use crate::rpc::openapi;
 use crate::rpc::problem::{problem, status_of};
-use crate::rpc::service::Service;
+use crate::rpc::service::{self, Service};
 
 /// The content security policy: the page may load styles, scripts, images and data from this node and post forms to it,
 /// and nothing else.
@@ -143,6 +143,11 @@ impl http::Service for Web {
         }
     }
 
+    fn is_quick(&self, request: &Request<'_>) -> bool {
+        let authorization = request.headers.value("Authorization");
+        is_quick_call(request, || self.nodes.handle.access.known(authorization, request.certified, request.peer.ip()))
+    }
+
     fn takes(&self, path: &str) -> bool {
         is_for_calls(path)
             || method_of(path).is_some()
@@ -159,6 +164,17 @@ impl http::Service for Web {
     }
 }
 
+/// Whether a request calls a method that can be started without blocking.
+fn is_quick_call(request: &Request<'_>, auth: impl FnOnce() -> Option<Principal>) -> bool {
+    let method = match is_for_calls(request.path) {
+        true => service::peek_method(request.body),
+        false => method_of(request.path).map(str::as_bytes),
+    };
+    // A local read waits for no other node, so it is fastest in a thread that may run the driver itself.
+    let is_local_read = |method| method == b"kv.get" && request.body.windows(5).any(|it| it == b"local");
+    request.method == Method::Post && method.is_some_and(|it| !is_local_read(it) && service::is_quick(it, auth))
+}
+
 /// The same service for the clients of the node's Unix socket, who are administrators.
 pub(crate) struct LocalWeb(pub(crate) Arc<Web>);
 
@@ -167,6 +183,10 @@ impl http::Service for LocalWeb {
         health::answer(&self.0.nodes, request).unwrap_or_else(|| {
             self.0.answer_authenticated(request, self.0.nodes.handle.access.local(request.peer.ip()))
         })
+    }
+
+    fn is_quick(&self, request: &Request<'_>) -> bool {
+        is_quick_call(request, || Some(self.0.nodes.handle.access.local(request.peer.ip())))
     }
 
     fn takes(&self, path: &str) -> bool {
@@ -194,14 +214,14 @@ impl Web {
 
     /// Handles a request of an authenticated client.
     fn answer_authenticated(&self, request: &Request<'_>, principal: Principal) -> Reply {
-        if request.method == Method::Post && is_for_calls(request.path) {
+        let method = method_of(request.path);
+        if request.method == Method::Post && (method.is_some() || is_for_calls(request.path)) {
             let cluster = request.headers.value(cluster_id::HEADER);
-            return self.service.answer(request.body, &principal, cluster, &|| Some(request.defer()));
-        }
-        if request.method == Method::Post
-            && let Some(method) = method_of(request.path)
-        {
-            return self.service.answer_json(method, request, &principal);
+            let call = || match method {
+                Some(method) => self.service.answer_json(method, request, &principal),
+                None => self.service.answer(request.body, &principal, cluster, &|| Some(request.defer())),
+            };
+            return if http::may_block() { call() } else { self.nodes.handle.inputs.hand_over(call) };
         }
         let authorization = request.headers.value("Authorization").map(str::to_owned);
         let authorization =

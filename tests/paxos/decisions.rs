@@ -1,5 +1,6 @@
 //! Paxos instances on production nodes. This file tests listing them, over RPC and from the shell.
 
+mod distance;
 mod journal;
 mod links;
 mod reads;

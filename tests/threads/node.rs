@@ -208,6 +208,10 @@ fn driver_handoff() {
                 expect(one, first);
                 expect(two, first + 1);
             }
+            10 => {
+                expect(node.inputs.hand_over(|| node.command(first)), first);
+                expect(node.inputs.hand_over(|| node.look(first + 1)), first + 1);
+            }
             _ => {
                 expect(node.command(first), first);
                 expect(node.read(first + 1), first + 1);

@@ -211,3 +211,8 @@ fn event_lost_before_socket_registration_is_detected() {
 fn event_lost_while_sending_a_reply_is_detected() {
     assert_detects(Race::ForgottenEvent, serve_and_close);
 }
+
+#[test]
+fn reply_left_to_a_sleeping_poller_is_detected() {
+    assert_detects(Race::ForgottenReply, serve_and_close);
+}

@@ -29,6 +29,8 @@ pub(crate) enum Race {
     UnseenEvent,
     /// A connection whose reply was sent waits for a call that has already come.
     ForgottenEvent,
+    /// The poller goes to sleep although a reply waits for it.
+    ForgottenReply,
 }
 
 std::thread_local! {

@@ -115,6 +115,8 @@ pub(super) struct Leading {
     durable: u64,
     /// The last slot submitted to the leader's own disk.
     pub(super) flushed: u64,
+    /// The last slots of the batches that were not committed when a later batch was flushed.
+    earlier_batches: Vec<u64>,
     /// The last slot sent to any other node.
     pub(super) last_sent: u64,
     waiting_reads: Vec<u64>,
@@ -170,6 +172,7 @@ impl Leading {
             successor: None,
             durable: 0,
             flushed: began.start,
+            earlier_batches: Vec::new(),
             last_sent: began.start,
             waiting_reads: Vec::new(),
             round: ReadRound::default(),
@@ -230,6 +233,11 @@ impl Leading {
         committed < self.flushed
     }
 
+    /// How many flushed batches are not committed yet.
+    pub(super) fn batches_in_flight(&self, committed: u64) -> u32 {
+        self.earlier_batches.iter().chain([&self.flushed]).map(|last| u32::from(committed < *last)).sum()
+    }
+
     /// Postpones the repetition of a read round by one tick, if the round waits for one of these peers. A new round would
     /// discard that peer's confirmation.
     pub(super) fn postpone_read_round(&mut self, peers: &[NodeId]) {
@@ -280,15 +288,15 @@ impl Log {
     }
 
     pub(super) fn flush_leading(&mut self, out: &mut Out) {
-        let holds_back = self.holds_back_entries(out);
+        let holds_back = self.holds_back_entries(out) || self.is_window_full();
         let Role::Leader(leading) = &mut self.role else { return };
-        // New entries wait until the previous batch is committed. Larger batches mean fewer disk syncs, which are the
-        // main cost of a write.
+        // While the window is full, new entries wait until an earlier batch is committed. Larger batches mean fewer disk
+        // syncs, which are the main cost of a write.
         let (entries, committed) = (&self.durable.entries, self.durable.committed);
         // A membership change is committed only with its second entry, so that entry must not wait for the commit.
         let completes_change =
             entries.members(committed, leading.flushed).is_some() && entries.next_members(leading.flushed).is_some();
-        let grows = (holds_back || leading.is_writing(committed)) && !completes_change;
+        let grows = holds_back && !completes_change;
         let batch = if grows { Vec::new() } else { entries.page(leading.flushed, MAX_BATCH_ENTRIES, MAX_BATCH_BYTES) };
         let length = leading.flushed + batch.len() as u64;
         self.send_entries(length, out);
@@ -297,7 +305,8 @@ impl Log {
         if length > leading.flushed {
             // The leader writes to its own disk after the sends, so that the followers write at the same time.
             out.save(crate::Record::Log(Record::Append { after: leading.flushed, entries: batch }));
-            leading.flushed = length;
+            leading.earlier_batches.push(std::mem::replace(&mut leading.flushed, length));
+            leading.earlier_batches.retain(|last| committed < *last);
             out.send(self.id, Message::Accepted { epoch, length: Some(length) });
         }
         self.start_read_round(out);
@@ -307,7 +316,8 @@ impl Log {
     fn send_entries(&mut self, length: u64, out: &mut Out) {
         let Role::Leader(leading) = &mut self.role else { return };
         let Leading { followers, epoch, began, last_sent, .. } = &mut **leading;
-        let (now, window, committed) = (self.now_ticks, self.options.window, self.durable.committed);
+        let (now, committed) = (self.now_ticks, self.durable.committed);
+        let window = self.options.window.saturating_add(self.extra_batches);
         let stays = |node| self.membership.members().contains(node) || self.learners.contains_key(&node);
         for (&to, follower) in followers {
             let mut accept = |after: u64, limit: usize, began: Option<EpochStart>| -> u64 {

@@ -1,6 +1,6 @@
 //! Queues that collect clients' commands, reads and proposals until the driver takes them as one batch.
 //!
-//! While the leader waits for a batch to be accepted, a new command can only join the next batch. While it waits for a
+//! While the leader's window of batches is full, a new command can only join the next batch. While it waits for a
 //! majority to confirm its leadership, a new read can only join the next confirmation round. A driver turn for each
 //! such call would cost more than the rest of the call, so the HTTP threads queue them. The driver drains a queue as
 //! soon as the batch or round completes, and at every tick. Only the first call after [`BatchQueue::listen`] wakes the
@@ -63,11 +63,11 @@ impl BatchQueue {
 /// The batch queues, and the state that the driver publishes to the HTTP threads.
 #[derive(Default)]
 pub(crate) struct BatchQueues {
-    /// Clients' commands, which wait while the leader's last batch is not yet accepted.
+    /// Clients' commands, which wait while the leader's window of batches is full.
     pub(crate) commands: BatchQueue,
     /// Clients' linearizable reads, which wait while a confirmation round is running.
     pub(crate) reads: BatchQueue,
-    /// Clients' proposals. They wait here while the first ballots of earlier proposals are in flight.
+    /// Clients' proposals. They wait here while the window is full of earlier proposals in their first ballots.
     pub(crate) proposals: BatchQueue,
     /// A description of the state that this node has lost. It is set while the loss keeps the node from voting in a
     /// protocol.

@@ -23,7 +23,7 @@ use crate::sync::{Condvar, Mutex, race, thread_local};
 const TURNS: usize = 2;
 
 thread_local! {
-    /// Whether this thread is inside [`CombiningQueue::together`].
+    /// Whether this thread is inside [`CombiningQueue::together`] or [`CombiningQueue::hand_over`].
     static TOGETHER: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -52,6 +52,19 @@ struct Queue {
 #[derive(Debug)]
 pub(crate) struct Ended;
 
+/// Runs `enqueue`, whose calls of [`CombiningQueue::send`] only queue their inputs.
+fn without_driving<T>(enqueue: impl FnOnce() -> T) -> T {
+    struct ResetOnDrop;
+    impl Drop for ResetOnDrop {
+        fn drop(&mut self) {
+            TOGETHER.set(false);
+        }
+    }
+    TOGETHER.set(true);
+    let _reset = ResetOnDrop;
+    enqueue()
+}
+
 impl CombiningQueue {
     /// Adds an input, and runs the driver if no other thread does.
     pub(crate) fn send(&self, input: Input) -> Result<(), Ended> {
@@ -70,17 +83,18 @@ impl CombiningQueue {
 
     /// Queues all inputs that `enqueue` sends and only then runs the driver, so that one turn handles them all.
     pub(crate) fn together<T>(&self, enqueue: impl FnOnce() -> T) -> T {
-        struct ResetOnDrop;
-        impl Drop for ResetOnDrop {
-            fn drop(&mut self) {
-                TOGETHER.set(false);
-            }
-        }
-        TOGETHER.set(true);
-        let reset = ResetOnDrop;
-        let result = enqueue();
-        drop(reset);
+        let result = without_driving(enqueue);
         self.drive();
+        result
+    }
+
+    /// Queues all inputs that `enqueue` sends, and leaves them to the driver's own thread. A thread that must not block uses
+    /// this, because a turn may wait for the disk.
+    pub(crate) fn hand_over<T>(&self, enqueue: impl FnOnce() -> T) -> T {
+        let result = without_driving(enqueue);
+        if !self.is_empty() {
+            self.wakeup.notify_one();
+        }
         result
     }
 

@@ -1,8 +1,8 @@
 //! The driver, which owns a node's protocols and its store.
 //!
-//! In one turn the driver takes all pending inputs, steps the protocols, writes the records of the batch in one
-//! atomic write, and then releases the messages and responses that depend on them. Only one thread at a time runs the
-//! driver (see `super::combining_queue`) and nothing else touches the protocols, so their state needs no locks.
+//! In one turn the driver takes the pending inputs that it is ready for, steps the protocols, writes the records of the
+//! batch in one atomic write, and then releases the messages and responses that depend on them. Only one thread at a time
+//! runs the driver (see `super::combining_queue`) and nothing else touches the protocols, so their state needs no locks.
 //!
 //! A turn must stay much shorter than the election's timeout. Excess calls wait in `super::backlog`, and reads that do not
 //! fit into their time slice are served by the next turn.
@@ -33,6 +33,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound::{Included, Unbounded};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
 use std::time::{Duration, Instant};
@@ -112,6 +113,10 @@ pub(crate) struct Driver {
     snapshot_writer: SnapshotWriter,
     /// The callbacks of the client calls in flight.
     waiting: BTreeMap<RequestId, (Completion, Load)>,
+    /// How many batches of proposals, and how many of the log, may be in flight.
+    window: u32,
+    /// The requests that started in each turn that had a proposal, until all of them have completed.
+    proposal_batches: Vec<RangeInclusive<RequestId>>,
     backlog: Backlog,
     /// The time that this turn has spent on serving reads.
     read_time: Duration,
@@ -208,6 +213,8 @@ impl Driver {
             file_writer,
             snapshot_writer,
             waiting: BTreeMap::new(),
+            window: 1,
+            proposal_batches: Vec::new(),
             backlog: Backlog::new(),
             read_time: Duration::ZERO,
             disk_space: DiskSpace::default(),
@@ -336,12 +343,17 @@ impl Driver {
 
     /// Steps the protocols with the inputs, and then with the ticks that are due. Returns the number of those.
     fn step_inputs_and_timers(&mut self, mut batch: VecDeque<Input>) -> u32 {
+        let (first, proposals) = (RequestId(self.next_request + 1), self.counters.proposals);
         self.admit(&mut batch);
+        self.proposal_batches.retain(|batch| self.waiting.range(batch.clone()).next().is_some());
         let due = self.ticks_due();
         self.batch_queues.take(self.queues_to_drain(due > 0), &mut batch);
         // Set the clock again for the calls just taken, because a TTL must not start before its call was sent.
         self.set_clock();
         self.admit(&mut batch);
+        if self.counters.proposals > proposals {
+            self.proposal_batches.push(first..=RequestId(self.next_request));
+        }
         self.advance(due);
         self.backlog.expire(self.now_ticks, &mut self.actions);
         self.flush();
@@ -428,6 +440,7 @@ impl Driver {
         self.host.set_latency(latency(round_trips.values().copied().max().unwrap_or_default()));
         self.host.set_peer_latencies(|peer| round_trips.get(&peer).copied().map(latency));
         self.host.set_unanswered(|peer| unanswered.get(&peer).copied().map(in_ticks));
+        self.window = self.host.set_windows(|peer| round_trips.contains_key(&peer).then(|| self.peers.window(peer)));
         let transfers = self.peers.transfers();
         let of_overlays = Vec::from_iter(transfers.iter().filter(|it| it.is_of_overlay).map(|it| it.peer));
         let transfers = Vec::from_iter(transfers.iter().map(|it| it.peer));
@@ -457,14 +470,15 @@ impl Driver {
         }
     }
 
-    /// Decides which batch queues to drain. Commands stay queued while the log is writing a batch, reads while the
-    /// leader is confirming its leadership, and proposals while earlier proposals are in flight. At a tick, all queues
-    /// are drained. See [`super::batch_queue`].
+    /// Decides which batch queues to drain. Commands and proposals stay queued while the window is full of earlier batches,
+    /// and reads while the leader is confirming its leadership. At a tick, all queues are drained. See
+    /// [`super::batch_queue`].
     fn queues_to_drain(&self, ticked: bool) -> Demand {
         let log = self.host.strong().map(Replica::log);
-        let commands = ticked || !log.is_some_and(Log::is_writing);
+        let commands = ticked || !log.is_some_and(Log::is_window_full);
         let reads = ticked || !log.is_some_and(Log::is_confirming);
-        Demand { commands, reads, proposals: ticked || !self.host.paxos().is_batch_in_flight() }
+        let has_room = self.proposal_batches.len() < self.window as usize;
+        Demand { commands, reads, proposals: ticked || has_room || !self.host.paxos().is_batch_in_flight() }
     }
 
     fn ticks_due(&mut self) -> u32 {

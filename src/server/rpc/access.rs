@@ -338,6 +338,22 @@ impl Access {
         self.caller(&name, &secret, from)
     }
 
+    /// Like [`Self::check`], but returns `None` instead of computing a hash or rejecting the client.
+    pub(crate) fn known(
+        &self,
+        authorization: Option<&str>,
+        certified: Option<&str>,
+        from: IpAddr,
+    ) -> Option<Principal> {
+        let Some((name, secret)) = authorization.and_then(credentials) else {
+            return self.check(authorization, certified, from).ok();
+        };
+        let users = self.users.read();
+        let entry = users.entries.get(&name)?;
+        let is_verified = users.verified.read().get(&name).is_some_and(|known| known.equals(&secret));
+        is_verified.then(|| Principal::from_entry(name.into(), entry, from, Proof::secret_of(entry)))
+    }
+
     /// Looks up the current role and rules of a caller that authenticated earlier. Returns `None` if a reload has
     /// removed the user, or has replaced the secret that the caller used.
     #[must_use]

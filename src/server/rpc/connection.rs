@@ -1,11 +1,11 @@
 //! A connection to a peer: a message queue, a stream with or without TLS, and a thread.
 //!
-//! At most one request is in flight. If there is none, the thread that has a message for the peer, usually the one
-//! running the driver, writes the request itself without waiting for the response: waking another thread would cost
-//! more than the write. Messages sent in the meantime are queued, and the next request carries them as one
-//! `system.multicall`. The connection's thread reads the responses, passes them to the driver as messages, and
-//! reconnects when the connection breaks. A slow or unreachable peer affects only its own queue, which drops its oldest
-//! messages when full.
+//! The thread that has a message for the peer, usually the one running the driver, writes the request itself without
+//! waiting for the response: waking another thread would cost more than the write. The [`window`] limits the requests in
+//! flight: to one on loopback, and to several (HTTP pipelining) on a slower network. While the window is full, messages
+//! are queued, and the next request carries them as one `system.multicall`. The connection's thread reads the responses,
+//! which come in the order of the requests, passes them to the driver as messages, and reconnects when the connection
+//! breaks. A slow or unreachable peer affects only its own queue, which drops its oldest messages when full.
 //!
 //! **A transfer that makes progress does not time out.** A call fails only after [`PEER_TIMEOUT`] without a byte from the
 //! peer. The sender of a large request cannot see its progress, because the kernel and any proxy buffer megabytes. So it
@@ -19,7 +19,9 @@ pub(crate) mod stepped;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod window;
 
+use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -101,20 +103,26 @@ struct State {
     /// The start of every request on this stream: the HTTP request line and the headers, up to the value of
     /// `Content-Length`.
     head: String,
-    in_flight: Option<InFlightRequest>,
+    /// The requests that await their responses, oldest first.
+    in_flight: VecDeque<InFlightRequest>,
+    /// When the last response arrived.
+    responded: Option<Instant>,
 }
 
 /// A request that awaits its response.
 struct InFlightRequest {
     messages: Vec<Outgoing>,
     since: Instant,
-    /// When the peer last sent a part of its response, or reported progress; at first equal to `since`.
+    /// When the peer last sent a part of a response, or reported progress; at first equal to `since`.
     progressed: Instant,
     /// Whether the request or its response is large, or is expected to be.
     is_bulk: bool,
     /// Whether an overlay's values are what makes it large.
     is_of_overlay: bool,
     is_retry: bool,
+    /// Whether the request did not fit into the socket's buffer. Another thread may then still be writing the rest, so no
+    /// request may follow before the response.
+    is_split: bool,
 }
 
 impl State {
@@ -129,14 +137,16 @@ impl State {
         let mut pending = self.in_flight.iter().flat_map(|request| &request.messages).chain(self.messages.iter());
         // `repeats` is true only for the kinds of message that carry or request bulk data. Comparing the message with
         // itself tests for such a kind. Other kinds need the search only while they would wait behind a transfer.
-        let is_behind_transfer = self.in_flight.as_ref().is_some_and(InFlightRequest::is_slow_transfer);
+        let is_behind_transfer = self.in_flight.front().is_some_and(InFlightRequest::is_slow_transfer);
         let is_same = |earlier: &Message| message.repeats(earlier) || is_behind_transfer && message == earlier;
         (is_behind_transfer || message.repeats(message))
             && pending.any(|earlier| earlier.generation == *generation && is_same(&earlier.message))
     }
 
-    fn can_call(&self) -> bool {
-        self.in_flight.is_none() && self.is_ready()
+    /// Whether a message is ready, and the window has room for another request.
+    fn can_call(&self, peer: &Reachability) -> bool {
+        let has_room = |last: &InFlightRequest| !last.is_split && self.in_flight.len() < peer.window() as usize;
+        self.is_ready() && self.in_flight.back().is_none_or(has_room)
     }
 
     /// Takes the messages of the next call out of the queue.
@@ -145,7 +155,15 @@ impl State {
         let is_retry = std::mem::take(&mut self.is_retry);
         let (messages, now) = (self.messages.take_batch(), clock::now());
         let is_bulk = messages.iter().any(|Outgoing { message, .. }| message.repeats(message));
-        InFlightRequest { messages, since: now, progressed: now, is_bulk, is_of_overlay: false, is_retry }
+        InFlightRequest {
+            messages,
+            since: now,
+            progressed: now,
+            is_bulk,
+            is_of_overlay: false,
+            is_retry,
+            is_split: false,
+        }
     }
 }
 
@@ -188,7 +206,7 @@ impl PeerConnection {
         }
     }
 
-    /// Stops sending. A request in flight gets no response.
+    /// Stops sending. The requests in flight get no response.
     pub(super) fn close(&self) {
         let mut state = self.state.lock();
         state.closed = true;
@@ -198,9 +216,9 @@ impl PeerConnection {
         self.wakeup.notify_one();
     }
 
-    /// Sends the next request, if a message is ready and none is in flight.
+    /// Sends the next request, if a message is ready and the window has room.
     fn send_next(&self, mut state: MutexGuard<'_, State>) {
-        if !state.can_call() {
+        if !state.can_call(&self.peer) {
             return;
         }
         let Some(stream) = state.stream.clone() else {
@@ -208,8 +226,20 @@ impl PeerConnection {
             return;
         };
         if let Some(body) = self.begin_call(&mut state) {
-            stream.send(http::request(&state.head, &body, body.len() >= BULK_BYTES));
+            let is_sent = stream.send(http::request(&state.head, &body, body.len() >= BULK_BYTES));
+            state.in_flight.back_mut().into_iter().for_each(|request| request.is_split = !is_sent);
         }
+    }
+
+    /// Removes the oldest request in flight, whose response has arrived, and records how long it took.
+    fn end_call(&self, state: &mut State) -> Option<InFlightRequest> {
+        let (request, now) = (state.in_flight.pop_front()?, clock::now());
+        state.in_flight.front_mut().into_iter().for_each(|next| next.progressed = now);
+        let round_trip = now.saturating_duration_since(request.since);
+        let since_previous = state.responded.replace(now).map_or(round_trip, |at| now.saturating_duration_since(at));
+        let is_election = request.messages.iter().all(|outgoing| matches!(outgoing.message, Message::Bully(_)));
+        self.peer.record_round_trip(round_trip, (!is_election).then_some(since_previous));
+        Some(request)
     }
 
     /// Moves queued messages into a pending call, and returns its body.
@@ -227,7 +257,7 @@ impl PeerConnection {
             message.is_of_overlay()
                 && (message.weight() >= BULK_BYTES || body.len() < BULK_BYTES && !message.is_upkeep())
         });
-        state.in_flight = Some(request);
+        state.in_flight.push_back(request);
         Some(body)
     }
 
@@ -370,15 +400,15 @@ impl PeerConnection {
     /// The large call that is taking long, but is still making progress.
     pub(super) fn transfer(&self) -> Option<Transfer> {
         let state = self.state.lock();
-        let request = state.in_flight.as_ref().filter(|request| request.is_slow_transfer())?;
+        let request = state.in_flight.front().filter(|request| request.is_slow_transfer())?;
         Some(Transfer { peer: self.peer.peer(), is_of_overlay: request.is_of_overlay })
     }
 
-    /// Called while the request in flight has no complete response. `has_progress` says whether the peer has just sent a
+    /// Called while the oldest request has no complete response. `has_progress` says whether the peer has just sent a
     /// part of one, or an interim response. Fails if the request has timed out.
     fn check_timeout(&self, has_progress: bool) -> io::Result<()> {
         let mut state = self.state.lock();
-        let Some(request) = &mut state.in_flight else { return Ok(()) };
+        let Some(request) = state.in_flight.front_mut() else { return Ok(()) };
         if has_progress {
             (request.progressed, request.is_bulk) = (clock::now(), true);
         }
@@ -429,7 +459,7 @@ impl Thread<'_> {
                 Err(read_error) => break read_error,
             };
             let mut state = connection.state.lock();
-            let Some(request) = state.in_flight.take() else {
+            let Some(request) = connection.end_call(&mut state) else {
                 break ReadError::Garbled("no request was pending".to_owned());
             };
             if answer.is_last {
@@ -451,10 +481,7 @@ impl Thread<'_> {
     }
 
     fn on_response(&mut self, request: &InFlightRequest, body: &[u8]) -> Result<(), Ended> {
-        let (peer, round_trip) = (&self.connection.peer, clock::since(request.since));
-        peer.traffic().received.fetch_add(body.len() as u64, Ordering::Relaxed);
-        peer.traffic().round_trips.lock().observe(round_trip);
-        peer.record_round_trip(round_trip);
+        self.connection.peer.traffic().received.fetch_add(body.len() as u64, Ordering::Relaxed);
         match self.connection.decode(&request.messages, body) {
             Ok(arrived) => self.deliver(arrived),
             Err(error) => self.on_failure(&request.messages, &error),
@@ -462,35 +489,29 @@ impl Thread<'_> {
     }
 
     fn on_stream_end(&mut self, read_error: ReadError, is_used: bool) -> Result<(), Ended> {
-        let request = {
-            let mut state = self.connection.state.lock();
-            state.stream = None;
-            match state.in_flight.take() {
-                // The peer's server may have closed an idle connection. The call is repeated once, unless one of its
-                // messages must not be sent twice.
-                Some(request)
-                    if matches!(read_error, ReadError::Closed(_))
-                        && !request.is_retry
-                        && !forbids_retry(&request.messages) =>
-                {
-                    state.messages.put_back(request.messages);
-                    (state.is_retry, state.due) = (true, true);
-                    return Ok(());
-                }
-                request => request,
-            }
-        };
-        self.must_probe = is_used;
-        match (request, read_error) {
-            (None, ReadError::Closed(_)) => Ok(()),
-            (request, read_error) => {
-                let error = match read_error {
-                    ReadError::Garbled(why) => CallError::Garbled(why),
-                    ReadError::Closed(error) | ReadError::Broken(error) => CallError::NoAnswer(error.into()),
-                };
-                self.on_failure(&request.map_or_else(Vec::new, |request| request.messages), &error)
-            }
+        let is_closed = matches!(read_error, ReadError::Closed(_));
+        let mut state = self.connection.state.lock();
+        state.stream = None;
+        // The peer's server may have closed an idle connection. Each call is repeated once, in its order and before all
+        // later messages, unless one of its messages must not be sent twice.
+        let (repeated, failed): (Vec<_>, Vec<_>) =
+            state.in_flight.drain(..).partition(|it| is_closed && !it.is_retry && !forbids_retry(&it.messages));
+        if repeated.is_empty() {
+            self.must_probe = is_used;
         }
+        for request in repeated.into_iter().rev() {
+            state.messages.put_back(request.messages);
+            (state.is_retry, state.due) = (true, true);
+        }
+        drop(state);
+        if is_closed && failed.is_empty() {
+            return Ok(());
+        }
+        let error = match read_error {
+            ReadError::Garbled(why) => CallError::Garbled(why),
+            ReadError::Closed(error) | ReadError::Broken(error) => CallError::NoAnswer(error.into()),
+        };
+        self.on_failure(&Vec::from_iter(failed.into_iter().flat_map(|request| request.messages)), &error)
     }
 
     fn cannot_connect(&mut self, error: io::Error) -> Result<(), Ended> {

@@ -307,6 +307,10 @@ impl Transport for Peers {
         self.connections.read().iter().filter_map(of).collect()
     }
 
+    fn window(&self, peer: NodeId) -> u32 {
+        self.connections.read().get(&peer).map_or(1, |both| both.peer.window())
+    }
+
     fn unanswered(&self) -> BTreeMap<NodeId, Duration> {
         self.connections.read().iter().filter_map(|(node, both)| Some((*node, both.peer.unanswered()?))).collect()
     }

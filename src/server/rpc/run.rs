@@ -1,8 +1,8 @@
 //! Executes the plans of methods and delivers their results.
 //!
 //! A call that involves other nodes or waits for a change takes time, but needs no waiting thread. It defers its
-//! response (see [`DeferredReply`]), and the thread that runs the driver encodes and sends the result. Waking another
-//! thread would cost more than the rest of the response. Only large results go to the [`encoders`].
+//! response (see [`DeferredReply`]), and the thread that runs the driver encodes the result. Waking another thread
+//! would cost more than the encoding. Only large results go to the [`encoders`].
 
 use std::any::Any;
 use std::panic::{self, AssertUnwindSafe};
@@ -24,7 +24,7 @@ use synod_xmlrpc::{self as xmlrpc, ArrayResponse, EncodeError, Fault, I8, WithI8
 use super::access::Permit;
 use super::audit::AuditedCall;
 use super::budget::{Budget, not_started};
-use super::http::{DeferredReply, Reply, caller_is_gone, while_blocked};
+use super::http::{DeferredReply, Reply, caller_is_gone, may_block, while_blocked};
 use super::in_flight::Admitted;
 use super::traced_call::TracedCall;
 use super::{cluster_id, encoders, size};
@@ -283,9 +283,9 @@ pub(super) struct Start<'a> {
 }
 
 impl Start<'_> {
-    /// Creates the recipient of the result. Only a slow call defers its reply.
+    /// Creates the recipient of the result. A call defers its reply if it is slow, or if this thread must not wait.
     fn recipient(self, is_slow: bool, share: Option<Share>) -> (Recipient, Started) {
-        let (mut recipient, started) = match is_slow.then(self.defer).flatten() {
+        let (mut recipient, started) = match (is_slow || !may_block()).then(self.defer).flatten() {
             Some((deferred, reply)) => (Recipient::connection(deferred, self.i8), Started::Deferred(reply)),
             None => {
                 let (recipient, waiter) = Recipient::thread(self.is_given_up);

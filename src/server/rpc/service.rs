@@ -41,6 +41,27 @@ use synod_client::node::IS_STOPPING;
 /// Clients' requests above this size are decoded one at a time.
 const LARGE_REQUEST_BYTES: usize = 64 << 10;
 
+/// The frequent methods that the HTTP server's poller may start. Planning them does not block, and none is audited.
+const QUICK_METHODS: [&str; 8] =
+    ["propose", "kv.put", "kv.get", "kv.cas", "kv.incr", "kv.delete", "queue.put", "session.renew"];
+
+/// Whether a method can be started without blocking, for the caller that `auth` returns. That excludes a call that might
+/// be forbidden, because its refusal is written to the audit log.
+pub(crate) fn is_quick(method: &[u8], auth: impl FnOnce() -> Option<Principal>) -> bool {
+    let method = QUICK_METHODS.iter().find(|name| name.as_bytes() == method).and_then(|name| Method::known(name).ok());
+    method.is_some_and(|method| auth().is_some_and(|auth| auth.rules.is_none() && auth.grant.includes(method.role)))
+}
+
+/// The name of the method of an XML-RPC call, without parsing the call. Returns `None` unless the text before the name is
+/// one of the usual spellings, because in other calls the tag could be within a comment.
+pub(crate) fn peek_method(body: &[u8]) -> Option<&[u8]> {
+    let is_declaration = |tag: &[u8]| tag.starts_with(b"?xml ") && tag.trim_ascii_end().ends_with(b"?>");
+    let mut tags = body.splitn(5, |byte| *byte == b'<').skip(1);
+    let root = tags.next().and_then(|tag| if is_declaration(tag) { tags.next() } else { Some(tag) })?;
+    let name = tags.next()?.strip_prefix(b"methodName>")?;
+    (root.trim_ascii_end() == b"methodCall>" && tags.next()?.starts_with(b"/methodName>")).then_some(name)
+}
+
 /// Held while a large request is decoded and validated.
 type DecoderGuard<'a> = Option<MutexGuard<'a, ()>>;
 
@@ -417,6 +438,28 @@ mod tests {
     use synod_protocol::faults::BAD_OPTION;
 
     use super::*;
+
+    #[test]
+    fn quick_methods_exist_and_are_not_audited() {
+        assert!(QUICK_METHODS.iter().all(|name| !Method::known(name).unwrap().is_audited));
+    }
+
+    #[test]
+    fn a_method_is_peeked_only_where_the_parser_would_find_it() {
+        let call = "<methodCall>\n<methodName>kv.put</methodName><params/></methodCall>";
+        for prolog in ["", "<?xml version='1.0'?>\n"] {
+            assert_eq!(peek_method(format!("{prolog}{call}").as_bytes()), Some(&b"kv.put"[..]));
+        }
+        for other in [
+            "<!--<methodCall><methodName>kv.put</methodName>--><methodCall><methodName>restart</methodName>",
+            "<?xml <methodCall><methodName>kv.put</methodName>?><methodCall><methodName>restart</methodName>",
+            "<methodCall><methodName>kv.delete<!---->_prefix</methodName>",
+            "<methodCall><methodName>kv.put",
+            "",
+        ] {
+            assert_eq!(peek_method(other.as_bytes()), None, "{other}");
+        }
+    }
 
     #[test]
     fn panic_becomes_fault_with_only_a_log_reference() {

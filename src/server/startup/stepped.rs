@@ -203,6 +203,10 @@ impl Transport for TimedTransport {
         self.peers.round_trips()
     }
 
+    fn window(&self, peer: NodeId) -> u32 {
+        self.peers.window(peer)
+    }
+
     fn unanswered(&self) -> BTreeMap<NodeId, Duration> {
         self.peers.unanswered()
     }

@@ -63,6 +63,8 @@ conditions! {
     LateReplay: "a message is replayed after more than 30 s",
     Echo: "a message is duplicated at a change of state",
     PeerTimeout: "a call to a peer times out",
+    Pipelined: "a connection has several calls in flight",
+    PipelineBroken: "a connection with several calls in flight breaks",
     Retried: "a retried write succeeds",
     Indefinite: "a call's outcome stays unknown",
     LockAwaited: "a waiter is granted a lock",

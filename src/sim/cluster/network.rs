@@ -1,6 +1,7 @@
 //! Carries the bytes of requests and responses between nodes, as TCP does through a faulty proxy.
 
 use std::collections::BTreeMap;
+use std::mem;
 use std::rc::Rc;
 
 use memchr::memmem::Finder;
@@ -97,6 +98,13 @@ struct Exchange {
     boot: u64,
     /// When the request was sent, or last made progress.
     since: u64,
+    /// The earlier request of the same connection that was in flight when this one was sent.
+    previous: Option<u64>,
+    /// Whether the callee has sent its response.
+    is_answered: bool,
+    /// The packets that have overtaken those of the previous exchange. TCP holds them back, and the callee starts a
+    /// request only after it has responded to the previous one.
+    held: Vec<Packet>,
 }
 
 /// The addressing that a request and its response share.
@@ -174,7 +182,11 @@ impl World {
         let (callee, exchange, machine) = (index(link.peer()), self.network.next_exchange, &mut self.machines[caller]);
         machine.process.iter_mut().for_each(|process| _ = process.links.insert(link.peer(), link.clone()));
         self.network.next_exchange += 1;
-        self.network.exchanges.insert(exchange, Exchange { link, caller, boot: machine.boot, since: self.now });
+        let (boot, since) = (machine.boot, self.now);
+        let previous = self.network.exchanges.iter().rfind(|(_, it)| it.link.is_same(&link)).map(|(number, _)| *number);
+        self.reach_if(previous.is_some(), Sometimes::Pipelined);
+        let pending = Exchange { link, caller, boot, since, previous, is_answered: false, held: Vec::new() };
+        self.network.exchanges.insert(exchange, pending);
         // Hash the body up to the first `/`. That prefix ends with the method name, so the hash identifies the method.
         let method = xxh3_64(body.split(|byte| *byte == b'/').next().unwrap_or_default());
         let route = Route { caller, callee, exchange, method, is_sent_once };
@@ -205,6 +217,25 @@ impl World {
         let packet = Packet { route, kind: Kind::Response, body: Rc::new(body), sent: self.now };
         self.record(&packet);
         self.transmit(packet);
+        self.network.exchanges.get_mut(&route.exchange).into_iter().for_each(|exchange| exchange.is_answered = true);
+        self.release_after(route.exchange);
+    }
+
+    /// Lets the packets that have waited for this exchange arrive again.
+    fn release_after(&mut self, previous: u64) {
+        let mut later = self.network.exchanges.range_mut(previous..).map(|(_, exchange)| exchange);
+        let Some(next) = later.find(|exchange| exchange.previous == Some(previous)) else { return };
+        next.since = self.now;
+        for packet in mem::take(&mut next.held) {
+            self.after(0, Event::Network(NetworkEvent::Arrive(packet)));
+        }
+    }
+
+    /// Whether a packet must wait for the previous exchange of its connection.
+    fn is_early(&self, Packet { route, kind, .. }: &Packet) -> bool {
+        let exchanges = &self.network.exchanges;
+        let previous = exchanges.get(&route.exchange).and_then(|exchange| exchanges.get(&exchange.previous?));
+        previous.is_some_and(|previous| *kind == Kind::Response || !previous.is_answered)
     }
 
     fn record(&mut self, packet: &Packet) {
@@ -357,7 +388,7 @@ impl World {
         match event {
             NetworkEvent::Arrive(packet) => self.arrive(packet),
             NetworkEvent::Progress(route) => self.progress(route),
-            NetworkEvent::Fail { exchange, error } => self.complete(exchange, |link| link.fail(error)),
+            NetworkEvent::Fail { exchange, error } => self.break_connection(exchange, error),
             NetworkEvent::PeerExited { at, peer } => {
                 let is_pending = |exchange: &Exchange| exchange.caller == at && index(exchange.link.peer()) == peer;
                 let is_noticed = self.machines[peer].process.is_none()
@@ -371,11 +402,15 @@ impl World {
             }
             NetworkEvent::Heal(cut) => self.network.cuts.heal(&cut),
             NetworkEvent::CheckTimeouts => {
-                let is_late = |exchange: &Exchange| u128::from(self.now - exchange.since) > PEER_TIMEOUT.as_micros();
+                // Only the oldest request of a connection can time out.
+                let is_late = |exchange: &Exchange| {
+                    u128::from(self.now - exchange.since) > PEER_TIMEOUT.as_micros()
+                        && exchange.previous.is_none_or(|previous| !self.network.exchanges.contains_key(&previous))
+                };
                 let late = self.network.exchanges.iter().filter(|(_, exchange)| is_late(exchange));
                 for number in Vec::from_iter(late.map(|(number, _)| *number)) {
                     self.reach(Sometimes::PeerTimeout);
-                    self.complete(number, |link| link.fail(LinkError::Broken));
+                    self.break_connection(number, LinkError::Broken);
                 }
                 self.after(TIMEOUT_CHECK, Event::Network(NetworkEvent::CheckTimeouts));
             }
@@ -385,7 +420,10 @@ impl World {
     /// Reports the progress of a transfer to its caller, if both ends run and bytes can pass in both directions.
     fn progress(&mut self, Route { caller, callee, exchange, .. }: Route) {
         let Network { cuts, firewalls, exchanges, .. } = &mut self.network;
-        let is_open = !cuts.is_cut(caller, callee)
+        let is_oldest =
+            exchanges.get(&exchange).and_then(|it| it.previous).is_none_or(|it| !exchanges.contains_key(&it));
+        let is_open = is_oldest
+            && !cuts.is_cut(caller, callee)
             && !cuts.is_cut(callee, caller)
             && !firewalls.iter().any(|wall| wall.until > self.now && wall.blocks(caller, callee))
             && self.machines[callee].process.as_ref().is_some_and(|process| process.paused_until <= self.now);
@@ -401,6 +439,9 @@ impl World {
         let route @ Route { caller, callee, exchange, .. } = packet.route;
         let (from, to) = if packet.kind == Kind::Request { (caller, callee) } else { (callee, caller) };
         let is_awaited = self.network.exchanges.contains_key(&exchange);
+        if self.is_early(&packet) {
+            return self.network.exchanges.get_mut(&exchange).into_iter().for_each(|it| it.held.push(packet.clone()));
+        }
         let machine = &self.machines[to];
         self.network.firewalls.retain(|wall| wall.until > self.now);
         let blocks = |wall: &&Firewall| wall.blocks(caller, callee);
@@ -432,8 +473,26 @@ impl World {
                     self.network.late.push((self.now, packet));
                 }
             }
-            (_, Kind::Response) => self.complete(exchange, |link| link.respond(&packet.body)),
+            (_, Kind::Response) => {
+                self.release_after(exchange);
+                self.complete(exchange, |link| link.respond(&packet.body));
+            }
         }
+    }
+
+    /// Fails an exchange, and with it all others of its connection. The callee may still read the requests that have
+    /// already reached its machine.
+    fn break_connection(&mut self, exchange: u64, error: LinkError) {
+        let Some(link) = self.network.exchanges.get(&exchange).map(|exchange| exchange.link.clone()) else { return };
+        let is_other = |number: &u64, other: &mut Exchange| *number != exchange && other.link.is_same(&link);
+        let others = Vec::from_iter(self.network.exchanges.extract_if(.., is_other));
+        self.reach_if(!others.is_empty(), Sometimes::PipelineBroken);
+        for packet in others.into_iter().flat_map(|(_, other)| other.held) {
+            if packet.kind == Kind::Request && self.dice.one_in(2) {
+                self.after(0, Event::Network(NetworkEvent::Arrive(packet)));
+            }
+        }
+        self.complete(exchange, |link| link.fail(error));
     }
 
     /// Ends an exchange, if its caller still waits, and sends the connection's next request.

@@ -11,7 +11,7 @@ use super::connection_table::ConnectionSlot;
 use super::deferred::{Deferral, ReplySender, ReplyState};
 use super::fakes::Read;
 use super::parked::{EvictionRank, ParkInfo};
-use super::poller::Poller;
+use super::poller::{Poller, Served};
 use crate::sync::{Instant, TcpStream};
 
 pub(super) struct Connection {
@@ -77,15 +77,20 @@ impl Connection {
         self.dedicated_thread = None;
     }
 
-    pub(super) fn resume(&mut self, dedicated_threads: &Arc<()>) -> bool {
-        let has_one = shuttle::rand::thread_rng().gen_ratio(1, 2);
-        self.dedicated_thread = has_one.then(|| Arc::clone(dedicated_threads));
-        has_one
+    pub(super) const fn set_readable(&mut self) {
+        self.is_drained = false;
     }
 
-    pub(super) fn has_replied(&mut self) -> bool {
-        (self.is_deferred, self.began) = (false, Instant::now());
-        self.is_drained && !self.is_leaving
+    pub(super) fn expects_quick_call(&self) -> bool {
+        shuttle::rand::thread_rng().gen_ratio(1, 2)
+    }
+
+    pub(super) fn is_busy(&self) -> bool {
+        shuttle::rand::thread_rng().gen_ratio(1, 2)
+    }
+
+    pub(super) fn dedicate(&mut self, token: Arc<()>) {
+        self.dedicated_thread = Some(token);
     }
 
     pub(super) const fn holds_slot(&self) -> bool {
@@ -109,20 +114,26 @@ impl Connection {
         ParkInfo { due: self.began + timeout, rank, address: None }
     }
 
-    pub(super) fn serve(mut self: Box<Self>) -> Option<Box<Self>> {
+    pub(super) fn serve(mut self: Box<Self>, is_poller: bool) -> Served {
         loop {
+            if is_poller && shuttle::rand::thread_rng().gen_ratio(1, 4) {
+                return Served::NeedsPool(self);
+            }
             if self.is_deferred {
                 let timeout = if self.dedicated_thread.is_some() { Duration::from_millis(10) } else { Duration::ZERO };
-                match self.reply_sender.take(timeout) {
-                    None => return Some(self),
-                    Some(ReplyState::Sent) => {}
-                    Some(ReplyState::Ready(reply)) => self.stream.send(&reply.body).ok()?,
-                    Some(ReplyState::Rest(bytes)) => self.stream.send(&bytes).ok()?,
-                    Some(_) => return None,
-                }
+                let sent = match self.reply_sender.take(timeout) {
+                    None => return Served::Waits(self),
+                    Some(ReplyState::Sent) => Ok(()),
+                    Some(ReplyState::Ready(reply)) => self.stream.send(&reply.body),
+                    Some(ReplyState::Rest(bytes)) => self.stream.send(&bytes),
+                    Some(_) => return Served::Closed,
+                };
                 (self.is_deferred, self.began) = (false, Instant::now());
-                if self.is_leaving {
-                    return None;
+                if sent.is_err() || self.is_leaving {
+                    return Served::Closed;
+                }
+                if self.is_drained && self.dedicated_thread.is_none() {
+                    return Served::Waits(self);
                 }
             }
             match self.stream.read() {
@@ -134,8 +145,8 @@ impl Connection {
                     self.service.send((number, self.reply_sender.defer(deferral))).unwrap();
                     self.is_deferred = true;
                 }
-                Read::Nothing if Instant::now() < self.park_info().due => return Some(self),
-                Read::Nothing | Read::End => return None,
+                Read::Nothing if Instant::now() < self.park_info().due => return Served::Waits(self),
+                Read::Nothing | Read::End => return Served::Closed,
             }
         }
     }

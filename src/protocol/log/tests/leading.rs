@@ -131,6 +131,25 @@ fn batch_grows_while_previous_batch_is_in_flight() {
     assert!(!leader.log.is_writing());
 }
 
+#[test]
+fn a_wider_window_admits_that_many_batches() {
+    let mut leader = Leader::new(Options::default());
+    leader.log.set_window(3);
+    for after in 1..=3 {
+        assert!(!leader.log.is_window_full());
+        assert_eq!(leader.append(1), accepts(&[1, 2, 3, 4], after, 1));
+    }
+    assert!(leader.log.is_window_full());
+    assert_eq!(leader.append(2), []);
+    assert_eq!(leader.acknowledge(1, 2), []);
+    assert_eq!(leader.acknowledge(2, 2), accepts(&[1, 2, 3, 4], 4, 2));
+    // The window shrinks, so the next batch waits for all earlier ones.
+    leader.log.set_window(1);
+    assert_eq!(leader.append(1), []);
+    assert_eq!([leader.acknowledge(1, 4), leader.acknowledge(2, 4), leader.acknowledge(1, 6)], [[], [], []]);
+    assert_eq!(leader.acknowledge(2, 6), accepts(&[1, 2], 6, 1));
+}
+
 /// An Accepted with a length beyond the entries sent is invalid, and must not advance the commit index.
 #[test]
 fn accepted_for_unsent_entries_is_ignored() {

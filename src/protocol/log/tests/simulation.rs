@@ -46,7 +46,8 @@ impl Adapter for LogAdapter {
 
     fn start(cluster: &mut LogCluster, id: NodeId) {
         let Self { initial_members, options, .. } = &cluster.adapter;
-        let log = Log::new(id, initial_members.clone(), *options, cluster.disks[&id].log.clone());
+        let mut log = Log::new(id, initial_members.clone(), *options, cluster.disks[&id].log.clone());
+        log.set_window(1 + id.number() % 3);
         cluster.nodes.insert(id, log);
     }
 

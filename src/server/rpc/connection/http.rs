@@ -1,4 +1,4 @@
-//! HTTP/1.1 between nodes: one request at a time, one write per request, and responses with a `Content-Length`.
+//! HTTP/1.1 between nodes: one write per request, and responses with a `Content-Length`.
 
 use std::io::{self, ErrorKind, Read, Write};
 

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use synod_base::{clock, info};
 use synod_protocol::types::NodeId;
 
+use super::window::Window;
 use crate::node::latency::LatencyEstimator;
 use crate::node::rate_limiter::RateLimiter;
 use crate::rpc::client::Traffic;
@@ -32,6 +33,7 @@ const STALE: Duration = Duration::from_secs(5);
 struct Timing {
     round_trips: LatencyEstimator,
     last: Option<Instant>,
+    window: Window,
     /// When this node first called the peer after the peer's last response.
     unanswered_since: Option<Instant>,
     /// The delay that an injected link fault added to the peer's last response.
@@ -71,10 +73,20 @@ impl Reachability {
         &self.traffic
     }
 
-    pub(super) fn record_round_trip(&self, took: Duration) {
-        let mut timing = self.timing.lock();
+    /// Records a call. `since_previous` is the time since the previous response on the call's connection. It is `None` for
+    /// a call of the election, because such a call does not show how long the peer needs for a sync.
+    pub(super) fn record_round_trip(&self, took: Duration, since_previous: Option<Duration>) {
+        self.traffic.round_trips.lock().observe(took);
+        let (mut timing, now) = (self.timing.lock(), clock::now());
         timing.round_trips.add(took);
-        timing.last = Some(clock::now());
+        timing.last = Some(now);
+        timing.window.record_round_trip(took, now);
+        since_previous.into_iter().for_each(|since_previous| timing.window.record_service(took, since_previous));
+    }
+
+    /// How many requests may be in flight on a connection to the peer.
+    pub(in crate::rpc) fn window(&self) -> u32 {
+        self.timing.lock().window.size()
     }
 
     pub(super) fn record_delay(&self, delay: Duration) {

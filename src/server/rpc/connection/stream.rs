@@ -43,20 +43,20 @@ impl Stream {
         Ok(Self { session: Some(Session::connect(config, address, socket)?), host: address.to_owned(), ..self })
     }
 
-    /// Sends a request. A failure shuts the stream down, so that the reader notices it.
-    pub(super) fn send(self: &Arc<Self>, bytes: Vec<u8>) {
-        if self.try_send(bytes).is_err() {
-            self.shut_down();
-        }
+    /// Sends a request, and returns whether all of it was written at once. A failure shuts the stream down, so that the
+    /// reader notices it.
+    pub(super) fn send(self: &Arc<Self>, bytes: Vec<u8>) -> bool {
+        self.try_send(bytes).inspect_err(|_| self.shut_down()).unwrap_or(false)
     }
 
     /// Sends without blocking. A new thread writes any bytes that do not fit into the socket's buffer.
-    fn try_send(self: &Arc<Self>, mut bytes: Vec<u8>) -> io::Result<()> {
+    fn try_send(self: &Arc<Self>, mut bytes: Vec<u8>) -> io::Result<bool> {
         if let Some(session) = &self.session {
             bytes = session.encrypt(&bytes);
         }
         let sent = send_now(&self.socket, &bytes)?;
-        if sent < bytes.len() {
+        let is_sent = sent == bytes.len();
+        if !is_sent {
             let stream = Arc::clone(self);
             let rest = move || {
                 let mut socket = Blocking { socket: &stream.socket, gives_up: &|| false };
@@ -64,7 +64,7 @@ impl Stream {
             };
             thread::Builder::new().name("peer-send".to_owned()).spawn(rest)?;
         }
-        Ok(())
+        Ok(is_sent)
     }
 
     pub(super) fn shut_down(&self) {
@@ -131,7 +131,7 @@ mod tests {
         let stream = Arc::new(Stream::connect(&listener.local_addr().unwrap()).unwrap());
         // This exceeds the combined socket buffers of the sender and the receiver.
         const BYTES: usize = 64 << 20;
-        stream.send(vec![0; BYTES]);
+        assert!(!stream.send(vec![0; BYTES]));
         drop(stream);
         let (mut peer, _) = listener.accept().unwrap();
         assert_eq!(io::copy(&mut peer, &mut io::sink()).unwrap(), BYTES as u64);

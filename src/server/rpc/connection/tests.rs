@@ -38,6 +38,13 @@ impl Fixture {
         Self { connection, thread: Some(thread::spawn(move || running.run())), inputs }
     }
 
+    /// A connection to a peer that is known to be far away, so that the window is open.
+    fn distant(address: String) -> Self {
+        let fixture = Self::new(address);
+        fixture.connection.peer.record_round_trip(TIMEOUT, None);
+        fixture
+    }
+
     fn send(&self, message: Message) {
         self.connection.push(Outgoing {
             to: node(8001),
@@ -160,6 +167,59 @@ fn messages_queued_during_a_request_are_batched() {
     fixture.assert_arrivals(2);
     // No request is in flight, so the message is sent at once, on the same connection.
     fixture.send(prepare(4));
+    assert_eq!(peer.receive(), ["prepare"]);
+}
+
+#[test]
+fn requests_to_a_distant_peer_do_not_wait_for_responses_until_the_window_is_full() {
+    let (listener, address) = listen();
+    let fixture = Fixture::distant(address);
+    fixture.send(prepare(0));
+    let mut peer = Peer::accept(&listener);
+    assert_eq!(peer.receive(), ["prepare"]);
+    let window = fixture.connection.peer.window();
+    (1..window + 2).for_each(|round| fixture.send(prepare(round.into())));
+    for _ in 1..window {
+        assert_eq!(peer.receive(), ["prepare"]);
+    }
+    for _ in 0..window {
+        peer.respond(&promise());
+        fixture.assert_arrivals(1);
+    }
+    assert_eq!(peer.receive(), ["system.multicall", "prepare", "prepare"]);
+}
+
+#[test]
+fn pipelined_requests_are_repeated_in_order_after_a_reconnect() {
+    let (listener, address) = listen();
+    let fixture = Fixture::distant(address);
+    fixture.send(prepare(1));
+    let mut peer = Peer::accept(&listener);
+    peer.receive();
+    fixture.send(Message::Strong(strong::Message::Change { id: 1, change: Change::Remove { node: node(8001) } }));
+    fixture.send(accept());
+    assert_eq!([peer.receive().len(), peer.receive().len()], [1, 1]);
+    fixture.send(commit());
+    drop(peer);
+    assert_eq!(Peer::accept(&listener).receive(), ["system.multicall", "prepare", "accept", "commit"]);
+}
+
+#[test]
+fn no_request_is_written_into_the_middle_of_a_large_one() {
+    let (listener, address) = listen();
+    let fixture = Fixture::distant(address);
+    fixture.send(prepare(1));
+    let mut peer = Peer::accept(&listener);
+    peer.receive();
+    // The value exceeds the combined socket buffers of both sides.
+    let (instance, ballot) = (Instance::default(), Ballot { round: 1, node: node(8000) });
+    let value = Value::new(&format!("<string>{}</string>", "x".repeat(32 << 20)));
+    fixture.send(Message::Paxos(paxos::Message::Accept { instance, ballot, value }));
+    fixture.send(prepare(2));
+    assert_eq!(fixture.connection.state.lock().in_flight.len(), 2);
+    assert_eq!(peer.receive(), ["accept"]);
+    peer.respond(&promise());
+    peer.respond(&Answer::default());
     assert_eq!(peer.receive(), ["prepare"]);
 }
 
