@@ -120,7 +120,7 @@ pub(crate) struct Driver {
     backlog: Backlog,
     /// The time that this turn has spent on serving reads.
     read_time: Duration,
-    disk_space: DiskSpace,
+    storage: StorageState,
     watches: Watches,
     clocks: Clocks,
     tracer: Tracer,
@@ -155,23 +155,24 @@ pub(crate) struct Driver {
     cluster_id: Option<ClusterId>,
 }
 
+/// Whether the node can save, and what prevents it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-enum DiskSpace {
+enum StorageState {
     /// The store has reported no shortage.
     #[default]
-    Enough,
+    Healthy,
     /// Only the store's reserve is left.
     Reserve { next_try: Instant },
     /// A save has failed.
     Exhausted { next_try: Instant },
     /// The database is no longer the file at its path.
-    Missing,
+    DatabaseMissing,
 }
 
-impl DiskSpace {
-    const fn label(self) -> Option<&'static str> {
+impl StorageState {
+    const fn disk_label(self) -> Option<&'static str> {
         match self {
-            Self::Enough | Self::Missing => None,
+            Self::Healthy | Self::DatabaseMissing => None,
             Self::Reserve { .. } => Some("reserve"),
             Self::Exhausted { .. } => Some("full"),
         }
@@ -217,7 +218,7 @@ impl Driver {
             proposal_batches: Vec::new(),
             backlog: Backlog::new(),
             read_time: Duration::ZERO,
-            disk_space: DiskSpace::default(),
+            storage: StorageState::default(),
             watches: Watches::default(),
             // Request IDs start at a random number, so that a late response to a request from before a restart matches
             // no new request. The shift keeps the first ID in the lower half of the XML-RPC integer range, so that
@@ -266,7 +267,7 @@ impl Driver {
 
     /// Whether nothing can be saved, so that the node ignores all messages.
     pub(crate) const fn ignores_messages(&self) -> bool {
-        matches!(self.disk_space, DiskSpace::Exhausted { .. } | DiskSpace::Missing)
+        matches!(self.storage, StorageState::Exhausted { .. } | StorageState::DatabaseMissing)
     }
 
     /// When the next turn must run at the latest.
@@ -277,7 +278,7 @@ impl Driver {
     fn ticks_to_postpone(&self) -> u32 {
         let is_idle = self.last_work_ticks + AWAKE_TICKS <= self.now_ticks
             && self.waiting.is_empty()
-            && self.disk_space == DiskSpace::Enough
+            && self.storage == StorageState::Healthy
             && !self.peers.delays_messages();
         if !is_idle {
             return 0;
@@ -313,10 +314,11 @@ impl Driver {
         }
         self.set_clock();
         let (before, has_unserved_reads) = (self.now_ticks, !self.actions.is_empty());
-        let slept = self.take_ticks(self.sleep_ticks);
-        if slept > 0 && self.has_just_lost_database() {
+        // The check costs system calls, so it runs once per tick, before that tick's timers can send anything.
+        if self.next_tick <= clock::now() && self.has_just_lost_database() {
             self.enter_database_missing();
         }
+        let slept = self.take_ticks(self.sleep_ticks);
         self.advance(slept);
         self.backlog.begin_turn(has_unserved_reads);
         let ticks = slept + self.step_inputs_and_timers(batch);
@@ -324,10 +326,7 @@ impl Driver {
         self.publish_cluster_id();
         self.store.check_reads()?;
         self.perform(has_ticked || stopping)?;
-        if has_ticked && slept == 0 && self.has_just_lost_database() {
-            self.enter_database_missing();
-        }
-        if self.disk_space == DiskSpace::Missing {
+        if self.storage == StorageState::DatabaseMissing {
             self.watches.poll(&mut self.host, self.now_ticks, has_ticked);
             return Ok(());
         }
@@ -404,12 +403,12 @@ impl Driver {
     }
 
     fn has_just_lost_database(&self) -> bool {
-        self.disk_space != DiskSpace::Missing && self.store.is_missing()
+        self.storage != StorageState::DatabaseMissing && self.store.is_missing()
     }
 
     /// Stops the protocols, and all writes to the directory, which may now be another node's.
     fn enter_database_missing(&mut self) {
-        self.disk_space = DiskSpace::Missing;
+        self.storage = StorageState::DatabaseMissing;
         self.publish_problems([vec![Problem::database_missing(self.host.id())], self.host.problems()].concat());
         // Dropping their callbacks gives the calls in flight an indefinite fault.
         std::mem::take(&mut self.waiting).into_values().for_each(|(_, load)| self.backlog.on_ended(load));
@@ -973,7 +972,7 @@ impl Driver {
             are_files_paused: self.file_writer.is_failing(),
             decided_total: paxos.decided_count(),
             ballots_running: paxos.running(),
-            disk: self.disk_space.label(),
+            disk: self.storage.disk_label(),
             files_pending: self.file_writer.pending() + self.tasks.len(),
             counters: self.counters,
             members: self.host.strong().map_or_else(
@@ -994,7 +993,7 @@ impl Driver {
             members_without_contacts: self.host.members_without_contacts(),
             strong: self.host.strong().map(|strong| self.log_status(strong)),
             register_quorum: self.host.protocol().map(Register::sizes).map(|sizes| sizes.read.max(sizes.write)),
-            memory: RecoveryStatus::of(&self.host).with_database(self.disk_space != DiskSpace::Missing),
+            memory: RecoveryStatus::of(&self.host).with_database(self.storage != StorageState::DatabaseMissing),
             problems: self.batch_queues.problems.lock().clone(),
             clock: self.clocks.now().clone(),
             commit_stall: TICK * self.commit_stall.ticks,
@@ -1004,7 +1003,7 @@ impl Driver {
 
     fn log_status(&self, strong: &Replica) -> StrongStatus {
         let mut status = strong.status();
-        if self.disk_space == DiskSpace::Missing {
+        if self.storage == StorageState::DatabaseMissing {
             // The stopped protocols still hold the result of their last election.
             (status.leader, status.epoch, status.eligible) = (None, None, false);
             (status.state, status.hears) = ("looking".to_owned(), Vec::new());
@@ -1025,7 +1024,7 @@ impl Driver {
         self.tasks.clear();
         // Submit an empty job, which makes the file writer fetch the previously saved values from the archive.
         self.file_writer.submit(Job { tasks: Vec::new(), then: Box::new(|| ()) });
-        self.disk_space = DiskSpace::Exhausted { next_try: clock::now() + DISK_RETRY };
+        self.storage = StorageState::Exhausted { next_try: clock::now() + DISK_RETRY };
         self.collect(None);
         let pending = std::mem::take(&mut self.actions);
         actions.into_iter().for_each(|action| self.cancel_action(action, reached));
@@ -1060,7 +1059,7 @@ impl Driver {
 
     /// The response to a message that is ignored because nothing can be saved.
     fn ignored_response(&self) -> PeerResponse {
-        let reason = if self.disk_space == DiskSpace::Missing { MISSING } else { IGNORED };
+        let reason = if self.storage == StorageState::DatabaseMissing { MISSING } else { IGNORED };
         PeerResponse { ignored: Some(reason), ..self.empty_response() }
     }
 
@@ -1081,19 +1080,20 @@ impl Driver {
     /// Refuses clients' writes until the store has space again.
     fn enter_disk_low(&mut self) {
         self.host.set_disk_low(true);
-        self.disk_space = DiskSpace::Reserve { next_try: clock::now() + DISK_RETRY };
+        self.storage = StorageState::Reserve { next_try: clock::now() + DISK_RETRY };
     }
 
     /// Checks whether the disk has become full, or has free space again.
     fn check_disk_space(&mut self) -> Result<(), StoreError> {
-        match self.disk_space {
-            DiskSpace::Enough if self.store.is_short() => self.enter_disk_low(),
-            DiskSpace::Reserve { next_try } | DiskSpace::Exhausted { next_try } if next_try <= clock::now() => {
+        match self.storage {
+            StorageState::Healthy if self.store.is_short() => self.enter_disk_low(),
+            StorageState::Reserve { next_try } | StorageState::Exhausted { next_try } if next_try <= clock::now() => {
                 if self.store.find_room()? {
                     warn!("disk space is available again; accepting writes");
                     self.host.set_disk_low(false);
-                    self.disk_space = DiskSpace::Enough;
-                } else if let DiskSpace::Reserve { next_try } | DiskSpace::Exhausted { next_try } = &mut self.disk_space
+                    self.storage = StorageState::Healthy;
+                } else if let StorageState::Reserve { next_try } | StorageState::Exhausted { next_try } =
+                    &mut self.storage
                 {
                     *next_try = clock::now() + DISK_RETRY;
                 }
