@@ -24,6 +24,7 @@ use crate::rpc::methods::{METHODS, Method};
 fn doc_tables_match_the_definitions() {
     golden_tables("src/", |path, wanted| match path {
         "src/server/guide.rs" => chapters(),
+        "src/server/rpc/methods.rs" if wanted == "paxos" => paxos_methods(),
         "src/server/rpc/methods.rs" => methods(wanted == "lab"),
         "src/api/faults.rs" => faults(),
         "src/protocol/service/limits.rs" => limits(),
@@ -62,6 +63,15 @@ fn methods(lab: bool) -> String {
         format!("| `{}({})` | {}.{whose} |\n", method.name, method.usage, first_clause(method.help))
     };
     format!("| method | what it does |\n|---|---|\n{}", methods.iter().map(row).collect::<String>())
+}
+
+/// The whole help of the four methods of Paxos, which describes their results.
+fn paxos_methods() -> String {
+    let section = |name| {
+        let method = METHODS.iter().find(|method| method.name == name).unwrap();
+        format!("#### `{name}({})`\n\n{}\n", method.usage, method.help)
+    };
+    ["propose", "prepare", "accept", "commit"].map(section).join("\n")
 }
 
 /// The first clause of a help string: up to the first colon, semicolon or full stop outside parentheses.
