@@ -231,6 +231,7 @@ mutants! {
     SentIsRefused: "reports a definite failure for a sent command when the disk is full", LogSeeds;
     ForwardsTwice: "forwards a call without a request ID twice", LogSeeds;
     ForwardsHeardTwice: "appends a duplicated forwarded call twice", Scripts;
+    LateForwardAppended: "appends a forwarded call after a later one of the same multicall", Scripts;
     AppliesByOwnTime: "expires locks by its local clock", LogSeeds;
     SnapshotForgetsRequests: "omits cached responses from snapshots", LogSeeds;
     RequestsForgottenAtOnce: "drops a cached response when another client calls", LogSeeds;

@@ -81,6 +81,7 @@ const TABLES: &[(&str, fn())] = &[
     ("deposed_leader", calls::deposed_leader_resubmits_only_calls_whose_entries_were_never_sent),
     ("run_order", calls::a_command_does_not_overtake_an_earlier_one_of_its_run),
     ("forwarded_twice", forwarded::forwarded_call_that_arrives_twice_is_appended_once),
+    ("forwarded_late", forwarded::forwarded_call_is_dropped_after_a_later_call_of_its_run),
     ("foreign_snapshot", log::compaction_rejects_foreign_uncommitted_or_old_snapshot),
     ("new_leader_ttl", deadlines::new_leader_gives_every_session_its_full_ttl),
     ("session_end", sessions::session_end_removes_its_keys_and_locks_atomically),

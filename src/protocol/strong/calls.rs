@@ -45,6 +45,8 @@ pub(super) struct Call {
     orphaned_ticks: Option<u64>,
     stage: CallStage,
     run: Option<Run>,
+    /// The call that began the run, unless this call did. It names the run in messages.
+    first: Option<RequestId>,
     /// The next call of the run, if both calls went to the same leader. While this is set, this call is not submitted
     /// again: [`Replica::settle_runs`] must first find that a new submission cannot change the order of the two calls.
     follower: Option<RequestId>,
@@ -62,6 +64,7 @@ impl Call {
             orphaned_ticks: None,
             stage: CallStage::Waiting,
             run: None,
+            first: None,
             follower: None,
         }
     }
@@ -155,7 +158,9 @@ impl Replica {
         out: &mut Out,
     ) {
         let call = Call::new(Submission::Command(command.into()), keyed, self.now_ticks.saturating_add(deadline_ticks));
-        self.enqueue(request, Call { run, ..call }, out);
+        let earlier = run.and_then(|_| self.calls.iter().rfind(|(_, call)| call.run == run));
+        let first = earlier.map(|(&request, call)| call.first.unwrap_or(request));
+        self.enqueue(request, Call { run, first, ..call }, out);
     }
 
     /// Handles an administrator's membership change. The answer is [`ClientResult::Applied`].
@@ -265,11 +270,11 @@ impl Replica {
             leader.filter(|(node, epoch)| *node != self.id && call.refused != Some(*epoch))
         {
             // A call is forwarded only once per epoch, because the leader would drop a second attempt as a duplicate.
-            let id = request.0;
+            let (id, first) = (request.0, call.first.map(|first| first.0));
             let message = match call.submission.clone() {
                 Submission::Command(command) => {
                     let Some(command) = self.versions().encode_for(to, &command) else { return };
-                    Message::Forward { id, epoch: Some(epoch), command }
+                    Message::Forward { id, epoch: Some(epoch), first, command }
                 }
                 Submission::Change(change) => Message::Change { id, change },
             };
@@ -322,18 +327,20 @@ impl Replica {
 
     pub(super) fn on_call(&mut self, from: NodeId, message: Message, out: &mut Out) {
         match message {
-            Message::Forward { id, epoch, .. } if !self.forwarded.is_new(from, id, epoch) => {
-                out.ignore(from, "the forwarded call is a duplicate, or is for another epoch");
+            Message::Forward { id, epoch, first, .. }
+                if !self.forwarded.is_new(from, first.unwrap_or(id), id, epoch) =>
+            {
+                out.ignore(from, "the forwarded call is a duplicate, was overtaken, or is for another epoch");
             }
             Message::Forward { id, epoch, .. } if self.disk.is_full(&self.log) => {
                 self.refuse_forwarded(from, id, epoch, out)
             }
-            Message::Forward { id, epoch, command }
+            Message::Forward { id, epoch, command, .. }
                 if !self.versions().all_support(required_version(&command, self.services.version())) =>
             {
                 self.return_call(Origin::Peer(from, id), epoch, out);
             }
-            Message::Forward { id, epoch, command } => {
+            Message::Forward { id, epoch, command, .. } => {
                 let time_ms = self.time_ms();
                 self.deadlines.renew_for_command(&command, self.services.sessions(), time_ms);
                 let command = with_log_time(command, time_ms);

@@ -1,9 +1,12 @@
-//! Ensures that each call forwarded to a leader becomes an entry at most once.
+//! Ensures that each call forwarded to a leader becomes an entry at most once, and in the order of its multicall.
 //!
 //! A message may arrive twice: the transport resends it if a connection breaks before the response, and a proxy between
 //! the nodes may do so too. The services deduplicate a command only if it has a request ID. So the leader tracks the
 //! calls forwarded to it in its epoch, and a node forwards a call only once per epoch. The leader also drops calls for
 //! another epoch, because it may have appended them before a restart.
+//!
+//! A message may also arrive late. Suppose that a connection breaks while a multicall's first write is in transit, and that
+//! the second write takes a new connection and arrives earlier. The leader then drops the first write, as if it were lost.
 //!
 //! *Caveat*: the leader tracks only the last 65,536 calls. A later duplicate in the same epoch is appended again.
 
@@ -18,10 +21,10 @@ const MAX_CALLS: usize = 1 << 16;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Forwarded {
     epoch: Option<Ballot>,
-    /// The calls, by sender and the sender's call number.
-    known: BTreeSet<(NodeId, u64)>,
+    /// The calls, by sender, the number of the first call of their run, and their own number. A single call is its own run.
+    known: BTreeSet<(NodeId, u64, u64)>,
     /// The calls in `known` in order of arrival, for eviction.
-    order: VecDeque<(NodeId, u64)>,
+    order: VecDeque<(NodeId, u64, u64)>,
 }
 
 impl Forwarded {
@@ -31,7 +34,7 @@ impl Forwarded {
     }
 
     /// Records a call, and evicts the oldest beyond the limit. Returns `false` for a duplicate.
-    fn insert(&mut self, call: (NodeId, u64)) -> bool {
+    fn insert(&mut self, call: (NodeId, u64, u64)) -> bool {
         if !self.known.insert(call) {
             return false;
         }
@@ -48,11 +51,19 @@ impl Forwarded {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Forwarded {
-    /// Whether the leader should append a forwarded call. The call must not be a duplicate, and must name either the
-    /// current epoch or no epoch.
-    pub(super) fn is_new(&mut self, from: NodeId, id: u64, epoch: Option<Ballot>) -> bool {
+    /// Whether the leader should append the forwarded call `id` of the run that began with the call `first`. The call must
+    /// be neither a duplicate nor overtaken, and must name either the current epoch or no epoch.
+    pub(super) fn is_new(&mut self, from: NodeId, first: u64, id: u64, epoch: Option<Ballot>) -> bool {
         mutant!(ForwardsHeardTwice => return true);
-        (epoch.is_none() || epoch == self.epoch) && self.insert((from, id))
+        (epoch.is_none() || epoch == self.epoch)
+            && !self.is_overtaken(from, first, id)
+            && self.insert((from, first, id))
+    }
+
+    /// Whether a later call of the run has arrived already.
+    fn is_overtaken(&self, from: NodeId, first: u64, id: u64) -> bool {
+        mutant!(LateForwardAppended => return false);
+        self.known.range(..=(from, first, u64::MAX)).next_back().is_some_and(|&latest| latest > (from, first, id))
     }
 }
 
@@ -82,10 +93,34 @@ pub(crate) mod tests {
             // This call was sent before the node restarted, so the node may already have appended it.
             (10, Some(earlier), 0),
         ] {
-            let message = Message::Forward { id, epoch, command: command.clone() };
+            let message = Message::Forward { id, epoch, first: None, command: command.clone() };
             alone.step(|strong, out| strong.on_call(peer, message, out));
             length += entries;
             assert_eq!(alone.strong.log().durable().length(), length, "call {id} for {epoch:?}");
+        }
+    }
+
+    #[test]
+    pub(crate) fn forwarded_call_is_dropped_after_a_later_call_of_its_run() {
+        let mut alone = SingleNode::new();
+        let epoch = alone.strong.log().leads();
+        let action = Action::KvPut { key: "k", value: "<int>1</int>", fence: None };
+        let command = Command { request: None, time_ms: 0, author: 2, action }.encode();
+        let mut length = alone.strong.log().durable().length();
+        // The calls 10, 12, 14 and 15 of node 2 are one run.
+        for (node, id, first, entries) in [
+            (2, 14, Some(10), 1),
+            (2, 10, None, 0),
+            (2, 12, Some(10), 0),
+            (2, 13, Some(11), 1),
+            (2, 9, None, 1),
+            (3, 12, Some(10), 1),
+            (2, 15, Some(10), 1),
+        ] {
+            let message = Message::Forward { id, epoch, first, command: command.clone() };
+            alone.step(|strong, out| strong.on_call(NodeId::new(node).unwrap(), message, out));
+            length += entries;
+            assert_eq!(alone.strong.log().durable().length(), length, "call {id} of node {node}");
         }
     }
 
@@ -94,9 +129,9 @@ pub(crate) mod tests {
         let (node, epoch) = (NodeId::new(2).unwrap(), None);
         let mut forwarded = Forwarded::default();
         for id in 0..=MAX_CALLS as u64 {
-            assert!(forwarded.is_new(node, id, epoch) && !forwarded.is_new(node, id, epoch), "{id}");
+            assert!(forwarded.is_new(node, id, id, epoch) && !forwarded.is_new(node, id, id, epoch), "{id}");
         }
         assert_eq!((forwarded.known.len(), forwarded.order.len()), (MAX_CALLS, MAX_CALLS));
-        assert!(!forwarded.is_new(node, 1, epoch) && forwarded.is_new(node, 0, epoch));
+        assert!(!forwarded.is_new(node, 1, 1, epoch) && forwarded.is_new(node, 0, 0, epoch));
     }
 }

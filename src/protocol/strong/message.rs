@@ -17,6 +17,9 @@ pub enum Message {
         /// The epoch of the leader that the message is for; nodes of an earlier version leave it out.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         epoch: Option<Ballot>,
+        /// If the call follows others of one multicall: the number of the first. Nodes of an earlier version leave it out.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        first: Option<u64>,
         /// The command.
         #[serde(rename = "bytes", with = "serde_bytes")]
         command: Vec<u8>,
