@@ -218,12 +218,12 @@ fn issue(
     Ok((files, authority, until))
 }
 
-/// The parameters common to all certificates. Validity starts yesterday, to tolerate clock skew.
 /// Generates a P-256 key. A TLS handshake with P-384, the library's default, takes much longer.
 fn generate_key() -> Result<KeyPair, rcgen::Error> {
     KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
 }
 
+/// The parameters common to all certificates. Validity starts yesterday, to tolerate clock skew.
 fn params(addresses: Vec<String>, name: &str, until: Date) -> Result<CertificateParams, rcgen::Error> {
     let mut params = CertificateParams::new(addresses)?;
     params.distinguished_name.push(DnType::CommonName, name);

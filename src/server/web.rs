@@ -145,7 +145,9 @@ impl http::Service for Web {
 
     fn is_quick(&self, request: &Request<'_>) -> bool {
         let authorization = request.headers.value("Authorization");
-        is_quick_call(request, || self.nodes.handle.access.known(authorization, request.certified, request.peer.ip()))
+        self.is_quick_call(request, || {
+            self.nodes.handle.access.known(authorization, request.certified, request.peer.ip())
+        })
     }
 
     fn takes(&self, path: &str) -> bool {
@@ -164,17 +166,6 @@ impl http::Service for Web {
     }
 }
 
-/// Whether a request calls a method that can be started without blocking.
-fn is_quick_call(request: &Request<'_>, auth: impl FnOnce() -> Option<Principal>) -> bool {
-    let method = match is_for_calls(request.path) {
-        true => service::peek_method(request.body),
-        false => method_of(request.path).map(str::as_bytes),
-    };
-    // A local read waits for no other node, so it is fastest in a thread that may run the driver itself.
-    let is_local_read = |method| method == b"kv.get" && request.body.windows(5).any(|it| it == b"local");
-    request.method == Method::Post && method.is_some_and(|it| !is_local_read(it) && service::is_quick(it, auth))
-}
-
 /// The same service for the clients of the node's Unix socket, who are administrators.
 pub(crate) struct LocalWeb(pub(crate) Arc<Web>);
 
@@ -186,7 +177,7 @@ impl http::Service for LocalWeb {
     }
 
     fn is_quick(&self, request: &Request<'_>) -> bool {
-        is_quick_call(request, || Some(self.0.nodes.handle.access.local(request.peer.ip())))
+        self.0.is_quick_call(request, || Some(self.0.nodes.handle.access.local(request.peer.ip())))
     }
 
     fn takes(&self, path: &str) -> bool {
@@ -203,6 +194,20 @@ impl http::Service for LocalWeb {
 }
 
 impl Web {
+    /// Whether a request calls a method that can be started without blocking.
+    fn is_quick_call(&self, request: &Request<'_>, auth: impl FnOnce() -> Option<Principal>) -> bool {
+        let method = match is_for_calls(request.path) {
+            true => service::peek_method(request.body),
+            false => method_of(request.path).map(str::as_bytes),
+        };
+        // A local read waits for no other node, so it is fastest in a thread that may run the driver itself.
+        let is_local_read = |method| method == b"kv.get" && request.body.windows(5).any(|it| it == b"local");
+        // A call may have to wait until the node knows its cluster's ID.
+        self.nodes.handle.cluster_id().is_some()
+            && request.method == Method::Post
+            && method.is_some_and(|it| !is_local_read(it) && service::is_quick(it, auth))
+    }
+
     /// Whether the request is addressed to another node of this cluster; see [`node_id`]. Returns `false` for a POST to
     /// another cluster, because that request gets a different fault, which names both clusters.
     fn is_for_another_node(&self, request: &Request<'_>) -> bool {

@@ -1,6 +1,9 @@
 //! Clients detect that a different cluster now runs at their cluster's address.
 
 use std::fs;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::time::Instant;
 
 use serde_json::{Value as Json, json};
 use synod::api::{Got, Status, Wrote};
@@ -8,6 +11,7 @@ use synod::protocol::faults::{OTHER_CLUSTER, UNAVAILABLE};
 use synod::xmlrpc::{self, Limits, Value};
 use tempfile::TempDir;
 
+use crate::support::MAX_WAIT;
 use crate::support::http::{Response, post};
 use crate::support::nodes::{Nodes, SYNOD, address_of, is_listening, local_contact, serve_command, spawn_node};
 use crate::support::ports::Ports;
@@ -122,6 +126,34 @@ fn a_node_without_a_cluster_id_refuses_writes_that_expect_one() {
     }
     for (response, code) in call_both_ways(port, "status", &json!([]), Some(&id)) {
         assert_eq!((response.header("Synod-Cluster"), code), (None, None), "{response:?}");
+    }
+}
+
+/// Each call waits for a second. One after another, they would exceed the test's time limit.
+#[test]
+fn calls_wait_for_the_cluster_id_side_by_side() {
+    let mut nodes = cluster(2);
+    let (port, id) = (nodes.ports.at(0), cluster_id(&nodes, 0));
+    nodes.kill_all();
+    fs::remove_dir_all(nodes.data_of(0)).unwrap();
+    nodes.start(0);
+    let head = format!("POST /v1/kv.put HTTP/1.1\r\nHost: 127.0.0.1:{port}\r\nSynod-Cluster: {id}\r\n");
+    let request = format!("{head}Content-Type: application/json\r\nContent-Length: 7\r\n\r\n[\"k\",1]");
+    let mut streams = Vec::from_iter((0..200).map(|_| TcpStream::connect(address_of(port)).unwrap()));
+    let deadline = Instant::now() + MAX_WAIT;
+    // The first call on a connection always goes to a thread of the pool.
+    for _ in 0..2 {
+        streams.iter_mut().for_each(|stream| stream.write_all(request.as_bytes()).unwrap());
+        for stream in &mut streams {
+            let (mut response, mut buffer) = (String::new(), [0; 1024]);
+            while !response.contains("does not know its cluster") {
+                let left = deadline.checked_duration_since(Instant::now()).expect("the calls wait for each other");
+                stream.set_read_timeout(Some(left)).unwrap();
+                let length = stream.read(&mut buffer).expect("the calls wait for each other");
+                assert!(length > 0, "{response}");
+                response += &String::from_utf8_lossy(&buffer[..length]);
+            }
+        }
     }
 }
 

@@ -492,8 +492,8 @@ impl Thread<'_> {
         let is_closed = matches!(read_error, ReadError::Closed(_));
         let mut state = self.connection.state.lock();
         state.stream = None;
-        // The peer's server may have closed an idle connection. Each call is repeated once, in its order and before all
-        // later messages, unless one of its messages must not be sent twice.
+        // The peer's server may have closed an idle connection. The calls are repeated in their order and before all later
+        // messages, except for a call that is itself the first repetition, or that has a message that must not be sent twice.
         let (repeated, failed): (Vec<_>, Vec<_>) =
             state.in_flight.drain(..).partition(|it| is_closed && !it.is_retry && !forbids_retry(&it.messages));
         if repeated.is_empty() {
