@@ -144,6 +144,7 @@ impl Host {
             Recovery::Present { .. } if self.contacts.is_trying(from) => {}
             Recovery::Present { life, .. } if life.is_same_process(theirs.life) => {
                 self.admission.confirmed.insert(from, life);
+                self.keep_route(from, theirs);
             }
             Recovery::Present { life, .. } => {
                 if theirs.cluster.id == self.cluster().id && self.recovery.is_current(from, theirs.life) {

@@ -186,7 +186,15 @@ impl Host {
             && !self.recovery.is_current(from, theirs.life);
         let is_foreign = self.is_foreign(&theirs.cluster);
         set_contains(&mut self.contacts.rivals, from, is_foreign && serves);
-        if let Some(route) = self.contacts.routes.get_mut(&from).filter(|_| !is_foreign && !is_replaced) {
+        if !is_replaced {
+            self.keep_route(from, theirs);
+        }
+    }
+
+    /// Keeps the address at which a member of this cluster has just responded to a probe.
+    pub(super) fn keep_route(&mut self, from: NodeId, theirs: &Identity) {
+        let is_foreign = self.is_foreign(&theirs.cluster);
+        if let Some(route) = self.contacts.routes.get_mut(&from).filter(|_| !is_foreign) {
             (route.has_responded, route.until_ticks) = (true, self.clock.now_ticks + KEEP_TICKS);
         }
     }
@@ -241,5 +249,31 @@ impl Host {
                 out.send(node, Recovery::Probe { life: self.identity().life, is_listed });
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::durable::Durable;
+    use crate::host::Options;
+    use crate::testing::cluster::node;
+
+    /// The member's address first refuses a connection. The member then starts there, and is admitted.
+    #[test]
+    fn the_address_at_which_a_caller_was_verified_stays_in_use() {
+        let [mut host, member] = [1, 2].map(|id| {
+            let options = Options { strong: Some(<_>::default()), ..Options::default() };
+            Host::new(node(id), Members::new([node(1), node(2)]).unwrap(), options, Durable::default(), id.into())
+        });
+        let (listed, logged) = ("former:1".into(), "present:1".into());
+        let route = Route { listed, logged, uses_listed: false, has_responded: false, is_urgent: true, until_ticks: 9 };
+        host.contacts.routes.insert(node(2), route);
+        host.contacts.disconnected(node(2), 0);
+        let sender = Sender { from: node(2), generation: Some(0), identity: Some(member.identity().clone()) };
+        let present = Recovery::Present { life: member.identity().life, serves: false, is_listed: false };
+        assert!(host.on_admission(&sender, &present.into(), &mut Out::default()));
+        host.contacts.alternate_routes(node(1), Clock { now_ticks: ROUTE_TICKS + 1, latency_ticks: 0 });
+        assert!(!host.contacts.uses_listed(node(2)));
     }
 }

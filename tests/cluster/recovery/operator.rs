@@ -125,7 +125,9 @@ impl Cluster {
             self.write_register(machine, &name, "v");
             assert_eq!([self.get(next, &name), self.read_register(next, &name)], [Some("v".into()), Some("v".into())]);
             assert_eq!([self.propose(machine, &name, "v"), self.propose(next, &name, "w")], ["v"; 2]);
-            assert_eq!(self.retry::<Json>(machine, "lock.acquire", &(&name, "owner", 60_000, 0))["granted"], true);
+            // Without a request ID, a repeated call would find the lock held.
+            let acquire = json!([name, "owner", 60_000, 0, { "request": format!("{name}/1") }]);
+            assert_eq!(self.retry::<Json>(machine, "lock.acquire", &acquire)["granted"], true);
             self.retry::<IgnoredAny>(machine, "board.eventual.post", &(&name,));
             self.retry::<IgnoredAny>(machine, "dht.set", &(&name, 1));
             let other = new_name();
