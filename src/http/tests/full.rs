@@ -23,7 +23,7 @@ impl Fixture {
 
     /// Waits until `count` connections are parked. Only parked connections can be evicted, and a client receives its
     /// reply slightly before its connection is parked.
-    fn wait_for_parked(&self, count: usize) {
+    pub(super) fn wait_for_parked(&self, count: usize) {
         wait_until(&format!("{count} connections that wait"), || self.server.poller.parked() == count);
     }
 

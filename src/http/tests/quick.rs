@@ -70,7 +70,7 @@ fn parked_connections_get_deferred_replies_of_every_size() {
     for bytes in [0, 100, 16 << 10, 17 << 10, 8 << 20] {
         client.send(post("later"));
         let deferred = fixture.deferred.recv_timeout(TIMEOUT).unwrap();
-        wait_until("the connection to be parked", || fixture.server.poller.parked() == 1);
+        fixture.wait_for_parked(1);
         client.send(post("next"));
         deferred.send(Reply::xml(vec![b'x'; bytes]));
         assert_eq!((client.response(true).body.len(), &*client.response(true).body), (bytes, "next"));
