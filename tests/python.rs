@@ -28,7 +28,8 @@ fn example_proposer_from_the_manual_gets_a_value_chosen() {
 #[test]
 fn a_lab_behaves_like_a_sequential_model() {
     for seed in 0..sample_or_full(2, 20) {
-        // Only the nodes of a shell can be crashed and started by a call.
+        // Start the nodes from a shell, because the model's calls to crash and start a node need the shell's
+        // supervisor.
         let sandbox = Sandbox { ports: Ports::take([5, 3][usize::from(seed % 2)]), data: TempDir::new().unwrap() };
         let mut session = sandbox.shell().session();
         session.send("status", &format!("{0} of {0} nodes are up", sandbox.ports.count()));

@@ -65,7 +65,7 @@ fn directories_with_command_version_7_open_intact() {
     fixture_opens_intact("eb0803e", "snapshot", 7);
 }
 
-/// The same for version 11, which numbers the views of the acceptors in a new way.
+/// Version 11 of the log commands numbers the successive sets of acceptors in a new way.
 #[test]
 #[ignore = "slow"]
 fn directories_with_command_version_11_open_intact() {
@@ -90,7 +90,8 @@ fn decisions_that_57fec12_left_in_a_vote_file_are_kept() {
     assert!(is_archived());
 }
 
-/// No release writes format 9 of `node.db`, which marks a database that has a vote file.
+/// Format 9 of `node.db` marks a database that has a vote file. No release writes that format, so this fixture comes
+/// from the commit that introduced it.
 #[test]
 fn a_crashed_directory_of_bf8ef0b_opens_intact() {
     fixture_opens_intact("bf8ef0b", "snapshot-killed", 9);

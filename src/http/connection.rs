@@ -103,7 +103,7 @@ pub(super) struct Connection {
     incoming: Option<Incoming>,
     body: Vec<u8>,
     reply_options: ReplyOptions,
-    /// Counts the reply while it is being sent.
+    /// While a reply is being sent, this adds its size to the server's total of unsent bytes.
     unsent: Option<Unsent>,
     /// The function that formats error responses. The service chooses it by the request's path.
     refusal_form: RefusalForm,
@@ -113,7 +113,8 @@ pub(super) struct Connection {
     dedicated_thread: Option<Arc<()>>,
     /// While the poller's thread serves the connection, how many more times it may use the socket.
     poller_operations: Option<u8>,
-    /// Whether the service has called the last request quick, which predicts that the next one is quick too.
+    /// Whether the service could start the last request without blocking. If so, the next request is probably quick
+    /// too.
     is_quick: bool,
     /// When the connection was given to the poller.
     parked: Instant,
@@ -236,13 +237,15 @@ impl Connection {
         self.is_quick && !self.has_unsent()
     }
 
-    /// Whether the client has continued so soon that a thread should wait for it instead of parking the connection.
+    /// Whether the client sent more bytes soon after the connection began to wait. A thread should then wait for the
+    /// client's next request instead of parking the connection.
     pub(super) fn is_busy(&self) -> bool {
         let began = if self.phase == Phase::Idle { self.began } else { self.parked };
         self.calls > 0 && began.elapsed() < self.inline_wait()
     }
 
-    /// Lets the next thread that serves the connection wait for its client. `token` counts that thread.
+    /// Lets the next thread that serves the connection wait for its client. The poller counts such threads by the
+    /// clones of `token`.
     pub(super) fn dedicate(&mut self, token: Arc<()>) {
         self.dedicated_thread = Some(token);
     }
@@ -287,7 +290,9 @@ impl Connection {
             Phase::Head => options.head_deadline,
             Phase::Body if self.incoming.as_ref().is_some_and(|it| it.plan.wants_progress) => Duration::MAX,
             Phase::Body => options.body_deadline,
-            // The socket takes more bytes only after a third of its buffer has left, which is slow on a narrow link.
+            // A reply to another node has no fixed deadline, only a minimum rate. The idle timeout is added because the
+            // server sees progress late on a slow link: the socket accepts more bytes only after a third of its buffer
+            // has been sent.
             Phase::Reply if self.is_node => return buffered::after(self.slow_deadline, options.idle_timeout),
             Phase::Reply => options.write_deadline,
             Phase::Ended => LINGER,
@@ -621,8 +626,9 @@ impl Connection {
         self.await_request()
     }
 
-    /// Ends an exchange. If the socket was empty at the last read, the next request will cause a poller event, so only a
-    /// dedicated thread reads now.
+    /// Ends an exchange. If the socket was empty at the last read, another read would probably find nothing, so the
+    /// connection is parked until the poller reports the next request. A dedicated thread instead stays, and waits for
+    /// that request.
     fn await_request(&mut self) -> Result<(), Halt> {
         self.enter(Phase::Idle);
         if self.dedicated_thread.is_none() && self.socket.is_drained() { Err(Halt::Wait) } else { Ok(()) }

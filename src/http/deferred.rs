@@ -2,14 +2,16 @@
 //!
 //! A service that passes a call to the driver need not block a thread until the result is ready. It takes a
 //! [`DeferredReply`] and returns a placeholder; the thread that produces the result sends it through the
-//! [`DeferredReply`]. Meanwhile the connection is parked in the [`Poller`] and uses no thread. The exception is a busy
-//! connection, whose thread already waits for the next request, and so wakes once per call instead of twice. With
-//! hundreds of clients that saved a tenth of the cost of a call.
+//! [`DeferredReply`]. Meanwhile the connection is parked in the [`Poller`] and uses no thread. The exception is a
+//! *busy* connection, whose client sends requests back to back, and whose thread already waits for the next request.
+//! That thread wakes only for the next request, and not also for the result. In a benchmark with hundreds of clients,
+//! deferring saved a tenth of the cost of a call.
 //!
 //! A connection has at most one deferred response: it handles the next request only after sending the previous
-//! response. A parked connection sends its response itself, so that the producing thread spends no time on many sockets.
-//! For a busy connection, the producing thread writes the response without blocking, which saves a thread switch. A pool
-//! thread compresses a large response, and sends what does not fit into the socket's buffer.
+//! response. The response of a parked connection is sent by the server's own threads, so that the producing thread does
+//! not have to write to many sockets. For a busy connection, the producing thread writes the response without blocking,
+//! which saves a thread switch. A pool thread compresses a large response, and sends what does not fit into the
+//! socket's buffer.
 
 use std::io;
 use std::mem;

@@ -31,13 +31,15 @@
 //!
 //! - Each phase of an exchange ends by its deadline, however slow the client is, and earlier if the transfer rate stays
 //!   below 1,000 bytes per second. Two kinds of transfer have no deadline while they keep that rate: a reply to another
-//!   node, and the body of a request with `Prefer: processing`, whose sender gets a `102 Processing` every 200 ms. Nodes
-//!   send that header. Any client may, because the server learns only from the first body that a caller is a node.
+//!   node, and the body of a request with `Prefer: processing`, whose sender gets a `102 Processing` every 200 ms.
+//!   Nodes send that header. The server honours the header from any client, because it must decide before it has read
+//!   the body, and only a body shows that the caller is a node.
 //! - A full server evicts a connection to admit a new one: from the address with the most connections, the one that has
 //!   been idle or too slow for longest. Each loopback client counts as a separate address. A long poll counts as idle:
 //!   it returns early and its connection is closed. A connection with a running call, or from a peer, is never evicted.
 //!   One address gets at most three quarters of the slots. If nothing can be evicted, some slots remain reserved for
-//!   peers; any other client gets one response in such a slot.
+//!   peers. The server must read a request to recognise a peer, so any client can enter such a slot. If the client is
+//!   no peer, its connection is closed after one response.
 //! - The limits in [`Options`] bound the memory use of a connection; a waiting one takes about 1 KiB. Buffers are
 //!   allocated for bytes that have arrived, never for a declared length.
 //! - Responses are sent in request order. Except for streams, a body has a `Content-Length` and is written together

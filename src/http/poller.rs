@@ -32,7 +32,7 @@ const TICK: Duration = Duration::from_millis(1);
 const TICK_AT_CLOSING: Duration = Duration::from_millis(10);
 /// The most connections with a dedicated thread. Beyond that, sharing a few threads is cheaper.
 const MAX_DEDICATED_THREADS: usize = 32;
-/// The same limit for the connections with quick calls, which can share the poller's thread.
+/// The most connections with quick calls that get a dedicated thread. The poller's thread serves the others.
 const MAX_QUICK_THREADS: usize = 2;
 
 /// Why a thread has stopped serving a connection.
@@ -51,7 +51,7 @@ pub(super) struct Poller {
     connections: Arc<ConnectionTable>,
     /// Counts the connections that have a dedicated thread: each of them holds a clone of this `Arc`.
     dedicated_threads: Arc<()>,
-    /// The same count for the connections with quick calls.
+    /// Counts the connections with quick calls that have a dedicated thread, in the same way.
     quick_threads: Arc<()>,
     /// Whether the server has stopped accepting connections.
     has_stopped_accepting: AtomicBool,

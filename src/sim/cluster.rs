@@ -22,16 +22,18 @@
 //!   recent messages are duplicated, a write fails, or it is made leader right after a repair. Several leaders in a row
 //!   may be cut off before their first commit.
 //! - **A drill** may follow the liveness check: a firewall in front of one node, or the replacement of every disk.
-//! - **A disaster** ends the run: several disks lose state at once, recoverably or not, and only safety is checked. In one
-//!   run of four a forced recovery replaces it, after which the cluster must work again with what the survivor had.
-//!   In another, members start on empty directories and old copies, and must serve as before once that is corrected.
+//! - **A disaster** ends the run: several disks lose state at once, recoverably or not, and only safety is checked. In
+//!   one run of four a forced recovery replaces it, after which the cluster must work again with what the survivor had.
+//!   In another run of the four, members start on empty directories and on old copies of their directories. They must
+//!   serve as before once they are back on the right ones.
 //!
 //! # Caveats
 //!
 //! - A full disk is injected above SQLite, and a disk gets one fault between two starts.
 //! - If a majority loses its state before the first write, epochs, commits, state and responses are still checked, but
 //!   not the rules that compare disks and messages across nodes.
-//! - Late expiry is measured from the last entry that a leader has applied, and for sessions only after a change of leader.
+//! - The check that a TTL does not expire too late counts from the last entry that a leader has applied, so it misses a
+//!   delay before that entry. For sessions, the check applies only after a change of leader.
 //!
 //! Every random choice must come from `World::dice`, and no iteration order may depend on the machine.
 

@@ -56,7 +56,7 @@ fn the_start_time_is_the_same_at_every_scrape() {
 fn probes_respond_to_options_and_head_with_the_status_of_get() {
     let mut nodes = Nodes::production(3);
     let port = nodes.ports.at(0);
-    // HAProxy's default check is such a request, with OPTIONS.
+    // HAProxy's default health check is an OPTIONS request in HTTP/1.0, without headers.
     let status = |method: &str, path: &str| {
         let (mut stream, mut response) = (TcpStream::connect(address_of(port)).unwrap(), String::new());
         stream.write_all(format!("{method} {path} HTTP/1.0\r\n\r\n").as_bytes()).unwrap();

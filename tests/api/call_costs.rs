@@ -40,7 +40,7 @@ fn call(nodes: &Nodes, method: &str, params: &Value) -> Value {
 fn multicall(nodes: &Nodes, method: &str, params: impl IntoIterator<Item = Value>) -> Vec<Value> {
     let mut calls: Vec<Value> =
         params.into_iter().map(|params| json!({"methodName": method, "params": params})).collect();
-    // All calls at once cost a node the most.
+    // The node starts all calls of an independent multicall at once, which is the worst case for its resources.
     calls[0]["independent"] = json!(true);
     serde_json::from_value(call(nodes, "system.multicall", &json!([calls]))).unwrap()
 }

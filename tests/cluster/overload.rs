@@ -46,8 +46,9 @@ fn a_flood_of_large_leaderless_writes_is_refused_definitely() {
     }
 }
 
-/// Sends a watch for each prefix from revision 0, and reads the last response, whose prefix must be empty. Returns by how
-/// many MiB the node's peak memory has grown. A Unix socket buffers only a small part of a response.
+/// Sends a watch for each prefix from revision 0, and reads the last response. The caller must pass the empty prefix
+/// last. Returns by how many MiB the node's peak memory has grown. A Unix socket buffers only a small part of a
+/// response.
 fn growth_during_watches(put: impl Fn(usize) -> Json, prefixes: &[&str], uses_unix_socket: bool) -> u64 {
     let mut nodes = Nodes::production(1);
     let socket = nodes.data().join("socket");

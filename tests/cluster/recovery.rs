@@ -11,7 +11,7 @@
 //! - [`replacement`]: all members are replaced, under load on every kind of state.
 //! - [`mistakes`], [`disasters`]: single mistakes of an operator; forced recovery and restores.
 //! - [`paths`]: a start with a wrong or missing path is refused or harmless.
-//! - [`directories`]: starts on empty directories and old copies invalidate nothing.
+//! - [`directories`]: a node's real directory stays usable after a start on an empty directory or an old copy.
 //! - [`survivors`]: forced recovery in clusters with learners and joined members.
 //! - [`procedures`]: every procedure of the manual keeps every acknowledged write.
 //! - [`careless`]: random sequences of operator mistakes.

@@ -13,7 +13,8 @@ fn large_values_are_each_written_once() {
     for program in LIBRARIES.map(|language| settings.program(language)) {
         let before = cluster.put(1, "before", "").counter;
         program.ok("put-many @ 64 64 1000000");
-        // Retries would be further entries. A few others may be the cluster's own.
+        // Each write must make one log entry, and a retry would add another. The cluster may add a few entries of its
+        // own.
         let entries = cluster.put(1, "after", "").counter - before;
         assert!((65..70).contains(&entries), "{}: {entries} entries", program.name);
     }

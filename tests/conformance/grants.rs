@@ -67,6 +67,7 @@ fn an_expired_rust_guard_makes_no_call() {
     let (lock, session) = (client.lock("job", ttl).unwrap(), client.session("me", ttl).unwrap());
     cluster.kill(&[1]);
     assert!(lock.wait_until_lost(MAX_WAIT) && session.wait_until_lost(MAX_WAIT));
-    // A call would fail as unavailable. Dropping a guard takes the same path.
+    // The client must report the expiry without calling the cluster: such a call would fail as unavailable instead.
+    // Dropping a guard takes the same path.
     assert_eq!([lock.release(), session.close()].map(|ended| ended.unwrap_err().kind()), [ErrorKind::Expired; 2]);
 }

@@ -7,8 +7,9 @@
 //! # Abstractions
 //!
 //! - A request and its response are one step. The requester keeps the response, so that response may become outdated.
-//! - Only members 0 and 1 make requests. The other two nodes tell them as much in their responses.
-//! - A node's state is one part, and a new incarnation always follows the loss of all of it.
+//! - Only members 0 and 1 make requests. Requests of the other two nodes would add nothing, because their responses
+//!   carry the same information.
+//! - A node loses all of its state or none, and gets a new incarnation only after such a loss.
 //! - A peer can always tell whether one boot descends from another.
 //! - A restarted node waits for every running member, unless the scenario lets it time out.
 
@@ -18,7 +19,7 @@ use crate::{refute, verify};
 
 const MEMBERS: usize = 3;
 const NODES: usize = MEMBERS + 1;
-/// N − m + 1.
+/// The number of valid members that can readmit another: all members, minus a majority, plus one.
 const NEEDED: usize = 2;
 const REAL: usize = 0;
 
@@ -117,7 +118,7 @@ struct State {
 }
 
 impl State {
-    /// Whether a member's directory has state, and no directory with state has seen a later one.
+    /// Whether a member's directory has state, and no directory with state has seen a later state of that member.
     fn is_valid(&self, member: usize, directory: &Directory) -> bool {
         let mut all = self.nodes.iter().flat_map(|node| &node.directories).filter(|other| !other.is_lost);
         !directory.is_lost && all.all(|other| !directory.boot.is_stale(other.seen[member]))
@@ -307,7 +308,8 @@ impl Model for Scenario {
                 state.nodes[..2].iter().all(|node| node.mounted == 2 && node.phase == Phase::StateLossPreVote)
             }),
         ];
-        // Old copies that accept each other are a rollback without a witness, which the first rule excludes.
+        // After a timeout, two old copies can accept each other before they hear the witness. No design can detect that
+        // rollback, so these properties are checked only without timeouts.
         if !self.times_out {
             properties.push(Property::always(HARMLESS, |_, state: &State| {
                 (0..MEMBERS)

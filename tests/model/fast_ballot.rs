@@ -3,20 +3,24 @@
 //!
 //! Views, classic ballots, recovery and handoff are those of [`crate::handoff`]. This model adds the following rules.
 //!
-//! 1. View n has two *fast ballots*, below every classic ballot and ordered by view. The *quorum* of the lower one is all
-//!    acceptors, and that of the higher one is the *fixed quorum*, the majority with the highest IDs. They have no phase 1
-//!    and no owner, so each may carry several values. Phase 1 adopts any of them on a tie; a node that inherits keeps its own.
-//! 2. An acceptor of a view that is not joint may offer a value if it has no state and is *complete*: the view is the
-//!    first, or it has copied in this view from enough acceptors, itself included, to intersect every majority.
+//! 1. View n has two *fast ballots*, below every classic ballot and ordered by view. The *quorum* of the lower one is
+//!    all acceptors, and that of the higher one is the *fixed quorum*, the majority with the highest IDs. They have no
+//!    phase 1 and no owner, so each may carry several values. If phase 1 finds several values in one fast ballot, it
+//!    adopts any of them. A node that copies an acceptance from a peer keeps its own acceptance if both have the same
+//!    ballot.
+//! 2. An acceptor of a view that is not joint may offer a value if it has no state for the instance and is *complete*.
+//!    In the first view every acceptor is complete. In a later view, an acceptor is complete once it has copied the
+//!    acceptances of so many acceptors that they, together with itself, intersect every majority.
 //! 3. An acceptor of the quorum accepts an offer of its own view if it has no state, or if it has itself accepted the same
 //!    proposal and promised nothing higher.
 //! 4. The value is chosen when the whole quorum has accepted it. An offer ends when its proposer learns of a new
 //!    incarnation of an acceptor.
-//! 5. A node inherits a fast acceptance only if it is an acceptor in the view of the answer, and one of that view only if
-//!    it is in the ballot's quorum.
+//! 5. A node copies a fast acceptance from a peer's answer only if the node is an acceptor in the view of that answer.
+//!    If the fast ballot belongs to that same view, the node must also be in the ballot's quorum.
 //! 6. A node that has learned v in ballot b keeps nothing else. It reports (b, v) to a Prepare above b, accepts v in a
 //!    classic ballot from b on, refuses offers, and passes the decision on to nodes that recover or copy.
-//! 7. A decision need not be durable, until the node takes an answer for a recovery or for copying.
+//! 7. A node need not sync a learned value at once. It must sync the value when it receives a peer's answer during its
+//!    own recovery or copying.
 //!
 //! A wiped acceptor may accept a second value in one fast ballot. Rules 4 and 5 ensure that the second is not chosen
 //! while a copy of the first survives and ties with it.
@@ -34,11 +38,13 @@
 //!
 //! The first five of [`crate::handoff`] apply, and:
 //!
-//! - Each offer has its own tally, which stands for the tag of its votes. Even offers carry one value, odd ones another.
+//! - Each offer has its own tally. The real protocol achieves that with a tag in each vote, which names the offer. Even
+//!   offers carry one value, odd ones another.
 //! - An offer outlives its proposer, whose own acceptor receives it like any other. So only a crash that loses a
 //!   decision needs an action; any other just makes a node incomplete.
 //! - An offer starts with the true incarnations. When a vote reports a newer incarnation, the model ignores that vote
-//!   instead of ending the offer. A real proposer knows at most as much at the start, so it counts no additional votes.
+//!   instead of ending the offer. A real proposer may start with outdated incarnations, which can only end its offer
+//!   sooner, so it counts no vote that the model does not count.
 //! - A node discards its promise and acceptance atomically with learning, so a crash that loses the decision restores
 //!   them. Nodes learn only from a Commit or an answer, never by counting the acceptances of their peers.
 //! - Progress is not checked, because a proposer falls back to classic ballots.
@@ -104,7 +110,7 @@ struct Scenario {
     views: &'static [&'static [NodeId]],
     /// The number of fast-ballot proposals: at most 5.
     offers: u8,
-    /// The numbers of those that go to the fixed quorum.
+    /// The numbers of the offers that go to the fixed quorum.
     fixed: &'static [u8],
     /// The number of classic ballots: at most 5. The durability check needs none.
     ballots: u8,
@@ -889,7 +895,8 @@ fn not_syncing_a_copied_decision_chooses_two_values() {
 
 // The fixed quorum.
 
-/// Both offers go to the fixed quorum, or only one, as around the raise of the cluster version.
+/// Checks a scenario with both offers going to the fixed quorum, and with only one. The latter happens during an
+/// upgrade, while only some proposers know that the cluster version allows the fixed quorum.
 fn verify_fixed(scenario: Scenario) {
     verify(Scenario { fixed: &[1, 2], ..scenario });
     verify(Scenario { fixed: &[1], ..scenario });

@@ -57,7 +57,8 @@ fn the_fast_ballot_needs_only_the_majority_with_the_highest_ids() {
 fn a_killed_node_and_its_backup_have_the_decisions_that_were_only_in_the_vote_file() {
     let (mut cluster, mut names) = (Cluster::bootstrap(3, &THREE), Vec::new());
     let data = cluster.data(3).display().to_string();
-    // A kill may also come just after a lap has ended.
+    // The test needs votes that are only in the vote file. If the kill comes just after the node has moved its votes
+    // into the database, set the situation up again.
     until("a kill during a lap", || {
         (0..3).for_each(|_| choose_in_fixed_quorum(&cluster, 3, &mut names));
         cluster.kill(&[3, 2, 1]);
@@ -261,7 +262,8 @@ fn propose_with_fault(inject: &str) -> (usize, String) {
     (names.len(), fs::read_to_string(trace).unwrap())
 }
 
-/// strace counts the syncs of each thread, and a few threads share the proposals.
+/// strace counts the syncs of each thread separately, and a few threads share the proposals. So a run with a high count
+/// may end without a kill, and the test requires only that some run was killed at the vote file.
 #[test]
 fn a_kill_at_any_sync_loses_no_chosen_value() {
     if has_strace() {

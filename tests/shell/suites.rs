@@ -133,7 +133,8 @@ fn no_call_from_before_a_restart_acts_after_it() {
     let nodes = Nodes::lab(3);
     let proposal =
         |instance: String| json!({ "methodName": "propose", "params": ["old", instance, { "deadline_ms": 60_000 }] });
-    // Proposals in one instance run in turn. Those in 5,000 instances exceed the window of running proposals.
+    // Proposals in one instance run in turn. Proposals in 5,000 instances are more than a node runs at once, so some
+    // wait in its queue.
     let in_turn = vec![vec![proposal("default".to_owned()); 3]];
     let queued =
         Vec::from_iter((0..5).map(|part| Vec::from_iter((0..1000).map(|at| proposal(format!("{part}/{at}"))))));

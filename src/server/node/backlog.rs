@@ -4,7 +4,8 @@
 //! their messages never wait here. Clients' inputs are admitted in their order within each [`Lane`], under two limits:
 //!
 //! - A turn admits inputs until it has spent its [`Allowance`].
-//! - Writes and proposals cause work in later turns and on other nodes, so each lane has a [`WINDOW_BYTES`] in flight.
+//! - Writes and proposals cause work in later turns and on other nodes, so a lane admits no more of them while its
+//!   running calls add up to [`WINDOW_BYTES`].
 //!
 //! A write or proposal that has waited for half of its deadline fails definitely. Started later, it would probably time
 //! out, and its retry would add to the load.
@@ -22,18 +23,18 @@ use synod_protocol::types::NodeId;
 use super::input::{Action, Input};
 
 const WINDOW_BYTES: usize = 4 << 20;
-/// What a call counts for besides its data.
+/// The bytes that each call adds to its lane's window, besides the size of its data.
 const CALL_BYTES: usize = 1 << 10;
 const BULK_BYTES: usize = 16 << 10;
 const TURN_BYTES: usize = 1 << 20;
-/// The time that a turn may spend on starting calls, and again on serving reads.
+/// The time that a turn may spend on starting calls. A turn may spend the same time again on serving reads.
 pub(super) const SLICE: Duration = Duration::from_millis(10);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Lane {
     /// Small single commands, such as the renewals of locks.
     Commands,
-    /// Large commands, and those of a run, which must stay in their order.
+    /// Large commands, and the commands of one multicall. The latter all use this lane, so that they stay in order.
     Bulk,
     Proposals,
     /// The writes to the named service, such as the registers or one overlay. Each service has its own lane, so that one
@@ -42,7 +43,7 @@ enum Lane {
     Others,
 }
 
-/// A call's part of a window.
+/// The lane of a call, and the bytes that the call adds to that lane's window while it runs.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Load {
     lane: Lane,
@@ -56,7 +57,8 @@ impl Load {
                 let lane = if run.is_some() || command.len() > BULK_BYTES { Lane::Bulk } else { Lane::Commands };
                 Self { lane, bytes: CALL_BYTES + command.len() }
             }
-            // Paxos itself limits the bytes of its running proposals.
+            // The size of the value is not counted here, because Paxos itself limits the bytes of its running
+            // proposals.
             ClientRequest::Propose(_) => Self { lane: Lane::Proposals, bytes: CALL_BYTES },
             ClientRequest::Registered(ask) if let Some((service, bytes)) = ask.written_bytes() => {
                 Self { lane: Lane::Leaderless(service), bytes: CALL_BYTES + bytes }
@@ -96,7 +98,7 @@ impl Backlog {
         Self { lanes: Vec::new(), last_lane: 0, allowance, has_unserved_reads: false, next_expiry: u64::MAX }
     }
 
-    /// While an earlier turn has left reads unserved, no more are admitted.
+    /// Gives the new turn its allowance. If an earlier turn has left reads unserved, this turn admits no new reads.
     pub(super) fn begin_turn(&mut self, has_unserved_reads: bool) {
         self.allowance = Allowance { bytes: TURN_BYTES, until: clock::now() + SLICE };
         self.has_unserved_reads = has_unserved_reads;

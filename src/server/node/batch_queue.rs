@@ -1,10 +1,10 @@
 //! Queues that collect clients' commands, reads and proposals until the driver takes them as one batch.
 //!
-//! While the leader's window of batches is full, a new command can only join the next batch. While it waits for a
-//! majority to confirm its leadership, a new read can only join the next confirmation round. A driver turn for each
-//! such call would cost more than the rest of the call, so the HTTP threads queue them. The driver drains a queue as
-//! soon as the batch or round completes, and at every tick. Only the first call after [`BatchQueue::listen`] wakes the
-//! driver.
+//! While the leader's window of batches is full, a new command can only join the next batch. While the leader waits for
+//! a majority to confirm its leadership, a new read can only join the next confirmation round. A driver turn for such a
+//! call could start nothing, and would cost more than all other work for the call. So the HTTP threads queue these
+//! calls without waking the driver. The driver drains a queue as soon as the batch or round completes, and at every
+//! tick. Only the first call after [`BatchQueue::listen`] wakes the driver.
 
 use std::sync::Arc;
 
@@ -67,7 +67,8 @@ pub(crate) struct BatchQueues {
     pub(crate) commands: BatchQueue,
     /// Clients' linearizable reads, which wait while a confirmation round is running.
     pub(crate) reads: BatchQueue,
-    /// Clients' proposals. They wait here while the window is full of earlier proposals in their first ballots.
+    /// Clients' proposals. They wait here while the driver has its maximum number of proposal batches in flight. They
+    /// do not wait for proposals whose first ballot has failed, because those can take much longer.
     pub(crate) proposals: BatchQueue,
     /// A description of the state that this node has lost. It is set while the loss keeps the node from voting in a
     /// protocol.

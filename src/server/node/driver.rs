@@ -11,16 +11,18 @@
 //!
 //! After a second with nothing but periodic maintenance, the driver sleeps until the next heartbeat, suspicion, expiry
 //! or end of a watch. The next turn runs the postponed ticks *before* its inputs, so the protocols count the same time
-//! as without the sleep. Ticks that are late because of a stall run *after* the inputs, which may prevent a timeout.
+//! as without the sleep. If ticks are late because the process has stalled, they run *after* the inputs. A heartbeat
+//! that arrived during the stall is then handled first, and the node does not wrongly suspect its sender.
 //!
 //! # Full disks
 //!
 //! See also [`synod_protocol::strong::disk_full`].
 //!
-//! - The store has started to use its reserve: the protocols continue, but reject clients' writes.
-//! - A write fails despite the reserve: the driver reloads the durable state and reports to each waiting client what is
-//!   known of its outcome. Until space is free, the node ignores all messages as if it were down. It still serves local
-//!   reads of the durable state.
+//! - The store keeps some disk space in reserve. Once it has started to use that reserve, the protocols continue, but
+//!   reject clients' writes.
+//! - If a write fails despite the reserve, the driver reloads the durable state and reports to each waiting client what
+//!   is known of its outcome. Until space is free, the node ignores all messages as if it were down. It still serves
+//!   local reads of the durable state.
 //!
 //! In both cases the driver checks for free space once a second. [`FreeSpace`](super::FreeSpace) gives an earlier
 //! warning that the disk is nearly full.
@@ -113,9 +115,10 @@ pub(crate) struct Driver {
     snapshot_writer: SnapshotWriter,
     /// The callbacks of the client calls in flight.
     waiting: BTreeMap<RequestId, (Completion, Load)>,
-    /// How many batches of proposals, and how many of the log, may be in flight.
+    /// The most batches that may be in flight. The limit applies separately to proposals and to log entries.
     window: u32,
-    /// The requests that started in each turn that had a proposal, until all of them have completed.
+    /// One range for each turn that started a proposal: the IDs of the requests that the turn started. A range is
+    /// removed when all its requests have completed.
     proposal_batches: Vec<RangeInclusive<RequestId>>,
     backlog: Backlog,
     /// The time that this turn has spent on serving reads.
@@ -155,7 +158,7 @@ pub(crate) struct Driver {
     cluster_id: Option<ClusterId>,
 }
 
-/// Whether the node can save, and what prevents it.
+/// Whether the node can save its persistent state, and if not, why.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum StorageState {
     /// The store has reported no shortage.
@@ -340,7 +343,7 @@ impl Driver {
         if has_ticked { self.run_periodic_work(ticks) } else { Ok(()) }
     }
 
-    /// Steps the protocols with the inputs, and then with the ticks that are due. Returns the number of those.
+    /// Steps the protocols with the inputs, and then with the ticks that are due. Returns the number of ticks.
     fn step_inputs_and_timers(&mut self, mut batch: VecDeque<Input>) -> u32 {
         let (first, proposals) = (RequestId(self.next_request + 1), self.counters.proposals);
         self.admit(&mut batch);
@@ -526,7 +529,8 @@ impl Driver {
             Input::Watch { topic, watch, deadline_ticks } => self.watch(topic, watch, deadline_ticks),
             Input::Restart { era, extent, reply } => {
                 // A restart begins a new experiment, so clear the injected faults and drop the held and delayed
-                // messages, unless they already belong to the experiment after it.
+                // messages, unless this node has already heard of the restart from a peer. Its faults were then
+                // injected after the restart, and must stay.
                 if extent != Extent::DefaultInstance && self.host.era() < era.after(Extent::Instances) {
                     self.peers.clear_faults();
                     self.tracer.record_restart(&mut self.clocks, extent == Extent::All);
@@ -587,7 +591,8 @@ impl Driver {
             self.tracer.record(&mut self.clocks, Kind::Call, || Description::wish(instance, value));
         }
         let load = Load::of(&ask, run);
-        // Otherwise the callback is dropped, which notifies the client that no response will come.
+        // If this node does not run the request's protocol, the callback is dropped, which notifies the client that no
+        // response will come.
         if self.host.ask_in(run, request, ask, deadline_ticks, &mut self.out) {
             self.backlog.on_started(load);
             self.waiting.insert(request, (end, load));
@@ -876,8 +881,9 @@ impl Driver {
     /// Has the file writer write the decided files, and then send these responses.
     fn write_files(&mut self, responses: Vec<Action>) {
         let tasks = std::mem::take(&mut self.tasks);
-        // A guest may commit a value that the node has just learned, and a restart may be one that it has just followed.
-        // The changes to their files can still be queued.
+        // Two kinds of response must follow file changes that an earlier turn may have left in the file writer's queue:
+        // the response to a client's own Commit of a value that the node has just learned, and the response to a
+        // restart that the node has just heard of from a peer.
         let may_be_queued = |action: &Action| responds_to_guest(action) || matches!(action, Action::Restarted(_));
         if tasks.is_empty() && !responses.iter().any(may_be_queued) {
             responses.into_iter().for_each(|action| self.execute(action));

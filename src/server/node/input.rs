@@ -35,8 +35,8 @@ pub(crate) type MutateFn = Box<dyn FnOnce(Option<(&mut Host, &mut Out)>) -> Resp
 
 /// An input of the driver.
 pub(crate) enum Input {
-    /// A client's call that involves other nodes.
-    /// In a lab, `arrived` is the node's era when the call was queued.
+    /// A client's call that involves other nodes. In a lab, `arrived` identifies the node's last restart or reset
+    /// before the call was queued.
     Ask { ask: ClientRequest, deadline_ticks: u64, run: Option<Run>, arrived: Option<trace::Era>, end: Completion },
     /// A client's call that changes only this node.
     Act(MutateFn),
@@ -101,6 +101,7 @@ pub(super) enum Action {
     Status { from: Option<Instance>, limit: usize, reply: SyncSender<Snapshot> },
     /// A callback that gets whether the batch was persisted. Runs after the batch's decided files are written.
     Then(Responder<bool>),
-    /// Like [`Action::Then`], but also waits for the files of earlier batches.
+    /// Responds to a restart. Like [`Action::Then`], but also waits until the decided files of earlier turns are
+    /// written or deleted.
     Restarted(Responder<bool>),
 }

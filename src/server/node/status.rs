@@ -75,7 +75,8 @@ pub struct Snapshot {
     pub clock: Stamp,
     /// How long this leader has had uncommitted entries without advancing its commit index. Zero on a follower.
     pub commit_stall: Duration,
-    /// Whether the node has the eventual board and its share of the hash table, or needs none as a non-member.
+    /// Whether the node has the eventual board and its share of the distributed hash table. It is also `true` for a
+    /// non-member, which needs neither.
     pub has_copies: bool,
 }
 
@@ -143,7 +144,8 @@ pub struct DamageRow {
     pub table: String,
     /// A description of the affected records.
     pub what: String,
-    /// The local time of detection. It is empty for a rollback that a peer has reported since the node started.
+    /// The local time of detection. It is empty if a peer has reported a rollback of this node's data, until this node
+    /// restarts.
     pub at: String,
 }
 
@@ -274,7 +276,7 @@ pub struct Counters {
     pub ballots: u64,
     /// Chosen values that this node has learned.
     pub decisions: u64,
-    /// Those of them that were chosen in a fast ballot.
+    /// The learned values that were chosen in a fast ballot.
     pub fast_decisions: u64,
     /// Transactions written.
     pub batches: u64,

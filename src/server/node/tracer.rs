@@ -28,14 +28,15 @@ impl Tracer {
         Self { ring, role: None, era: Era::of(host), acceptors: host.acceptors().members.clone() }
     }
 
-    /// Records in the lab's record that the node has followed a restart or a reset, if it has.
+    /// If the lab has been restarted or reset since the last call, writes that event to the node's trace files.
     pub(super) fn observe_era(&mut self, host: &Host) {
         if std::mem::replace(&mut self.era, Era::of(host)) != self.era {
             self.ring.enter(self.era);
         }
     }
 
-    /// Lets the lab's record have the events that waited for the store. `is_saved` is `false` if the store has failed.
+    /// Writes the held-back events to the node's trace files, now that the store has saved their records. `is_saved` is
+    /// `false` if the store has failed.
     pub(super) fn on_write(&self, is_saved: bool) {
         if is_saved { self.ring.on_saved() } else { self.ring.add_gap(Gap::DiskFull) }
     }

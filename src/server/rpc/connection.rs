@@ -60,8 +60,8 @@ const RESEND_DELAY: Duration = Duration::from_millis(20);
 const MAX_RESENDS: u32 = 256;
 /// A request of this size is a transfer, and asks for reports of its progress.
 const BULK_BYTES: usize = 16 << 10;
-/// A transfer stops the protocols' timeouts once it has taken this long. On a fast network none does, so lost messages
-/// are resent on time under any load.
+/// A transfer stops the protocols' timeouts once it has taken this long. On a fast network no transfer takes this long,
+/// so the timeouts keep running under any load, and lost messages are resent on time.
 const SLOW_TRANSFER: Duration = Duration::from_millis(30);
 /// A transfer that has made no progress for this long lets the protocols' timeouts run again.
 const STALLED_TRANSFER: Duration = Duration::from_secs(1);
@@ -135,8 +135,9 @@ impl State {
     /// Whether a request for the same data is queued or in flight.
     fn has_pending(&self, Outgoing { message, generation, .. }: &Outgoing) -> bool {
         let mut pending = self.in_flight.iter().flat_map(|request| &request.messages).chain(self.messages.iter());
-        // `repeats` is true only for the kinds of message that carry or request bulk data. Comparing the message with
-        // itself tests for such a kind. Other kinds need the search only while they would wait behind a transfer.
+        // `a.repeats(b)` is true only for the kinds of message that carry or request bulk data, so
+        // `message.repeats(message)` tests for such a kind. For other kinds, the pending messages are searched for a
+        // duplicate only while the new message would wait behind a slow transfer.
         let is_behind_transfer = self.in_flight.front().is_some_and(InFlightRequest::is_slow_transfer);
         let is_same = |earlier: &Message| message.repeats(earlier) || is_behind_transfer && message == earlier;
         (is_behind_transfer || message.repeats(message))
@@ -252,7 +253,7 @@ impl PeerConnection {
         }
         self.peer.traffic().sent.fetch_add(body.len() as u64, Ordering::Relaxed);
         request.is_bulk |= body.len() >= BULK_BYTES;
-        // A small request may get a large response.
+        // An overlay's small request also counts as a transfer, because its response may be large.
         request.is_of_overlay = request.messages.iter().any(|Outgoing { message, .. }| {
             message.is_of_overlay()
                 && (message.weight() >= BULK_BYTES || body.len() < BULK_BYTES && !message.is_upkeep())
@@ -492,8 +493,9 @@ impl Thread<'_> {
         let is_closed = matches!(read_error, ReadError::Closed(_));
         let mut state = self.connection.state.lock();
         state.stream = None;
-        // The peer's server may have closed an idle connection. The calls are repeated in their order and before all later
-        // messages, except for a call that is itself the first repetition, or that has a message that must not be sent twice.
+        // The peer's server may have closed an idle connection. The calls in flight are then sent again, in their order
+        // and before all later messages. A call fails instead if it is already a retry, or if one of its messages must
+        // not be sent twice.
         let (repeated, failed): (Vec<_>, Vec<_>) =
             state.in_flight.drain(..).partition(|it| is_closed && !it.is_retry && !forbids_retry(&it.messages));
         if repeated.is_empty() {

@@ -41,7 +41,8 @@ use synod_client::node::IS_STOPPING;
 /// Clients' requests above this size are decoded one at a time.
 const LARGE_REQUEST_BYTES: usize = 64 << 10;
 
-/// The frequent methods that the HTTP server's poller may start. Planning them does not block, and none is audited.
+/// The frequent methods that the HTTP server's poller may start. Checking their arguments and passing them to the
+/// driver does not block, and none is written to the audit log.
 const QUICK_METHODS: [&str; 8] =
     ["propose", "kv.put", "kv.get", "kv.cas", "kv.incr", "kv.delete", "queue.put", "session.renew"];
 
@@ -52,8 +53,9 @@ pub(crate) fn is_quick(method: &[u8], auth: impl FnOnce() -> Option<Principal>) 
     method.is_some_and(|method| auth().is_some_and(|auth| auth.rules.is_none() && auth.grant.includes(method.role)))
 }
 
-/// The name of the method of an XML-RPC call, without parsing the call. Returns `None` unless the text before the name is
-/// one of the usual spellings, because in other calls the tag could be within a comment.
+/// The name of the method of an XML-RPC call, without parsing the call. Returns `None` unless `<methodName>` directly
+/// follows `<methodCall>`, with at most an XML declaration before them. In any other body, `<methodName>` could be
+/// inside an XML comment.
 pub(crate) fn peek_method(body: &[u8]) -> Option<&[u8]> {
     let is_declaration = |tag: &[u8]| tag.starts_with(b"?xml ") && tag.trim_ascii_end().ends_with(b"?>");
     let mut tags = body.splitn(5, |byte| *byte == b'<').skip(1);
@@ -293,7 +295,8 @@ impl Service {
         Ok(self.execute(self.prepare(method, request, auth, defer)?, None))
     }
 
-    /// Checks and plans a call. Only the methods of the node and the lab have effects during this step.
+    /// Checks and plans a call. Most calls take effect later, in the driver. Some administrative calls, such as
+    /// `lab.link.cut`, already take effect here.
     fn prepare<'a>(
         &'a self,
         method: &Method,

@@ -257,7 +257,9 @@ impl Subject for Boards {
         let seen = stamps.map(|stamp| (stamp.server, stamp.clock)).chain(stored.versions.iter());
         let highest = seen.filter(|(server, _)| *server != who.node).map(|(_, clock)| clock).max().unwrap_or(0);
         let stamp = spread.operation.stamp;
-        // A provisional operation names no predecessor, and its sender must not cover it.
+        // A node that has lost its board and is still copying its peers' boards does not know its own previous
+        // operation. Its new operations therefore name no predecessor, and its version vector must not include them
+        // yet.
         let previous = if spread.previous == stamp.clock { spread.have.versions.of(who.node) } else { spread.previous };
         ensure(stamp.clock >= highest && stamp.clock > previous, rule::ABOVE, || {
             format!("{} stamps {}, but has seen {highest}", who.node, spread.operation.stamp)

@@ -68,11 +68,13 @@ fn has_start(starts: &[(NodeId, BootId)], node: NodeId, boot_id: BootId) -> bool
 }
 
 impl Mistakes {
-    /// Checks a turn of a node. Returns whether the cluster must still have one history.
+    /// Checks a turn of a node. Returns `false` after a rollback that no witness could detect, because the nodes may
+    /// then disagree.
     pub(super) fn observe(&mut self, host: &Host, received: &[(Sender, Message)], now: u64) -> Result<bool, Stop> {
         self.observe_pre_vote(host, now)?;
         self.check_responders(host, received)?;
-        // A node that has lost its state discards its records before it is readmitted.
+        // No node may save a record of a start that has not passed its pre-vote. A node that is waiting for its own
+        // readmission is exempt, because it discards its records of other nodes before it is readmitted.
         let mut saved = host.recovery().durable().heard.iter();
         let kept = saved.find(|(node, peer)| has_start(&self.unaccepted, **node, peer.life));
         ensure(kept.is_none() || host.identity().pre_vote == Some(PreVote::StateLoss), rule::HARMLESS_START, || {
@@ -232,7 +234,8 @@ impl World {
         Ok(())
     }
 
-    /// Returns to the real directories, unless too many members were readmitted elsewhere. Those then stay there.
+    /// Restarts the members on their real directories. If too few real directories are still valid to readmit the other
+    /// members, each member stays on the directory on which it was readmitted.
     fn correct_mistakes(&mut self, witness: usize, others: &[usize]) -> Step {
         for at in self.dice.shuffled(others.to_vec()) {
             let unmoved = 1 + others.iter().filter(|at| !self.member(**at).has_moved).count();

@@ -207,7 +207,8 @@ impl Image {
         counts(self).into_iter().zip(counts(other)).any(|(own, other)| own > other)
     }
 
-    /// Replaces the contents of a directory, except for the marker of the seal's location, which never changes here.
+    /// Replaces the contents of a directory. The empty file that says where the seal is kept stays, because the
+    /// simulator never moves a seal.
     pub(super) fn write_to(&self, dir: &Path) -> io::Result<()> {
         let marker = ["seal.internal", "seal.external"].map(|name| dir.join(name)).into_iter().find(|it| it.exists());
         if dir.exists() {

@@ -1,4 +1,5 @@
-//! Drills: single faults in a healthy cluster, after which more is guaranteed than during the fault phase.
+//! Drills: a single fault in a healthy cluster, such as a firewall in front of one node. A drill can require progress
+//! and data that the cluster need not keep under the random faults of the fault phase.
 
 use std::collections::BTreeSet;
 
@@ -111,7 +112,8 @@ impl World {
         down.into_iter().try_for_each(|at| self.start(at))
     }
 
-    /// Wipes each member as soon as the previous one is ready. Blocked messages stand in for a large amount of data.
+    /// Wipes each member as soon as the previous one is ready. The messages that refill the member are blocked for a
+    /// while, so that its recovery takes as long as with much data.
     fn replace_disks(&mut self, members: &[usize]) -> Step {
         let (patience, tasks) = (self.patience(), [[Task::EventualWrite, Task::Overlay]; 4].concat());
         self.serves(members, members.len(), &tasks, patience)?;
@@ -147,7 +149,8 @@ impl World {
         Some(self.chord_of(at)?.items().version(key)?.stamp)
     }
 
-    /// Each owner of each key that all its owners hold, with the oldest of their versions.
+    /// Finds the hash table's keys that are on all the nodes that should store them. For each such key and node,
+    /// returns the node, the key, and the oldest version of the key that any of those nodes has.
     fn replicated_keys(&self, members: &[usize]) -> Vec<(usize, Key, Stamp)> {
         let (mut ring, options, mut copies) = (Ring::default(), chord::Options::default(), Vec::new());
         members.iter().for_each(|at| ring.add(node_id(*at), options.virtual_nodes));

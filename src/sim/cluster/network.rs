@@ -221,7 +221,8 @@ impl World {
         self.release_after(route.exchange);
     }
 
-    /// Lets the packets that have waited for this exchange arrive again.
+    /// Delivers the packets that were held back because the exchange `previous`, on the same connection, had to come
+    /// first.
     fn release_after(&mut self, previous: u64) {
         let mut later = self.network.exchanges.range_mut(previous..).map(|(_, exchange)| exchange);
         let Some(next) = later.find(|exchange| exchange.previous == Some(previous)) else { return };

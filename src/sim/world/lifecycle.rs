@@ -71,7 +71,9 @@ impl World {
         let registry = self.subjects[0].registry();
         let options = HostOptions { lab, paxos, strong, registry };
         let mut host = Host::new(node.id, self.members.clone(), options, node.disk.durable().clone(), hasher.finish());
-        // Without a log there is no cluster version. In half of these runs, a node's second start stands for the raise.
+        // Without a log there is no cluster version. In production, a node begins to use the fixed quorum when the
+        // cluster version is raised. Half of these runs imitate that: each node begins to use the fixed quorum at its
+        // second start.
         if is_current && (self.seed % 3 == 2 || node.starts > 1) {
             host.use_fixed_quorum();
         }
@@ -153,8 +155,8 @@ impl World {
         let whole = others().filter(|disk| !disk.is_impaired() && !disk.lacks_entries()).count();
         let can_recover = self.subjects.iter().all(|subject| subject.may_lose_state(id));
         // With membership changes, the checker decides which nodes must be intact. It learns of a disk fault only at
-        // the node's restart, so inject no fault while another is still pending.
-        // The checker also sees only the logs, whereas a node is intact only if it has all its state.
+        // the node's restart, so inject no fault while another is still pending. Nor inject one while another node has
+        // recovered only its log: the checker sees only the logs, and would count that node as intact.
         let can_recover = can_recover && !(self.changes && others().any(|it| it.is_corrupt() || it.has_only_log()));
         let is_unsaid = self.fault_rates.rate(Fault::Unsaid) > 0;
         // With an even number of members, log recovery needs one more response. Compute that here instead of calling

@@ -223,7 +223,7 @@ fn run(nodes: &Nodes, method: &str, cases: &[&Case], violations: &mut BTreeSet<S
     };
     let batch: Vec<_> = calls.iter().cycle().take(1000 * calls.len()).filter(fits).take(1000).collect();
     let mut request: Vec<Value> = batch.iter().map(|(_, call, ..)| call.clone()).collect();
-    // All calls at once cost a node the most.
+    // The node starts all calls of an independent multicall at once, which is the worst case for its resources.
     if let Some(Value::Struct(first)) = request.first_mut() {
         first.insert("independent".to_owned(), true.into());
     }

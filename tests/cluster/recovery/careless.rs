@@ -293,7 +293,8 @@ impl Operator<'_> {
                 self.cluster.assert_takes_writes(&members);
                 return Some(members);
             }
-            // These disks are really lost, so the checks of the directories would confirm a forced recovery.
+            // `doctor` tells the operator to look for the real directories before a forced recovery. Here the disks are
+            // really lost, so the test goes straight to the forced recovery.
             let is_forced = report["forced_recovery"].as_array().is_some_and(|steps| !steps.is_empty());
             let state = json!([report[if is_forced { "forced_recovery" } else { "repair" }], report["last_resort"]]);
             let persists = seen.iter().filter(|earlier| **earlier == state).count() >= 2 && state[1] != json!([]);

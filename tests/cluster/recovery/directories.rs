@@ -1,4 +1,5 @@
-//! Starts on empty directories and old copies invalidate nothing, in whichever order they are corrected.
+//! Nodes are started on empty directories and on old copies by mistake. Their real directories must stay usable, in
+//! whichever order the mistakes are corrected.
 //!
 //! `SYNOD_TEST_OPERATOR_SEEDS=0..100` selects the sequences of the campaign.
 
@@ -112,7 +113,8 @@ fn wrong_directories_can_be_corrected_in_turn_beside_a_joiner() {
         cluster.assert_no_read(3, "k", WINDOW);
         cluster.correct(1, flags);
         assert_eq!(cluster.get(1, "k").as_deref(), Some("kept"));
-        // Nodes 1 and 3 now readmit node 2 where it is, so node 2 must recover once more.
+        // Nodes 1 and 3 now readmit node 2 on its wrong directory. That outdates its real directory, so node 2 must
+        // recover again when it returns there.
         cluster.correct(2, flags);
         cluster.assert_intact(&THREE);
         assert_eq!(cluster.incarnation(1), 0, "{is_empty} {flags:?}");
@@ -228,7 +230,8 @@ impl Operator<'_> {
             return wait_for("a wrong directory to be refused", is_refused);
         }
         for (&node, &directory) in lost {
-            // An old copy has its state until it meets a witness, which only hears the node from then on.
+            // A node on an old copy reports that it has its state until it meets a witness. So also wait until the
+            // witness hears the node, which happens only after they have met.
             let is_readmitted = || self.cluster.hears(self.witness(), node) && self.cluster.has_state(node);
             wait_for("a readmission", is_readmitted);
             self.valid.insert(node, directory);
@@ -298,7 +301,8 @@ fn run_seed(seed: u64) {
         let mut order = others.to_vec();
         order.shuffle(&mut rng);
         for node in order {
-            // If too many members were readmitted elsewhere, their data now lives there.
+            // If too few real directories are still valid, the cluster's data is now in the directories on which the
+            // members were readmitted, and the node must stay on such a directory.
             let are_enough_real = operator.valid.values().filter(|it| **it == REAL).count() >= operator.needed();
             operator.stop(node);
             wait_for("the witness to notice", || !operator.cluster.hears(witness, node));

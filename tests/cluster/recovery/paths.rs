@@ -13,7 +13,7 @@ use crate::support::wait_for;
 
 const SEAL: [&str; 2] = ["--seal", "disk/seals"];
 
-/// A stopped cluster with external seals, which `program` has filled.
+/// A stopped cluster whose seals are outside the data directories. Its nodes ran `program`, and have some data.
 fn stopped(program: PathBuf) -> Cluster {
     let mut cluster = Cluster::new(3);
     cluster.program = program;
@@ -73,7 +73,8 @@ fn a_misplaced_seal_is_refused_after_an_upgrade_from_0_4_0() {
 /// That release did not mark a directory whose seal is external.
 #[test]
 fn a_misplaced_seal_is_refused_after_an_upgrade_from_0_3_0() {
-    // The sample does not build that release. The next one wrote the same files, apart from the marker.
+    // Only the tests at full size build 0.3.0. Otherwise this test uses 0.4.0, which wrote the same files, apart from
+    // the marker.
     let cluster = stopped(binary_of(sample_or_full("5aef14b", "d66019c")));
     cluster.run("rm -f */seal.external");
     assert_misplaced_seals_are_refused(cluster);

@@ -48,7 +48,8 @@ fn a_wiped_node_is_ready_only_with_all_posts_and_keys() {
     }
 }
 
-/// Their boards stay provisional, because the dead member may hold some of their posts.
+/// The wiped members cannot finish recovering their eventual boards, because the dead member may hold some of their
+/// posts.
 #[test]
 fn members_that_were_wiped_beside_a_dead_one_serve_also_after_a_restart() {
     let (all, running) = ([1, 2, 3, 4, 5], [1, 2, 3, 4]);

@@ -67,7 +67,8 @@ fn corrupt_and_assert_repair(corrupt: impl FnOnce(&Path)) -> String {
     let [victim, other] = all_but(&nodes, first)[..] else { unreachable!("there are three") };
     for number in 1..=5 {
         put(&nodes, &all, "k", &format!("{TEXT} {number}"), &format!("client/{number}"));
-        // Ends a row after the first entry. A slow follower could store the whole log in one.
+        // The store puts entries that arrive together into one database row, so a slow follower could store its whole
+        // log in one row. Waiting here gives the first entry a row of its own, which the test can corrupt.
         wait_until_caught_up(&nodes, victim, &all);
     }
     wait_until_caught_up(&nodes, other, &all);

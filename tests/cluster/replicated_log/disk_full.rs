@@ -117,7 +117,8 @@ fn a_node_survives_a_full_btrfs() {
     leader(&nodes);
     let database = path_on_disk(&mut nodes, 0, "node.db");
     let sync = || assert!(Command::new("sync").arg("-f").arg(&database).status().unwrap().success());
-    // A mapped page needs a new block at the first write after a sync, and there is none after the reserve is taken too.
+    // On btrfs, the first write to a memory-mapped page after a sync needs a new block. Also fill the space that the
+    // store frees from its reserve, so that no block is left.
     let mut more = File::create(path_on_disk(&mut nodes, 0, "more")).unwrap();
     write(&nodes, 0, "k", "kept").unwrap();
     for _ in 0..20 {

@@ -111,7 +111,7 @@ fn cluster_at_2_mbit_per_second() -> Cluster {
     cluster
 }
 
-/// The newcomer needs longer for the register than a leader waits for a silent node.
+/// Copying the large register to the new node takes longer than a leader waits for a silent node.
 #[test]
 fn a_node_joins_at_2_mbit_per_second() {
     let (mut cluster, options) = (cluster_at_2_mbit_per_second(), json!({ "deadline_ms": 60_000 }));
@@ -136,7 +136,7 @@ fn overlays_carry_large_values_at_2_mbit_per_second() {
     assert_eq!(call(1, "dht.set", json!(["key", value, options]))["copies"], 3);
 }
 
-/// As in 0.5.0, whatever keeps the link to one node busy.
+/// An overlay must avoid a node whose link is busy, whether the overlay's own value or the log's fills that link.
 #[test]
 fn overlays_route_around_a_node_that_receives_a_slow_transfer() {
     let mut cluster = Cluster::new(4);

@@ -20,7 +20,7 @@ pub(super) enum Action {
     Race(&'static str, u16, u16),
     Post(u16),
     EventualPost(u16),
-    /// Uses a lock, register or file with a new name, given the view that shows it.
+    /// Uses a lock, register or file with a new name. The string names the page's view that shows such an object.
     Use(&'static str, u16),
     Scenario(&'static str),
     Restart,

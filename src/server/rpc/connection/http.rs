@@ -53,8 +53,9 @@ impl ResponseReader {
         Self { bytes: Vec::new(), chunk: vec![0; CHUNK_BYTES].into() }
     }
 
-    /// Waits for the next response, and skips interim ones. Calls `check_timeout` with `true` whenever bytes have arrived
-    /// without completing it, and with `false` every 500 ms without any. Its error ends the wait.
+    /// Waits for the next response, and skips interim ones. Calls `check_timeout` with `true` whenever bytes have
+    /// arrived without completing the response, and with `false` every 500 ms without any. An error from
+    /// `check_timeout` ends the wait.
     pub(super) fn next(
         &mut self,
         mut stream: impl Read,

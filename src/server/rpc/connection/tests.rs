@@ -38,7 +38,7 @@ impl Fixture {
         Self { connection, thread: Some(thread::spawn(move || running.run())), inputs }
     }
 
-    /// A connection to a peer that is known to be far away, so that the window is open.
+    /// A connection to a peer that is known to be far away, so that several requests may be in flight.
     fn distant(address: String) -> Self {
         let fixture = Self::new(address);
         fixture.connection.peer.record_round_trip(TIMEOUT, None);

@@ -11,8 +11,9 @@ use crate::node::latency::LatencyEstimator;
 
 /// The largest window.
 const MAX_REQUESTS: u32 = 8;
-/// The least time that a request is assumed to cost the peer. If the network's round trip is shorter, as on loopback, the
-/// window is one request: larger batches then gain more than earlier ones.
+/// The least time that a request is assumed to cost the peer. If the network's round trip is shorter, as on loopback,
+/// the window is one request. On such a network, collecting messages into a larger request gives more throughput than
+/// sending them sooner.
 const MIN_SERVICE_TIME: Duration = Duration::from_micros(500);
 /// The shortest round trip is taken from the current period of this length and from the previous one.
 const PERIOD: Duration = Duration::from_secs(5);
@@ -37,8 +38,9 @@ impl Window {
         self.shortest[1] = Some(self.shortest[1].map_or(took, |shortest| shortest.min(took)));
     }
 
-    /// Records a call that may need a sync. The peer has worked on it neither while it crossed the network, nor before
-    /// the response to the previous call, which arrived `since_previous` earlier.
+    /// Records a call that may need a sync. The peer's service time is at most the round trip without the network's
+    /// part. The peer serves calls in order, so the service time is also at most `since_previous`, the time since the
+    /// previous response arrived.
     pub(super) fn record_service(&mut self, round_trip: Duration, since_previous: Duration) {
         self.service_times.add(round_trip.saturating_sub(self.network_time()).min(since_previous));
     }

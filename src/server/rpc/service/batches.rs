@@ -1,10 +1,13 @@
 //! Runs the calls of a multicall, with the results that they would have one after another.
 //!
 //! The calls are divided into batches. The driver takes a batch at once, and the next starts when it has completed.
-//! Consecutive calls share a batch if they are of one [`Class`]: the node keeps their order, or they cannot affect each
-//! other. Any other call, such as one that waits, runs alone. The calls of an independent multicall all share one batch.
+//! Consecutive calls share a batch if they are of one [`Class`]. The classes are chosen so that the node keeps the
+//! calls in order, as for two `kv.put`, or the calls cannot affect each other, as for proposals in two instances. Any
+//! other call, such as one that waits, runs alone. A client can waive the order with the member `independent`; all
+//! calls of such an *independent* multicall share one batch.
 //!
-//! In either case a batch has a limited number of calls that fetch values from other nodes.
+//! Whether or not the multicall is independent, a batch has a limited number of calls that fetch values from other
+//! nodes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -31,7 +34,8 @@ use crate::rpc::run::{Share, Started, stopped};
 
 static NEXT_RUN: AtomicU64 = AtomicU64::new(0);
 
-/// The writes whose result is that of their log entry.
+/// The writes that are complete once their log entry is applied. In contrast, `lock.acquire` may go on to wait or to
+/// read.
 const PLAIN_WRITES: [&str; 20] = [
     "kv.put",
     "kv.delete",
@@ -64,18 +68,19 @@ const FAULTS: [&str; 4] = ["lab.gate.hold", "lab.link.cut", "lab.link.delay", "l
 enum Class {
     /// Protocol messages, which the driver handles in order.
     Message,
-    /// Steps on this node alone, which the driver runs in order.
+    /// Calls that change only this node, which the driver runs in order.
     Act,
     /// Reads of this node's state, which the driver runs in order.
     Look,
     /// [`PLAIN_WRITES`], which enter the log in order because they are a [`Run`].
     Write,
-    /// Calls of this method. They are a [`Run`], or they concern different names.
+    /// Calls of this method. They share a batch if the node keeps their order (see [`Run`]), or if each concerns a
+    /// different instance, lock, register or overlay key.
     Only(&'static str),
     Alone,
 }
 
-/// What the batches must know of a call. Planning consumes its arguments.
+/// What the batches must know of a call. It is copied first, because planning a call consumes the call's arguments.
 struct Profile {
     method: &'static Method,
     i8: I8,
@@ -122,7 +127,8 @@ impl Profile {
             Plan::Look(_) => Class::Look,
             Plan::Ask { ask, .. } => match ask {
                 ClientRequest::Command { .. } if PLAIN_WRITES.contains(&name) => Class::Write,
-                // A refused acquire goes on to read the holder, so no later call may change that lock.
+                // A refused acquire then reads who holds the lock. A later call in the same batch could change the
+                // holder before that read, so such an acquire shares a batch only with acquires of other locks.
                 ClientRequest::Command { .. } if name == "lock.acquire" => Class::Only(name),
                 ClientRequest::Read if is_read => Class::Only(name),
                 ClientRequest::Renew { .. } => Class::Only(name),
@@ -135,8 +141,8 @@ impl Profile {
     }
 }
 
-/// Refuses a call if another client's restart has deleted the state that the call would change. `eras` are the node's era
-/// when the multicall arrived and its present one, if they differ.
+/// Refuses a call if another client's restart has deleted the state that the call would change. If the lab has been
+/// restarted or reset since the multicall arrived, `eras` has the node's [`Era`] at the arrival and its present one.
 fn unless_outdated(call: (Profile, Prepared<'_>), eras: Option<(Era, Era)>) -> Result<(Profile, Prepared<'_>), Fault> {
     let Some((arrived, now)) = eras else { return Ok(call) };
     let instance = match &call {
@@ -159,7 +165,7 @@ fn outdated() -> Fault {
 
 #[derive(Default)]
 struct Batch {
-    /// `None` while no call has started, and in an independent multicall.
+    /// The class of the batch's calls. It is `None` while no call has started, and in an independent multicall.
     class: Option<Class>,
     names: BTreeSet<String>,
     fetches: usize,
@@ -170,7 +176,8 @@ struct Batch {
 }
 
 impl Batch {
-    /// Whether this call may be prepared before the batch has completed.
+    /// Whether the next call may be prepared while this batch is incomplete. A call that takes effect during its
+    /// preparation, such as `lab.link.cut`, may not, because it would overtake the batch's calls.
     fn may_prepare(&self, call: &Result<OneCall, Fault>) -> bool {
         let acts_at_once = |call: &OneCall| {
             use Call::{BackupMethods, LabMethods, NodeMethods, RecordMethods, TopicMethods};
@@ -182,7 +189,8 @@ impl Batch {
         self.class.is_none_or(|class| class != Class::Alone && !call.as_ref().is_ok_and(acts_at_once))
     }
 
-    /// Adds a call to an ordered batch, unless it must wait for the next.
+    /// Adds a call to the batch of a multicall that is not independent. Returns `false` if the call must wait for the
+    /// next batch.
     fn admit(&mut self, profile: &Profile, call: &Prepared<'_>) -> bool {
         let Some(class) = profile.class(call) else { return true };
         let name = profile.name.as_ref().filter(|_| matches!(class, Class::Only(_)));
@@ -202,7 +210,8 @@ impl Service {
     ) -> Pending {
         let is_independent = calls.iter().flatten().any(|call| call.is_independent);
         let (budget, began) = (Arc::new(Budget::new(self.multicall.output_bytes)), clock::now());
-        // The fault replaces all calls that have not started.
+        // This becomes a fault if the caller disconnects or loses its access. All remaining calls then return that
+        // fault.
         let mut caller = Ok(auth.clone());
         let (mut started, mut calls) = (Vec::with_capacity(calls.len()), calls.into_iter().peekable());
         let (mut next, mut arrived) = (None, self.handle.lab_era());
@@ -214,7 +223,8 @@ impl Service {
                 if profile.fetches && (budget.is_spent() || clock::since(began) > MAX_DEADLINE) {
                     return Err(not_started());
                 }
-                // These calls act while they are prepared, so `unless_outdated` would come too late.
+                // A call that injects a fault takes effect during `prepare`, which is before `unless_outdated` runs. So
+                // check here that the lab has not been restarted.
                 let is_fault = FAULTS.contains(&call.method.name);
                 if is_fault && eras.is_some_and(|(arrived, now)| arrived.at_last_restart() != now.at_last_restart()) {
                     return Err(outdated());
@@ -254,7 +264,8 @@ impl Service {
             if batch.restarts {
                 arrived = self.handle.lab_era();
             }
-            // A disconnect cancels a wait for a lock, and the following calls must not run without that lock.
+            // If the client disconnects while a call waits for a lock, that call fails. The multicall's remaining calls
+            // must then not run, because the client meant them to run under the lock.
             let may_be_cancelled =
                 batch.class == Some(Class::Alone) && matches!(started.last(), Some(Some(Progress::Done(_, Err(_)))));
             caller = if (may_be_cancelled || clock::since(began) > MAX_DEADLINE) && caller_is_gone() {

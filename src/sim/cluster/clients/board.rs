@@ -18,7 +18,7 @@ pub(super) struct BoardWrites {
     acknowledged: Vec<Write>,
     /// The entries whose deletion was requested.
     pub(super) doomed: BTreeSet<Stamp>,
-    /// For each machine, the entries that it had whenever another one's disk failed.
+    /// Each pair is a machine and a post that the machine held at a moment when some other machine's disk failed.
     witnessed: BTreeSet<(usize, Stamp)>,
 }
 

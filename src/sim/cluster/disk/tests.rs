@@ -1,7 +1,8 @@
 //! Kills, power failures and corruption at every write of a store with a vote file.
 //!
-//! The model of the disk sees only the files: SQLite has synced when its WAL and the seal both change, and the vote file
-//! when a synced batch leaves the WAL unchanged.
+//! A *frame* is one batch in the vote file, and a *lap* is the time until the database takes these batches. The model
+//! of the disk sees only the files: SQLite has synced when its WAL and the seal both change, and the vote file when a
+//! synced batch leaves the WAL unchanged.
 
 use synod_protocol::durable::InstanceState;
 use synod_protocol::log::entries::{Command, Entry};
@@ -29,7 +30,7 @@ fn epoch() -> Ballot {
     Ballot { round: 1, node: node(1) }
 }
 
-/// What a start finds, and its progress.
+/// The state that a node loads from these files, and the store's count of synced batches (its *progress*).
 fn start(image: &Image) -> (Durable, u64) {
     let dir = directory();
     image.write_to(dir.path()).and_then(|()| prepare(dir.path())).unwrap();
@@ -45,7 +46,8 @@ struct Run {
     dir: TempDir,
     /// The state and the progress after the last synced batch, and after each later one.
     states: Vec<(Durable, u64)>,
-    /// The instances after the last synced batch with more than log records, and after each later batch.
+    /// The states of the instances that a start may find: the state after the last synced batch that had more than log
+    /// records, and the state after each later batch.
     owed_instances: Vec<BTreeMap<Instance, InstanceState>>,
     /// The files after each step.
     images: Vec<Image>,
@@ -67,7 +69,8 @@ impl Run {
         let mut store = Sqlite::open(dir.path(), node(1)).unwrap();
         let sync = Log::Sync { epoch: epoch(), after: 0, entries: Vec::new() };
         store.write(&[Record::Recovery(Recovery::Found), Record::Log(sync)], "", true).unwrap();
-        // The first lap creates the vote file and marks the database, which syncs both.
+        // The first lap creates the vote file, and marks the database as one that has a vote file. That syncs both
+        // files.
         store.tick(true).unwrap();
         store.write(&[Record::Recovery(Recovery::Hear { node: node(3), heard: <_>::default() })], "", true).unwrap();
         store.idle().unwrap();
@@ -174,7 +177,8 @@ impl Run {
         &self.images[first + self.dice.index(last + 1 - first)]
     }
 
-    /// Each file keeps any of its unsynced writes, the vote file by sector. The seal is at most that of step `sealed`.
+    /// Each file keeps any of its unsynced writes, the vote file by sector. The seal file is the version of step
+    /// `sealed`, or an older one.
     fn fail_power(&mut self, sealed: usize) {
         let now = self.images.len() - 1;
         let mut image = self.image_since(self.database_synced, now).clone();
@@ -220,7 +224,7 @@ impl Run {
         assert!(found.1 >= self.states[0].1, "the progress falls");
     }
 
-    /// The seal is the oldest one, so only the other files can reveal a loss.
+    /// Each start gets the first version of the seal file, so only the other files can reveal a loss.
     fn corrupt_after_power_failure(&self) {
         let (first, last) = (&self.images[0], self.images.last().unwrap());
         let start_after = |base: &Image, name: &str, change: &dyn Fn(&mut Vec<u8>)| {
@@ -237,12 +241,13 @@ impl Run {
         ] {
             assert_eq!(found.recovery.forgotten, Part::ALL.into(), "{what}");
         }
-        // The header of a later lap counts the batches of all earlier ones.
+        // The header of a later lap counts the batches of all earlier laps.
         let (_, progress) = start_after(first, VOTES, &|votes| votes.clone_from(&last.0[VOTES]));
         assert!(progress >= self.votes_progress, "the rollback of the database is not detected");
     }
 
-    /// An unmarked database may have been changed by a release that ignores the vote file.
+    /// If the database is not marked as having a vote file, a release that ignores the vote file may have changed the
+    /// database. The vote file must then be quarantined instead of deleted.
     fn leave_lap_beside_unmarked_database(mut self) {
         [7, 0, 0].into_iter().for_each(|ticks| self.step(ticks, true, true, 0));
         let (dir, votes) = (self.dir.path(), &self.images.last().unwrap().0[VOTES]);
@@ -256,7 +261,8 @@ impl Run {
 fn run_seeds(count: u64) {
     for seed in 0..count {
         let mut run = Run::new(seed);
-        // Laps of only log entries or commit indexes change no digest.
+        // These laps have only log entries or only commit indexes, so the database's digests stay the same from lap to
+        // lap.
         [0, 0, 0, 7].into_iter().for_each(|ticks| run.step(ticks, true, true, 0));
         [0, 0, 7, 0].into_iter().for_each(|ticks| run.step(ticks, false, true, 0));
         (0..50).for_each(|_| run.random_step());

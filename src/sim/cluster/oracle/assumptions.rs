@@ -36,7 +36,8 @@ impl World {
             message,
             Message::Recovery(Recovery::Probe { .. } | Recovery::Present { .. } | Recovery::Refused { .. })
         );
-        // A node saves nothing from a sender in its pre-vote, and counts no vote of that sender.
+        // While a sender has not passed its own pre-vote, the receiver saves nothing from it and counts none of its
+        // votes.
         if !is_stale || is_admission || identity.pre_vote.is_some() || is_behind(life, seen.life, seen.progress) {
             return Ok(());
         }

@@ -26,8 +26,8 @@ impl Instances {
         self.chosen.keys().cloned().collect()
     }
 
-    /// Whether a node has the chosen value of an instance, or its retirement. A value of the current fixed quorum is owed
-    /// only by that quorum.
+    /// Whether a node has the chosen value of an instance, or its retirement. If the current fast quorum chose the
+    /// value, a node outside that quorum need not have it.
     pub(super) fn is_kept(&self, host: &Host, instance: &Instance) -> bool {
         let held = host.paxos().state(instance).and_then(|state| state.decided.or(state.accepted));
         let Some((value, _, ballot)) = self.chosen.get(instance) else { return held.is_none() };
