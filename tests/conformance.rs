@@ -2,7 +2,7 @@
 //!
 //! | rule | scenarios |
 //! |---|---|
-//! | A grant belongs to one acquisition, whose holder learns when it is lost. | [`grants`] |
+//! | Two callers never hold one grant of a lock, and a holder learns when it has lost its lock. | [`grants`] |
 //! | A wait lasts through outages until the user's deadline, reports them, and can be cancelled. | [`waits`] |
 //! | Threads and guards share what is known of the nodes. Every call ends. | [`failover`] |
 //! | The member list stays current, and a node that cannot serve is skipped. | [`members`] |

@@ -244,8 +244,8 @@ impl Connection {
         self.calls > 0 && began.elapsed() < self.inline_wait()
     }
 
-    /// Lets the next thread that serves the connection wait for its client. The poller counts such threads by the
-    /// clones of `token`.
+    /// Lets the next thread that serves the connection wait for its client. The poller limits the number of such
+    /// waiting threads, and counts them by the clones of `token`.
     pub(super) fn dedicate(&mut self, token: Arc<()>) {
         self.dedicated_thread = Some(token);
     }

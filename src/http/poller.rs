@@ -51,7 +51,7 @@ pub(super) struct Poller {
     connections: Arc<ConnectionTable>,
     /// Counts the connections that have a dedicated thread: each of them holds a clone of this `Arc`.
     dedicated_threads: Arc<()>,
-    /// Counts the connections with quick calls that have a dedicated thread, in the same way.
+    /// Counts the connections with quick calls that have a dedicated thread: each holds a clone of this `Arc`.
     quick_threads: Arc<()>,
     /// Whether the server has stopped accepting connections.
     has_stopped_accepting: AtomicBool,

@@ -23,17 +23,18 @@
 //!   may be cut off before their first commit.
 //! - **A drill** may follow the liveness check: a firewall in front of one node, or the replacement of every disk.
 //! - **A disaster** ends the run: several disks lose state at once, recoverably or not, and only safety is checked. In
-//!   one run of four a forced recovery replaces it, after which the cluster must work again with what the survivor had.
-//!   In another run of the four, members start on empty directories and on old copies of their directories. They must
-//!   serve as before once they are back on the right ones.
+//!   one run of four a forced recovery takes the disaster's place: one node survives, and the cluster must work again
+//!   with that node's data. In another run of the four, members start on empty directories and on old copies of their
+//!   directories. They must serve as before once they are back on the right ones.
 //!
 //! # Caveats
 //!
-//! - A full disk is injected above SQLite, and a disk gets one fault between two starts.
+//! - A full disk is injected above SQLite, so SQLite's own handling of it is not simulated. A disk gets at most one
+//!   fault between two starts of its node.
 //! - If a majority loses its state before the first write, epochs, commits, state and responses are still checked, but
 //!   not the rules that compare disks and messages across nodes.
-//! - The check that a TTL does not expire too late counts from the last entry that a leader has applied, so it misses a
-//!   delay before that entry. For sessions, the check applies only after a change of leader.
+//! - The check that a TTL does not expire too late measures from the last log entry that a leader has applied, and not
+//!   from the start of the TTL. For sessions, the check applies only after a change of leader.
 //!
 //! Every random choice must come from `World::dice`, and no iteration order may depend on the machine.
 

@@ -1480,8 +1480,8 @@ fn server__DecidedFormat() { use synod::server::DecidedFormat as It; { use synod
 fn server__Node() { use synod::server::Node as It; _ = It::start_with_format; _ = It::drain; }
 }
 
-// What only the first release has. Some of its inherent methods are now methods of the imported traits.
-// `paths_2ffe049_omitted.txt` lists the paths that fa7ad32 removed without an equivalent.
+// What only the first release has. Some inherent methods of that release are now trait methods, so this module imports
+// the traits. `paths_2ffe049_omitted.txt` lists the paths that fa7ad32 removed without an equivalent.
 mod release_2ffe049 {
 use super::*;
 use synod::protocol::registry::{Protocol as _, Steps as _, memory::Memory as _};

@@ -1,7 +1,8 @@
 //! A user's program, written with each of the three clients.
 //!
 //! A program runs each command in a thread, and all its threads share one client. In a command, `@` is the client's
-//! name, so that the three programs can use one cluster at the same time.
+//! name, so that the three programs can use one cluster at the same time. To report "its end" means to report that the
+//! command has succeeded, or with which error it has failed.
 //!
 //! | command | reports |
 //! |---|---|

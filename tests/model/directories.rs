@@ -7,8 +7,8 @@
 //! # Abstractions
 //!
 //! - A request and its response are one step. The requester keeps the response, so that response may become outdated.
-//! - Only members 0 and 1 make requests. Requests of the other two nodes would add nothing, because their responses
-//!   carry the same information.
+//! - Only members 0 and 1 make requests. A request from node 2 or 3 would tell them nothing that the responses from
+//!   that node do not.
 //! - A node loses all of its state or none, and gets a new incarnation only after such a loss.
 //! - A peer can always tell whether one boot descends from another.
 //! - A restarted node waits for every running member, unless the scenario lets it time out.
@@ -261,7 +261,7 @@ impl Model for Scenario {
                 actions.push(Action::EndRestartPreVote(member));
             }
         }
-        // The bystander matters only to the first rule.
+        // The bystander matters only to the property `HARMLESS`, which is not checked with timeouts.
         let peers = || running().filter(|peer| *peer < MEMBERS || !self.times_out);
         for from in running().filter(|from| *from < 2) {
             actions.extend(peers().filter(|to| *to != from).map(|to| Action::Call { from, to }));

@@ -1,7 +1,8 @@
 //! Models the fast ballot, and acceptors that have learned the chosen value, in one Paxos instance across recoveries
 //! and handoffs. An *offer* is a proposal in the fast ballot.
 //!
-//! Views, classic ballots, recovery and handoff are those of [`crate::handoff`]. This model adds the following rules.
+//! A *view* is a numbered set of acceptors. Views, classic ballots, recovery and handoff are those of
+//! [`crate::handoff`]. This model adds the following rules.
 //!
 //! 1. View n has two *fast ballots*, below every classic ballot and ordered by view. The *quorum* of the lower one is
 //!    all acceptors, and that of the higher one is the *fixed quorum*, the majority with the highest IDs. They have no
@@ -10,20 +11,22 @@
 //!    ballot.
 //! 2. An acceptor of a view that is not joint may offer a value if it has no state for the instance and is *complete*.
 //!    In the first view every acceptor is complete. In a later view, an acceptor is complete once it has copied the
-//!    acceptances of so many acceptors that they, together with itself, intersect every majority.
+//!    acceptances of so many acceptors that they, together with itself, intersect every majority of that view.
 //! 3. An acceptor of the quorum accepts an offer of its own view if it has no state, or if it has itself accepted the same
 //!    proposal and promised nothing higher.
 //! 4. The value is chosen when the whole quorum has accepted it. An offer ends when its proposer learns of a new
 //!    incarnation of an acceptor.
-//! 5. A node copies a fast acceptance from a peer's answer only if the node is an acceptor in the view of that answer.
-//!    If the fast ballot belongs to that same view, the node must also be in the ballot's quorum.
+//! 5. A node that recovers or copies asks its peers for their state, and each answer names the peer's view. The node
+//!    copies a fast acceptance only if it is an acceptor in that view. If the fast ballot belongs to that same view,
+//!    the node must also be in the ballot's quorum.
 //! 6. A node that has learned v in ballot b keeps nothing else. It reports (b, v) to a Prepare above b, accepts v in a
 //!    classic ballot from b on, refuses offers, and passes the decision on to nodes that recover or copy.
 //! 7. A node need not sync a learned value at once. It must sync the value when it receives a peer's answer during its
 //!    own recovery or copying.
 //!
 //! A wiped acceptor may accept a second value in one fast ballot. Rules 4 and 5 ensure that the second is not chosen
-//! while a copy of the first survives and ties with it.
+//! while a copy of the first survives. Otherwise a later phase 1 could find both values in one ballot, and adopt the
+//! wrong one.
 //!
 //! | action | meaning |
 //! |---|---|
@@ -40,8 +43,9 @@
 //!
 //! - Each offer has its own tally. The real protocol achieves that with a tag in each vote, which names the offer. Even
 //!   offers carry one value, odd ones another.
-//! - An offer outlives its proposer, whose own acceptor receives it like any other. So only a crash that loses a
-//!   decision needs an action; any other just makes a node incomplete.
+//! - An offer stays in the network even if its proposer crashes, and the proposer's own acceptor receives it as other
+//!   acceptors do. So the model needs a crash action only for the loss of an unsynced decision. Any other crash only
+//!   keeps a node from making offers for a while, which the model already allows.
 //! - An offer starts with the true incarnations. When a vote reports a newer incarnation, the model ignores that vote
 //!   instead of ending the offer. A real proposer may start with outdated incarnations, which can only end its offer
 //!   sooner, so it counts no vote that the model does not count.
@@ -85,7 +89,7 @@ enum Defect {
     NonMemberInherits,
     /// A node outside the fixed quorum copies that quorum's votes when it recovers.
     OutsiderInherits,
-    /// The fixed quorum uses the same ballot as all acceptors, whose offers may still be around.
+    /// Both quorums share one fast ballot, although offers that were sent to all acceptors may still be in flight.
     QuorumsShareBallot,
     /// An acceptor that has learned the chosen value omits it from its promises.
     LearnedReportsNothing,

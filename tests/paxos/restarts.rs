@@ -73,8 +73,8 @@ fn accepts_from_before_a_restart_are_ignored_and_the_restart_count_is_durable() 
     nodes.hold(0, "accept", 0..3);
     let call = nodes.start_proposal(0, "old");
     nodes.wait_held(0, "accept", 0..3);
-    // Restart node 1 alone. Node 0 hears of the restart from its peer, which does not clear its gates, so they still
-    // hold the messages.
+    // Restart node 1 alone. Node 0 learns of the restart from node 1's messages. A node that learns of it that way
+    // keeps its gates, so node 0 still holds the messages.
     let era = json!({"generation": 1, "count": {"restarts": 1, "resets": 0}});
     let _: Json = nodes.call(1, "lab.restart_local", &(json!({"era": era, "extent": "instances"}),));
     assert_eq!(fault(call.join().unwrap()).code, RESTARTED.code);

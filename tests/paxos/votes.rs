@@ -25,7 +25,7 @@ fn choose_in_fixed_quorum(cluster: &Cluster, node: u32, names: &mut Vec<String>)
     });
 }
 
-/// Asserts that a node has learned its own name in each of these instances.
+/// Asserts that a node has learned the value of each of these instances, which is the instance's name.
 #[track_caller]
 fn assert_knows(cluster: &Cluster, node: u32, names: &[String]) {
     for name in names {
@@ -262,8 +262,9 @@ fn propose_with_fault(inject: &str) -> (usize, String) {
     (names.len(), fs::read_to_string(trace).unwrap())
 }
 
-/// strace counts the syncs of each thread separately, and a few threads share the proposals. So a run with a high count
-/// may end without a kill, and the test requires only that some run was killed at the vote file.
+/// Each run kills the node at its Nth sync. strace counts the syncs of each thread separately, and a few threads share
+/// the proposals. So a run with a high N may end without a kill, and the test requires only that some run was killed at
+/// the vote file.
 #[test]
 fn a_kill_at_any_sync_loses_no_chosen_value() {
     if has_strace() {

@@ -26,7 +26,7 @@ fn a_started_node_has_followed_the_restart_that_it_missed() {
         call(last, "propose", json!(["earlier"])).unwrap();
         call(first, "lab.node.crash", json!([last])).unwrap();
         call(first, "restart", json!([options])).unwrap();
-        // No message from another node can tell it of the restart.
+        // No message from another node can tell the stopped node of the restart.
         (0..4).for_each(|node| _ = call(sandbox.port(node), "lab.link.cut", json!([last])).unwrap());
         call(first, "lab.node.start", json!([last])).unwrap();
         assert_eq!(call(last, "decided", json!([])).unwrap()["decided"], false, "{options}");
@@ -51,7 +51,8 @@ fn up_and_a_concurrent_command_leave_one_lab() {
     }
 }
 
-/// `synod up` waits for the outer command's lab, and must not keep the inner command from joining it.
+/// `synod lock` has started a lab, and runs a program that calls `synod put`. Meanwhile `synod up` waits for that lab
+/// to stop, and must not keep `synod put` from using the lab.
 #[test]
 fn a_waiting_up_lets_a_nested_command_finish() {
     let sandbox = Sandbox::new();

@@ -68,8 +68,8 @@ fn a_requested_election_has_few_steps_and_states_the_shells_rule() {
     let rules = texts.each_ref().map(|text| rule.find(text).expect(text).as_str());
     assert!(rules[0].contains("unless a requested election") && rules == [rules[0]; 3], "{rules:?}");
 
-    // The leader may be replaced before it answers the candidacy. The explanation then neither says that the leader
-    // stays nor gives the rule for staying, so compare the two counts.
+    // The leader may be replaced before it answers the candidacy. The explanation must give the reason why a leader
+    // stays exactly as often as it says "leader stays", which may be never.
     let run = elect(3, 0, &format!("{} announces a candidacy", ports[0]));
     assert_eq!(run.matches("leader stays").count(), run.matches(rules[0]).count(), "{run}");
 

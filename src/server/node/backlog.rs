@@ -76,7 +76,7 @@ struct Allowance {
 
 struct Queue {
     lane: Lane,
-    /// Each with the tick of its arrival.
+    /// The waiting inputs, each with the tick of its arrival.
     inputs: VecDeque<(u64, Input)>,
     bytes_in_flight: usize,
 }

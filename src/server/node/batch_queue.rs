@@ -67,8 +67,8 @@ pub(crate) struct BatchQueues {
     pub(crate) commands: BatchQueue,
     /// Clients' linearizable reads, which wait while a confirmation round is running.
     pub(crate) reads: BatchQueue,
-    /// Clients' proposals. They wait here while the driver has its maximum number of proposal batches in flight. They
-    /// do not wait for proposals whose first ballot has failed, because those can take much longer.
+    /// Clients' proposals. They wait here while the driver has its maximum number of proposal batches in flight. That
+    /// limit applies only while some running proposal is in its first ballot, because a retry can take much longer.
     pub(crate) proposals: BatchQueue,
     /// A description of the state that this node has lost. It is set while the loss keeps the node from voting in a
     /// protocol.

@@ -529,8 +529,8 @@ impl Driver {
             Input::Watch { topic, watch, deadline_ticks } => self.watch(topic, watch, deadline_ticks),
             Input::Restart { era, extent, reply } => {
                 // A restart begins a new experiment, so clear the injected faults and drop the held and delayed
-                // messages, unless this node has already heard of the restart from a peer. Its faults were then
-                // injected after the restart, and must stay.
+                // messages, unless a peer's message has told this node of the restart before this call arrived. The
+                // faults that this node has now may then be newer than the restart, and must stay.
                 if extent != Extent::DefaultInstance && self.host.era() < era.after(Extent::Instances) {
                     self.peers.clear_faults();
                     self.tracer.record_restart(&mut self.clocks, extent == Extent::All);
@@ -881,9 +881,10 @@ impl Driver {
     /// Has the file writer write the decided files, and then send these responses.
     fn write_files(&mut self, responses: Vec<Action>) {
         let tasks = std::mem::take(&mut self.tasks);
-        // Two kinds of response must follow file changes that an earlier turn may have left in the file writer's queue:
-        // the response to a client's own Commit of a value that the node has just learned, and the response to a
-        // restart that the node has just heard of from a peer.
+        // A client may expect the decided files to be current when it gets one of two responses. One is the response to
+        // its call of `commit`, and the other is the response to a restart. If a peer has already told this node the
+        // same, an earlier turn has queued the file change, so the response must also go through the file writer's
+        // queue.
         let may_be_queued = |action: &Action| responds_to_guest(action) || matches!(action, Action::Restarted(_));
         if tasks.is_empty() && !responses.iter().any(may_be_queued) {
             responses.into_iter().for_each(|action| self.execute(action));

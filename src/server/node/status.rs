@@ -144,8 +144,8 @@ pub struct DamageRow {
     pub table: String,
     /// A description of the affected records.
     pub what: String,
-    /// The local time of detection. It is empty if a peer has reported a rollback of this node's data, until this node
-    /// restarts.
+    /// The local time at which the node found the corruption. It is empty for a rollback of this node's data that a
+    /// peer has reported to the running process.
     pub at: String,
 }
 

@@ -1,9 +1,10 @@
 //! Ends a run with starts on wrong directories, which an operator then corrects in any order.
 //!
 //! Each member has several directories: the real one, empty ones, old copies, and those of its earlier starts. One
-//! member, the *witness*, keeps running on its real directory. A joining node and any learners or removed nodes look on.
-//! The oracle follows one directory per node, so it is switched off, and the two rules of the guide's chapter `state`
-//! are checked instead.
+//! member, the *witness*, keeps running on its real directory. A joining node and any learners or removed nodes look
+//! on. The oracle follows one directory per node, so it is switched off, and two rules of the guide's chapter `state`
+//! are checked instead. First, a start that has not passed its pre-vote invalidates no other directory. Second, no node
+//! recovers from a directory that another responder knows to be rolled back.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -30,7 +31,7 @@ const AWAITS_WITNESS: u64 = 240 * MS;
 /// The number of each member's real directory.
 const REAL: usize = 0;
 
-/// The checker of the two rules.
+/// The checker of the two rules that the module's documentation states.
 pub(super) struct Mistakes {
     witness: NodeId,
     /// The number of responses that a readmission needs.
@@ -40,7 +41,7 @@ pub(super) struct Mistakes {
     unaccepted: Vec<(NodeId, BootId)>,
     /// The starts that the witness knows to be rolled back.
     rolled_back: Vec<(NodeId, BootId)>,
-    /// Whether such a start has passed its pre-vote, because the witness was out of its reach.
+    /// Whether a start on a rolled-back directory has passed its pre-vote, because the witness was out of its reach.
     is_unwitnessed: bool,
 }
 
@@ -54,8 +55,8 @@ struct Member {
     /// Whether a directory besides the real one has passed a pre-vote.
     has_moved: bool,
     started: u64,
-    /// While the process recovers its log: its incarnation, and the members that have sent their logs to it, without
-    /// those that were rolled back.
+    /// While the process recovers its log: its incarnation, and the members that have sent their logs to it. A member
+    /// that runs on a rolled-back directory is not counted.
     responders: Option<(u64, BTreeSet<NodeId>)>,
 }
 

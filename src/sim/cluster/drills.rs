@@ -1,5 +1,5 @@
-//! Drills: a single fault in a healthy cluster, such as a firewall in front of one node. A drill can require progress
-//! and data that the cluster need not keep under the random faults of the fault phase.
+//! Drills: a single fault in a healthy cluster, such as a firewall in front of one node. With only one fault, the
+//! checks can be stricter than under random faults. For example, no post of the eventual board may be lost.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,8 @@ use crate::check::ensure;
 
 /// How often a condition is checked. An operator's script may be this quick.
 const POLL: u64 = 10 * MS;
-/// The longest time that a cluster gets to settle on a leader. Elections do not depend on the size of the values.
+/// The longest time that a cluster gets to settle on a leader. It is the same for runs with large values, because those
+/// do not slow an election.
 const MAX_SETTLING: u64 = 110 * SECOND;
 /// For this long a node's timeouts may still follow the round trips that it measured during the faults.
 const MEASUREMENTS: u64 = 5 * SECOND;
@@ -54,7 +55,7 @@ impl World {
     fn block_one_node(&mut self, members: &[usize]) -> Step {
         let (round, majority) = (self.setup.round(), self.oracle.members().majority());
         if self.dice.one_in(2) {
-            // An idle cluster becomes quiet.
+            // Leave the cluster idle until it sends fewer heartbeats.
             self.run_until(self.now + 2 * SECOND + 10 * round)?;
         } else {
             self.serves(members, members.len(), &[Task::ProbePut], self.patience())?;

@@ -91,7 +91,8 @@ impl World {
         self.require_recovery(&order, former, committed, patience)
     }
 
-    /// Dismisses the clients, and replaces the oracle with the check for one log per cluster ID.
+    /// Dismisses the clients, and replaces the oracle with a single check: nodes with the same cluster ID must have the
+    /// same committed entries.
     pub(super) fn replace_oracle(&mut self) -> Step {
         self.check_history()?;
         self.clients.reset_for_new_cluster();

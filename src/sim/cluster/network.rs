@@ -102,8 +102,8 @@ struct Exchange {
     previous: Option<u64>,
     /// Whether the callee has sent its response.
     is_answered: bool,
-    /// The packets that have overtaken those of the previous exchange. TCP holds them back, and the callee starts a
-    /// request only after it has responded to the previous one.
+    /// The packets that have overtaken those of the previous exchange. They are held back, because TCP delivers in
+    /// order, and because a server handles a connection's next request only after it has responded to the previous one.
     held: Vec<Packet>,
 }
 

@@ -150,7 +150,8 @@ fn campaign_reaches_every_condition_without_a_violation() {
     }
 }
 
-/// Few seeds draw this link, on which one value takes longer than a call may go without progress.
+/// Few seeds draw the slowest link. Sending one value over it takes longer than a call's timeout, so the call survives
+/// only because it reports progress.
 #[test]
 #[ignore = "slow"]
 fn the_largest_values_cross_the_narrowest_links_without_a_violation() {

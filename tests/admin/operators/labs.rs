@@ -18,8 +18,8 @@ fn starting_a_lab_is_reported_and_can_be_forbidden() {
     work.fails(&format!("SYNOD_NO_START=1 {synod} lock job -- touch ran"), 3, "--no-start forbids");
     work.fails(&format!("{synod} --no-start -c 'put k v'"), 3, "--no-start forbids");
     assert!(!work.path("ran").exists() && !work.path("lab").exists());
-    // The program reaches the lab, also through another wrapper. A user name and a CA in the environment must not make
-    // it look for another cluster.
+    // The program that `synod lock` runs must reach the lab that `synod lock` has started, also from a nested
+    // `synod lock`. A user name and a CA in the environment must not make it look for another cluster.
     let program = format!("sh -c '{synod} --no-start put k v > out; synod lock inner -- synod get k'");
     let ran = work.run(&format!("SYNOD_USER=ann SYNOD_TLS_CA=other {synod} lock job -- {program}"));
     assert_eq!(ran.assert_exit(0), ["v"]);

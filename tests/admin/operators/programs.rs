@@ -173,7 +173,8 @@ fn a_program_in_its_own_group_ends_with_the_wrappers_group_also_without_proc() {
     {
         for wrapper in WRAPPERS {
             work.run(&format!("{launcher} synod {wrapper} -- sh -c 'exit 7'")).assert_exit(7);
-            // Without job control, Ctrl-Z must not stop the group.
+            // Without a shell's job control, nothing could resume a stopped program. So Ctrl-Z must not stop its
+            // process group.
             work.run(&format!("exec setsid {launcher} synod {wrapper} -- sh -c 'kill -TSTP 0'")).success();
             let running = work
                 .start(&format!("echo $$ > group; exec setsid {launcher} synod {wrapper} -- timeout 600 sh idle main"));

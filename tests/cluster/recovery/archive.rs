@@ -79,8 +79,8 @@ fn has_file(cluster: &Cluster, node: u32, instance: &str, value: &str) -> bool {
 fn values_survive_a_restart_and_are_served_from_the_archive() {
     let (mut cluster, mut chosen) = (Cluster::bootstrap(3, &THREE), Chosen::new());
     let fast = choose_fast(&cluster, 1, &mut chosen);
-    // The fixed quorum (ballot 0.1) needs a cluster version that only the first decision raises, so the first decision
-    // cannot use it.
+    // Ballot 0.1, the fast ballot that needs only a majority, requires a higher cluster version. The leader raises the
+    // version only after the cluster's first decision, so that decision must use ballot 0.0.
     assert!(fast.ballot.to_string() == "0.0" || fast.ballot.to_string() == "0.1" && chosen.len() > 1, "{fast:?}");
     choose(&cluster, 2, "i", MANY, &mut chosen);
     wait_until_learned(&cluster, &THREE, &chosen);

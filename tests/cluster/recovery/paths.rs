@@ -64,7 +64,7 @@ fn a_misplaced_seal_is_refused_after_an_upgrade() {
     assert_misplaced_seals_are_refused(stopped(earlier_binary()));
 }
 
-/// That release left the marker of an external seal empty.
+/// In a directory of 0.4.0, the file `seal.external` is empty, and so tells nothing about the seal that belongs to it.
 #[test]
 fn a_misplaced_seal_is_refused_after_an_upgrade_from_0_4_0() {
     assert_misplaced_seals_are_refused(stopped(binary_of("5aef14b")));

@@ -1,4 +1,5 @@
-//! "Ready", "healthy" and "a member" cover the decisions, posts and keys as well as the replicated log.
+//! A node may be reported as ready, healthy or a member only when it has the Paxos decisions, the eventual board and
+//! its keys of the hash table. The replicated log alone is not enough.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -32,7 +33,8 @@ fn a_wiped_node_is_ready_only_with_all_posts_and_keys() {
     cluster.wait_until_ready(&THREE);
     cluster.post_many(&THREE, DECISIONS);
     cluster.write_many(1, Kind::DhtKey, DECISIONS);
-    // No vote is lost in a cluster with only posts and keys, so it survives even the loss of two disks.
+    // The eventual board and the hash table use no votes, so a cluster with only such data survives even the loss of
+    // two disks.
     for wiped in [&[1, 2][..], &[3], &[1], &[2]] {
         let node = wiped[0];
         cluster.wipe(wiped);

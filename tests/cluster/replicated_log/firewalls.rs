@@ -37,7 +37,7 @@ fn followers_replace_a_leader_that_they_cannot_call() {
             let status = cluster.log_status(blocked);
             status.leader.is_none() && !status.eligible
         });
-        // It never learns of its removal, and keeps calling.
+        // The blocked node never learns of its removal, and keeps calling.
         cluster.remove(others[0], blocked);
         cluster.wait_for_handoff(&others);
         assert_eq!(cluster.get(others[0], "k").unwrap(), "after");
@@ -69,7 +69,8 @@ fn the_doctor_names_a_follower_that_cannot_call_the_leader_and_the_leader_outlas
     wait_for("the metric", || page(cluster.port(3), "/metrics").contains("\nsynod_server_ready 1\n"));
 }
 
-/// All members are ready, but a transfer between the accounts of the two followers would fail.
+/// All members are ready, but an operation in which one follower calls the other, such as a two-phase commit, would
+/// fail.
 #[test]
 fn the_doctor_names_a_follower_that_cannot_call_the_other_follower() {
     let mut cluster = Cluster::new(4);

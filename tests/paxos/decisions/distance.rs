@@ -117,7 +117,7 @@ fn multicalls_stay_ordered_while_connections_with_several_requests_break() {
     load_until(&links, 40, |client, _| {
         let increment = json!({"methodName": "kv.incr", "params": [format!("n{client}"), 1, {"deadline_ms": 1000}]});
         let results: Vec<Json> = cluster.call(follower, "system.multicall", &(vec![increment; 10],)).unwrap();
-        // A call whose message was lost twice has a fault instead of a value.
+        // A forwarded call is retried once. If the link breaks again, the call returns a fault instead of a value.
         for value in results.iter().filter_map(|result| result[0]["value"].as_u64()) {
             assert!(last[client as usize].swap(value as usize, SeqCst) < value as usize, "{results:?}");
         }

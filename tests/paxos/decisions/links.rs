@@ -81,7 +81,8 @@ fn a_large_value_is_chosen_at_10_mbit_per_second() {
     assert!(proxied.bytes.load(Ordering::Relaxed) < 40_000_000, "{:?}", proxied.bytes);
 }
 
-/// Each transfer takes longer than a call may go without progress.
+/// Sending each value takes longer than the timeout of a call between nodes, so the call must survive by reporting
+/// progress.
 #[test]
 fn large_writes_complete_at_1_mbit_per_second() {
     let proxied = Proxied::start(|_, bytes| Duration::from_nanos(8000 * bytes as u64));

@@ -21,7 +21,7 @@ fn failed_proposals_do_not_count_towards_the_limit() {
     nodes.start(0);
     (0..5).for_each(|at| assert_eq!(fault(nodes.try_propose(0, 1, &format!("i{at}"), 20)).code, UNAVAILABLE.code));
     nodes.start_stopped_nodes();
-    // Unlike a write, a read returns only once this follower has applied the log, and with it the limit.
+    // Unlike a write, a read returns only once this follower has applied the log entry that sets the instance limit.
     assert_eq!(
         retry_unavailable(|| nodes.client(0).call::<_, LimitsAnswer>("kv.limits", &())).unwrap().instance_limit,
         Some(3)

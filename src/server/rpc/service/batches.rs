@@ -74,8 +74,8 @@ enum Class {
     Look,
     /// [`PLAIN_WRITES`], which enter the log in order because they are a [`Run`].
     Write,
-    /// Calls of this method. They share a batch if the node keeps their order (see [`Run`]), or if each concerns a
-    /// different instance, lock, register or overlay key.
+    /// Calls of one method, which the string names. They share a batch if the node keeps their order (see [`Run`]), or
+    /// if each concerns a different instance, lock, register or overlay key.
     Only(&'static str),
     Alone,
 }
@@ -108,7 +108,7 @@ impl Profile {
         | Call::OverlayMethods(_)
         | Call::TpcMethods(_) = call
         {
-            // A read of a register writes the value back.
+            // A read of a register counts as a change, because it writes the value back.
             let objects = call.objects().into_iter().flatten();
             let mut changed = objects.filter(|object| method.role == Role::Client || object.space == Space::Register);
             profile.name = changed.next().map(|object| object.name.into_owned());

@@ -50,7 +50,7 @@ impl Votes {
     pub(crate) fn check_held(&self, host: &Host) -> Verdict {
         let (me, log) = (host.id(), replicated(host).log());
         let current = |node| host.recovery().durable().heard.get(&node).map_or(0, |peer| peer.life.incarnation);
-        // The responses to a pre-vote readmit no node: they are discarded when it ends.
+        // Skip the responses that a node collects during its pre-vote: it discards them when the pre-vote ends.
         for (node, _) in host.recovery().logs().filter(|_| host.identity().pre_vote.is_none()) {
             ensure(self.recovery_responses.get(&node) >= Some(&current(node)), rule::CURRENT_VOTES, || {
                 format!("node {me} recovers by a response that node {node} sent before it lost its state")

@@ -181,7 +181,8 @@ impl InstanceRecord {
     }
 }
 
-/// The first fast ballot needs all members, and the second the majority with the highest IDs.
+/// There are two fast ballots. The lower one needs all members, and the higher one needs the majority with the highest
+/// IDs.
 fn is_fast_quorum(voters: &BTreeSet<NodeId>, ballot: Ballot, members: &Members) -> bool {
     let outside = if ballot == FAST_BALLOT { 0 } else { members.len() - members.majority() };
     members.iter().skip(outside).all(|node| voters.contains(&node))

@@ -1,8 +1,9 @@
 //! Kills, power failures and corruption at every write of a store with a vote file.
 //!
 //! A *frame* is one batch in the vote file, and a *lap* is the time until the database takes these batches. The model
-//! of the disk sees only the files: SQLite has synced when its WAL and the seal both change, and the vote file when a
-//! synced batch leaves the WAL unchanged.
+//! of the disk cannot observe syncs, and infers them from the files. If a batch changes both the WAL and the seal,
+//! SQLite has synced. If a batch that had to be synced leaves the WAL unchanged, that batch went to the vote file, so
+//! the vote file was synced.
 
 use synod_protocol::durable::InstanceState;
 use synod_protocol::log::entries::{Command, Entry};
@@ -46,8 +47,8 @@ struct Run {
     dir: TempDir,
     /// The state and the progress after the last synced batch, and after each later one.
     states: Vec<(Durable, u64)>,
-    /// The states of the instances that a start may find: the state after the last synced batch that had more than log
-    /// records, and the state after each later batch.
+    /// The states of the instances that a start may find: the state after the last synced batch that had a record from
+    /// outside the replicated log, and the state after each later batch.
     owed_instances: Vec<BTreeMap<Instance, InstanceState>>,
     /// The files after each step.
     images: Vec<Image>,
@@ -109,7 +110,7 @@ impl Run {
                 node: node(3),
                 heard: PeerState { progress: number, ..<_>::default() },
             }),
-            // The vote file has no such record.
+            // The vote file cannot hold this kind of record, so its batch goes to the database.
             _ => Record::Retire { prefix: format!("r{number}/").parse().unwrap() },
         }
     }
@@ -177,8 +178,8 @@ impl Run {
         &self.images[first + self.dice.index(last + 1 - first)]
     }
 
-    /// Each file keeps any of its unsynced writes, the vote file by sector. The seal file is the version of step
-    /// `sealed`, or an older one.
+    /// Simulates a power failure. Each file returns to a random version since its last sync, and each sector of the
+    /// vote file does so separately. The seal file is the version of step `sealed`, or an older one.
     fn fail_power(&mut self, sealed: usize) {
         let now = self.images.len() - 1;
         let mut image = self.image_since(self.database_synced, now).clone();
@@ -261,8 +262,8 @@ impl Run {
 fn run_seeds(count: u64) {
     for seed in 0..count {
         let mut run = Run::new(seed);
-        // These laps have only log entries or only commit indexes, so the database's digests stay the same from lap to
-        // lap.
+        // These laps have only log entries or only commit indexes, which do not change the checksums of the database's
+        // tables. The store must still tell the frames of one lap from those of the next.
         [0, 0, 0, 7].into_iter().for_each(|ticks| run.step(ticks, true, true, 0));
         [0, 0, 7, 0].into_iter().for_each(|ticks| run.step(ticks, false, true, 0));
         (0..50).for_each(|_| run.random_step());
