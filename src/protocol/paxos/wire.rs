@@ -18,16 +18,17 @@ pub const CALLS: [Entry; 5] = [
     Entry {
         name: "accept",
         help: "Runs phase 2 of Paxos on this acceptor: accepts the value unless a higher ballot was promised. \
-               Returns accepted (boolean), promised_ballot and promised_pair. Ballots have the same forms as in \
+               Returns accepted (boolean), promised_ballot and promised_pair. Fails with fault 111 if the node has \
+               accepted another value in this ballot, or learned another value. Ballots have the same forms as in \
                prepare. The value may have any type but nil.",
         parameters: &[parameter("ballot", &[BALLOT]), parameter("value", &[ANY]), INSTANCE],
         ..CALL
     },
     Entry {
         name: "commit",
-        help: "Notifies this node that the value was chosen. Returns committed (boolean). The node refuses if it has \
-               accepted another value in this ballot, or learned another value. Otherwise it trusts the caller: \
-               committing a value that no majority has accepted breaks agreement.",
+        help: "Notifies this node that the value was chosen. Returns committed, which is always true. Fails with \
+               fault 111 if the node has accepted another value in this ballot, or learned another value. Otherwise \
+               the node trusts the caller: committing a value that no majority has accepted breaks agreement.",
         parameters: &[parameter("ballot", &[BALLOT]), parameter("value", &[ANY]), INSTANCE],
         ..CALL
     },
