@@ -90,8 +90,8 @@ fn decisions_that_57fec12_left_in_a_vote_file_are_kept() {
     assert!(is_archived());
 }
 
-/// Format 9 of `node.db` marks a database that has a vote file. No release writes that format, so this fixture comes
-/// from the commit that introduced it.
+/// Format 9 of `node.db` marks a database that has a vote file. No release up to 0.5.0 writes that format, so this
+/// fixture comes from the commit that introduced it.
 #[test]
 fn a_crashed_directory_of_bf8ef0b_opens_intact() {
     fixture_opens_intact("bf8ef0b", "snapshot-killed", 9);

@@ -263,8 +263,8 @@ fn propose_with_fault(inject: &str) -> (usize, String) {
 }
 
 /// Each run kills the node at its Nth sync. strace counts the syncs of each thread separately, and a few threads share
-/// the proposals. So a run with a high N may end without a kill, and the test requires only that some run was killed at
-/// the vote file.
+/// the proposals. So a run with a high N may end without a kill, and the test requires only that some run was killed
+/// after it had begun to sync the vote file.
 #[test]
 fn a_kill_at_any_sync_loses_no_chosen_value() {
     if has_strace() {

@@ -204,7 +204,7 @@ fn a_rollback_closes_and_reports_stale_accounts() {
     nodes.kill(0);
     assert!(std::process::Command::new("cp").arg("-R").arg(nodes.data_of(0)).arg(&copy).status().unwrap().success());
     // A silent member prolongs the payer's pre-vote, during which the payee does not save the payer's boot ID. The
-    // payment below then happens before the payee could notice a later rollback.
+    // payment must wait for the end of that pre-vote, or the payee could not notice the rollback below.
     nodes.process(2).signal("STOP");
     nodes.start(0);
     let before = pay(nodes.client(0), payer, payee).unwrap();

@@ -118,8 +118,8 @@ fn the_servers_modules_form_no_cycle() {
 const LAYERS: &str = "config method wire clock quorum description restart_count cluster paxos service log bully \
                       eventual register overlay tpc registry strong recovery durable answer ask host delivery \
                       leaderless trace mutants compat";
-/// The modules that may name every protocol: those whose types have a variant or field for each protocol, such as
-/// `Message` and `Record`, and the re-exports of old paths.
+/// The modules that any layer may import, even a lower one: those whose types have a variant or field for each
+/// protocol, such as `Message` and `Record`, and the re-exports of old paths.
 const SHARED: [&str; 9] = [
     "answer",
     "ask",

@@ -23,7 +23,8 @@ use synod_protocol::types::NodeId;
 use super::input::{Action, Input};
 
 const WINDOW_BYTES: usize = 4 << 20;
-/// The bytes that each call adds to its lane's window, besides the size of its data.
+/// The bytes that a write or proposal adds to its lane's window, besides the size of its data. Every input also takes
+/// this many bytes of the turn's allowance.
 const CALL_BYTES: usize = 1 << 10;
 const BULK_BYTES: usize = 16 << 10;
 const TURN_BYTES: usize = 1 << 20;
@@ -34,7 +35,7 @@ pub(super) const SLICE: Duration = Duration::from_millis(10);
 enum Lane {
     /// Small single commands, such as the renewals of locks.
     Commands,
-    /// Large commands, and the commands of one multicall. The latter all use this lane, so that they stay in order.
+    /// Large commands, and all commands of a multicall that must keep its order.
     Bulk,
     Proposals,
     /// The writes to the named service, such as the registers or one overlay. Each service has its own lane, so that one
@@ -98,7 +99,8 @@ impl Backlog {
         Self { lanes: Vec::new(), last_lane: 0, allowance, has_unserved_reads: false, next_expiry: u64::MAX }
     }
 
-    /// Gives the new turn its allowance. If an earlier turn has left reads unserved, this turn admits no new reads.
+    /// Gives the new turn its allowance. If an earlier turn has left reads unserved, this turn admits nothing from
+    /// [`Lane::Others`], which has the reads.
     pub(super) fn begin_turn(&mut self, has_unserved_reads: bool) {
         self.allowance = Allowance { bytes: TURN_BYTES, until: clock::now() + SLICE };
         self.has_unserved_reads = has_unserved_reads;

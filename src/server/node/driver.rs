@@ -881,10 +881,9 @@ impl Driver {
     /// Has the file writer write the decided files, and then send these responses.
     fn write_files(&mut self, responses: Vec<Action>) {
         let tasks = std::mem::take(&mut self.tasks);
-        // A client may expect the decided files to be current when it gets one of two responses. One is the response to
-        // its call of `commit`, and the other is the response to a restart. If a peer has already told this node the
-        // same, an earlier turn has queued the file change, so the response must also go through the file writer's
-        // queue.
+        // A client may read the decided files right after its call of `commit`, or after a restart. If a peer has
+        // already told this node of that decision or restart, an earlier turn has queued the file change, so the
+        // response must also go through the file writer's queue.
         let may_be_queued = |action: &Action| responds_to_guest(action) || matches!(action, Action::Restarted(_));
         if tasks.is_empty() && !responses.iter().any(may_be_queued) {
             responses.into_iter().for_each(|action| self.execute(action));

@@ -253,7 +253,8 @@ impl PeerConnection {
         }
         self.peer.traffic().sent.fetch_add(body.len() as u64, Ordering::Relaxed);
         request.is_bulk |= body.len() >= BULK_BYTES;
-        // An overlay's small request also counts as a transfer, because its response may be large.
+        // Mark an overlay's small request too: if its response turns out to be large, that transfer belongs to the
+        // overlay.
         request.is_of_overlay = request.messages.iter().any(|Outgoing { message, .. }| {
             message.is_of_overlay()
                 && (message.weight() >= BULK_BYTES || body.len() < BULK_BYTES && !message.is_upkeep())

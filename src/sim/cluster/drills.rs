@@ -1,5 +1,5 @@
-//! Drills: a single fault in a healthy cluster, such as a firewall in front of one node. With only one fault, the
-//! checks can be stricter than under random faults. For example, no post of the eventual board may be lost.
+//! Drills: planned faults in a healthy cluster, which allow stricter checks than random faults. For example, when every
+//! disk is replaced in turn, no post of the eventual board may be lost.
 
 use std::collections::BTreeSet;
 

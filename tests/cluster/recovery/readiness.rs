@@ -1,5 +1,5 @@
-//! A node may be reported as ready, healthy or a member only when it has the Paxos decisions, the eventual board and
-//! its keys of the hash table. The replicated log alone is not enough.
+//! A node becomes a member only when it has the Paxos decisions as well as the replicated log. It is ready only when it
+//! also has the eventual board and its keys of the hash table.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

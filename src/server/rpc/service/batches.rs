@@ -210,8 +210,8 @@ impl Service {
     ) -> Pending {
         let is_independent = calls.iter().flatten().any(|call| call.is_independent);
         let (budget, began) = (Arc::new(Budget::new(self.multicall.output_bytes)), clock::now());
-        // This becomes a fault if the caller disconnects or loses its access. All remaining calls then return that
-        // fault.
+        // This becomes a fault if the caller loses its access, or if the check at the end of the loop finds that it has
+        // disconnected. All remaining calls then return that fault.
         let mut caller = Ok(auth.clone());
         let (mut started, mut calls) = (Vec::with_capacity(calls.len()), calls.into_iter().peekable());
         let (mut next, mut arrived) = (None, self.handle.lab_era());

@@ -178,8 +178,8 @@ impl Run {
         &self.images[first + self.dice.index(last + 1 - first)]
     }
 
-    /// Simulates a power failure. Each file returns to a random version since its last sync, and each sector of the
-    /// vote file does so separately. The seal file is the version of step `sealed`, or an older one.
+    /// Simulates a power failure. The database and its WAL return together to a random version since their last sync.
+    /// Each sector of the vote file does so separately. The seal file is the version of step `sealed`, or an older one.
     fn fail_power(&mut self, sealed: usize) {
         let now = self.images.len() - 1;
         let mut image = self.image_since(self.database_synced, now).clone();

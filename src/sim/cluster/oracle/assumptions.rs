@@ -36,8 +36,8 @@ impl World {
             message,
             Message::Recovery(Recovery::Probe { .. } | Recovery::Present { .. } | Recovery::Refused { .. })
         );
-        // While a sender has not passed its own pre-vote, the receiver saves nothing from it and counts none of its
-        // votes.
+        // While a sender has not passed its own pre-vote, the receiver counts none of its votes, so that sender cannot
+        // mislead it.
         if !is_stale || is_admission || identity.pre_vote.is_some() || is_behind(life, seen.life, seen.progress) {
             return Ok(());
         }
