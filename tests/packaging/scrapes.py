@@ -84,7 +84,7 @@ with ExitStack() as stack:
 
     def calm(number, up):
         heard = [peer(other, other in up) for other in addresses if other != number]
-        return scrape(addresses[number], "synod_server_has_leader 1", "synod_memory_whole 1", *heard)
+        return scrape(addresses[number], "synod_server_has_leader 1", "synod_memory_whole 1", "synod_server_ready 1", *heard)
 
     def at_one_place(up):
         """A follower that is one entry behind would be so for ten minutes here."""
@@ -101,7 +101,7 @@ with ExitStack() as stack:
     cases.append(case(at_one_place([1, 2]), ["SynodNodeNotHeard"]))
     nodes[2].kill()
     alone = scrape(addresses[1], "synod_server_has_leader 0", peer(2, False))
-    cases.append(case([alone], ["SynodNoLeader", "SynodCannotDecide", "SynodNodeNotHeard"]))
+    cases.append(case([alone], ["SynodNoLeader", "SynodNotReady", "SynodCannotDecide", "SynodNodeNotHeard"]))
     # JSON is YAML, too.
     (work / "tests.yml").write_text(json.dumps({"rule_files": [str(packaging / "alerts.yml")], "tests": cases}))
     subprocess.run([promtool, "test", "rules", work / "tests.yml"], check=True)
