@@ -1,16 +1,18 @@
 //! Tests that use Python's standard library as the XML-RPC client and as the terminal.
 
 use std::ffi::OsStr;
+use std::fs;
 use std::path::Path;
 use std::process::Command;
 
 use synod_testkit::sample_or_full;
-use tempfile::TempDir;
+use tempfile::{NamedTempFile, TempDir};
 
 use crate::support::nodes::Nodes;
 use crate::support::ports::Ports;
-use crate::support::process::Ran;
+use crate::support::process::{Process, Ran};
 use crate::support::shell::Sandbox;
+use crate::support::wait_for_count;
 
 #[test]
 fn pythons_stock_client_sees_the_documented_interface() {
@@ -33,17 +35,14 @@ fn a_lab_behaves_like_a_sequential_model() {
         let sandbox = Sandbox { ports: Ports::take([5, 3][usize::from(seed % 2)]), data: TempDir::new().unwrap() };
         let mut session = sandbox.shell().session();
         session.send("status", &format!("{0} of {0} nodes are up", sandbox.ports.count()));
-        run("lab_model.py", [seed, 500].iter().chain(&sandbox.ports.all()).map(u16::to_string));
+        run_steps("lab_model.py", 500, [seed].iter().chain(&sandbox.ports.all()).map(u16::to_string));
     }
 }
 
 #[test]
 fn the_manuals_test_suite_passes_again_and_again() {
     let nodes = Nodes::lab(5);
-    // In parts, because a program has a time limit.
-    for _ in 0..sample_or_full(1, 10) {
-        run("lab_suite.py", [100].iter().chain(&nodes.ports.all()).map(u16::to_string));
-    }
+    run_steps("lab_suite.py", sample_or_full(100, 1000), nodes.ports.all().iter().map(u16::to_string));
 }
 
 #[test]
@@ -89,6 +88,19 @@ fn at_the_prompt(state: &Path) {
 fn run<S: AsRef<OsStr>>(name: &str, args: impl IntoIterator<Item = S>) {
     let ran = Ran::run(script(name).args(args), "");
     assert_eq!(ran.assert_exit(0), ["ok"], "{}", ran.stderr);
+}
+
+/// Runs a script whose first argument is a number of steps, and which writes one byte to stderr for each step. The
+/// timeout applies to each step, because all steps together can take any time on a busy machine.
+#[track_caller]
+fn run_steps(name: &str, steps: usize, args: impl IntoIterator<Item = String>) {
+    let stderr = NamedTempFile::new().unwrap();
+    let mut command = script(name);
+    command.arg(steps.to_string()).args(args).stderr(stderr.reopen().unwrap());
+    let mut process = Process(command.spawn().unwrap());
+    let written = || fs::read_to_string(&stderr).unwrap();
+    wait_for_count(name, steps, || if process.0.try_wait().unwrap().is_some() { steps } else { written().len() });
+    assert!(process.wait_exit().success() && written().len() >= steps, "{}", written());
 }
 
 /// The command that runs a script from `tests/python`.

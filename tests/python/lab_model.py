@@ -1,6 +1,6 @@
 """Checks a lab against a sequential model, with a stock client and without any sleep or poll.
 
-Arguments: the seed, the number of steps, and the nodes' ports. Each step is one call or a multicall at a random node.
+Arguments: the number of steps, the seed, and the nodes' ports. Each step is one call or a multicall at a random node.
 The program is a correct proposer, and every value is unique, so state that survives a restart shows.
 """
 
@@ -12,7 +12,7 @@ import sys
 from urllib.request import urlopen
 from xmlrpc.client import Fault, ServerProxy
 
-SEED, STEPS, *PORTS = map(int, sys.argv[1:])
+STEPS, SEED, *PORTS = map(int, sys.argv[1:])
 NODES = {port: ServerProxy(f"http://127.0.0.1:{port}") for port in PORTS}
 MAJORITY = len(PORTS) // 2 + 1
 IGNORED = 111
@@ -248,5 +248,5 @@ for number in range(STEPS):
     step()
     if number % 25 == 24:
         states += check_stage()
+    print(end=".", file=sys.stderr, flush=True)
 assert states > STEPS // 25, f"the stage showed only {states} states"
-print("ok")

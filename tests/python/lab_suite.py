@@ -17,8 +17,9 @@ with tempfile.TemporaryDirectory() as directory:
 
 result = unittest.TestResult()
 while result.testsRun < COUNT:
+    before = result.testsRun
     unittest.defaultTestLoader.loadTestsFromTestCase(module.PaxosTest).run(result)
     assert result.testsRun > 0 and result.wasSuccessful(), (result.testsRun, result.failures, result.errors)
+    print(end="." * (result.testsRun - before), file=sys.stderr, flush=True)
     # The next run restarts through another node.
     module.nodes.append(module.nodes.pop(0))
-print("ok")
