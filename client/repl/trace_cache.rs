@@ -188,7 +188,7 @@ impl Lab {
     fn merged_within(&self, times: impl Fn(u32) -> Range<u64>) -> Trace {
         let acceptors = Vec::from_iter(self.cluster.acceptors().iter().map(|port| port.number()));
         let reader = self.trace_cache.reader.lock();
-        // Only the stage on the web page uses `State` events.
+        // Omit the `State` events, which the nodes record for the stage on the web page.
         reader.merged(&acceptors, self.trace_cache.started_us, |node, row| {
             row.name() != Name::State && times(node).contains(&row.us)
         })

@@ -168,7 +168,8 @@ impl Renewer {
     }
 
     /// Stops the renewals and makes the call that ends the lease, unless that has been done. If the lease is lost, this
-    /// returns an error without a call. The call is retried only until the lease expires.
+    /// returns an error without a call. The call is retried until the lease expires, but for at least `ATTEMPT`. The
+    /// caller's deadline limits both.
     pub(crate) fn end(
         &mut self,
         caller: Caller,

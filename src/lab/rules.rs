@@ -210,7 +210,7 @@ impl<'a> Check<'a> {
             acceptors: history.header.nodes.len(),
             lanes: client_lanes(events),
             skew_us: skews.max().unwrap_or(0).saturating_mul(2),
-            // `Gap::Off` precedes the missing events, so it counts only from its position on. Every other gap is
+            // `Gap::Off` precedes the missing events, so it counts only from its position on. Any other gap may be
             // recorded after the missing events, so it counts from the start.
             has_gap: events.iter().any(|event| event.name() == Name::Gap && !event.is_gap(Gap::Off)),
             promises,

@@ -636,8 +636,8 @@ impl Replica {
         }
     }
 
-    /// Raises the cluster version if this node leads and the log has no command yet. Clients that use only Paxos
-    /// instances never append a command, so the leader appends one itself.
+    /// Raises the cluster version if this node leads, the log has no command yet, and all members support the newest
+    /// version. Clients that use only Paxos instances never append a command, so the leader appends one itself.
     pub(crate) fn ensure_version(&mut self) {
         if self.log.leads().is_some() && self.versions().lacks_first_command() {
             self.propose(Action::Expire);

@@ -2,7 +2,8 @@
 //! each round can only use what the running nodes report.
 //!
 //! The advice is ordered by what it can lose. A node cannot tell a lost disk from one that is not mounted, so the
-//! checks of the directories come first. If they find the state on some disk, no command that can lose data is needed.
+//! checks of the directories come first. If they find the missing state, the commands that can lose data may no longer
+//! be needed.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

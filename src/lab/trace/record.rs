@@ -110,9 +110,9 @@ impl Files {
     }
 }
 
-/// Whether an event applies to a record whose oldest event has the number `first`. Each file begins with `Gap` events
-/// which say that the previous file was discarded. They are written in advance, so they apply only once the previous
-/// file is really gone.
+/// Whether an event applies to a record whose oldest event has the number `first`. When a file is full, the next file
+/// begins with `Gap` events which say that the full file was discarded. They are written in advance, so they apply only
+/// once that file is really gone.
 #[must_use]
 pub fn applies(row: &Row, first: u64) -> bool {
     let is_of_older_file = || row.name() == Name::Gap && row.about.note.as_deref() == Some(Gap::Discarded.as_str());

@@ -67,8 +67,9 @@ impl Bully {
             && self.form_majority(self.peers.iter().filter(|(_, it)| !it.calls.are_unanswered).map(|(id, _)| *id))
     }
 
-    /// Ignores a message of an unreachable peer. If the peer's heartbeat claims a majority, responds with a heartbeat
-    /// that withdraws this node's vote, because only a response can reach the peer.
+    /// Ignores a message of an unreachable peer. If the peer's heartbeat claims a majority, responds with a heartbeat,
+    /// because only a response can reach the peer. Once this node has ignored the peer for a silence timeout, that
+    /// heartbeat no longer lists the peer, which withdraws this node's vote.
     pub(super) fn reject(&self, from: NodeId, message: &Message, out: &mut Out) {
         if matches!(message, Message::Heartbeat(beat) if beat.eligible) {
             out.send(from, Message::Heartbeat(self.heartbeat(false)));

@@ -10,8 +10,8 @@ use crate::types::NodeId;
 
 /// How often a new acceptor reports that it has copied the state, in ticks.
 const REPORT_TICKS: u64 = 3;
-/// If a running acceptor has not responded to this node's calls for this many ticks, the node stops waiting for that
-/// acceptor's state.
+/// If a running acceptor has not responded to this node's calls for this many ticks, the node treats it as down, and
+/// stops waiting for its board and its hash table keys. Copying still needs responses from a quorum.
 const UNANSWERED_TICKS: u64 = 100;
 
 /// The volatile state of the handoff; the recovery protocol tracks the copying.

@@ -263,7 +263,7 @@ impl Host {
     }
 
     /// Records a peer's restart count during a recovery, and returns whether to adopt that count. A production cluster
-    /// may have begun as a lab, and so have a count above 0. Adopting a count deletes all instances, which costs
+    /// may have begun as a lab, and so have a count above 0. Adopting a count may delete all instances, which costs
     /// nothing on a recovering node that has none. But a count never decreases, and a single peer's count may be wrong.
     /// So as many acceptors as a readmission needs must report the count, except in a forced recovery or a bootstrap.
     fn inherits_count(&mut self, from: NodeId, count: RestartCount, message: &Message) -> bool {

@@ -59,7 +59,7 @@ pub(super) struct Fetching {
     hash: u64,
     goal: u64,
     request_ticks: u64,
-    /// Whether the last request has timed out. The source's next message then gets the request again, as its response.
+    /// Whether the last request has timed out. If so, this node repeats it in response to the source's next Accept.
     is_overdue: bool,
 }
 

@@ -58,7 +58,7 @@ impl Tracer {
     pub(super) fn refresh(&mut self, nodes: &Nodes, caller: &Caller) {
         if self.is_watching {
             // This call only keeps the node recording its changes, which arrive with the lab's record. With `i64::MAX`
-            // as `since`, the response lists none of them.
+            // as `since`, the response lists only the last change.
             let watch = |node| nodes.call::<_, IgnoredAny>(node, caller, "lab.state", &(i64::MAX, WATCH_MS)).ok();
             nodes.in_parallel(nodes.all().into_iter(), watch);
         }
