@@ -23,8 +23,8 @@
 //! 4. **Synchronisation.** The leader synchronises each follower that promised, from the last index at which their logs
 //!    agree. The follower applies this atomically: with the new epoch but only part of the leader's log, it could be
 //!    mistaken for a follower that has all of it ("the epoch durable before the history is").
-//! 5. **Replication.** The leader appends client commands as entries and sends them in order with Accept. A batch grows
-//!    until the previous batch is committed. Each Accept also carries the commit index.
+//! 5. **Replication.** The leader appends client commands as entries and sends them in order with Accept. While the
+//!    window of uncommitted batches is full, the next batch grows. Each Accept also carries the commit index.
 //! 6. **Commit.** An entry is committed once a majority has accepted it *in the leader's epoch*. Followers learn this
 //!    from the next Accept.
 //!
