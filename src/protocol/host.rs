@@ -248,6 +248,7 @@ impl Host {
         self.check_membership(sender.from, message)?;
         self.check_generation(sender, message, out)?;
         self.check_restart_count(sender, message, out)?;
+        self.record_use(sender.from, message, out);
         self.check_boot_id(sender, message, out)?;
         self.reply_with_inquiry(sender.from, message, out);
         Ok(())

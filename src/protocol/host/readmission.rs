@@ -242,7 +242,7 @@ impl Host {
         self.recovery.set_page_request(peer, self.paxos.recovery_request(peer));
     }
 
-    /// Records the nodes that a response names, and whether the cluster has ever held client data.
+    /// Records the nodes that a response names, and whether its sender confirms that the cluster is unused.
     fn apply_referral(&mut self, from: NodeId, response: &InquiryResponse, out: &mut Out) {
         let Referral { members, initial, is_unused } = response.referral.as_deref().cloned().unwrap_or_default();
         let log = if let Some(Page::Log(log)) = &response.page { Some(log) } else { None };
@@ -253,7 +253,6 @@ impl Host {
             self.recovery.record_unused_report(from);
         }
         let mut stored = self.recovery.durable().cluster.clone();
-        stored.is_used |= !is_unused;
         for (node, address) in initial.iter().filter(|_| agrees).flat_map(|initial| initial.addresses()) {
             if stored.cluster.initial.is_some() && !address.is_empty() {
                 stored.addresses.entry(*node).or_insert_with(|| address.clone());
@@ -364,6 +363,22 @@ impl Host {
         self.paxos.renewed(node);
         self.strong.iter_mut().for_each(|strong| strong.renewed(node));
         self.registered.each_mut().for_each(|protocol| protocol.renewed(node));
+    }
+
+    /// Saves a peer's report that the cluster may have held client data. The report counts even if the response is too
+    /// late to readmit this node, or if its sender has lost its state since. The saved report may then be all that keeps
+    /// the members from bootstrapping an empty cluster.
+    pub(super) fn record_use(&mut self, from: NodeId, message: &Message, out: &mut Out) {
+        let Message::Recovery(Recovery::Told(response)) = message else { return };
+        mutant!(LateReportIgnored if !self.recovery.expects(from, response) => return);
+        // Earlier releases send no referral, so they cannot confirm that the cluster is unused.
+        let is_used = response.referral.as_ref().map_or(response.part == Part::Log, |referral| !referral.is_unused);
+        let stored = &self.recovery.durable().cluster;
+        // A node that has its state saves nothing, because a peer that is merely corrupt sends the same report. Saving it
+        // would keep an unused cluster from bootstrapping again after that peer is wiped.
+        if is_used && !stored.is_used && self.recovery.wants(response.part) {
+            self.save_stored(Stored { is_used, generation: self.generation(), ..stored.clone() }, out);
+        }
     }
 
     /// Merges a peer's instances. Also syncs the archive: the copied values replace promises and acceptances, so they

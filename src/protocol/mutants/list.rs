@@ -414,6 +414,7 @@ mutants! {
     DhtTrustsFormingRing: "reports a key as missing although the ring omits its owners", Overlays;
     LossSavedAtOnce: "saves the boot ID of a peer that has not passed its pre-vote", NodeSeeds;
     RestartSkipsPreVote: "votes after a restart without asking the members whether it was rolled back", Scripts;
+    LateReportIgnored: "ignores a report of client data in the response to an earlier inquiry", NodeSeeds;
     CrashedPeerReadmits: "expects a member that has stopped responding to readmit it", Scripts;
     RecoveringPeerReadmits: "offers to readmit a peer although it is recovering itself", Scripts;
     PreVoteKeepsRecords: "keeps the boot IDs that it has saved on a wrong directory", Scripts;

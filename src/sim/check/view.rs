@@ -3,7 +3,7 @@
 use std::fmt;
 
 use synod_protocol::host::Host;
-use synod_protocol::recovery::state::Part;
+use synod_protocol::recovery::state::{Corruption, Part};
 use synod_protocol::strong::Replica;
 use synod_protocol::types::Ballot;
 
@@ -45,7 +45,9 @@ pub(crate) struct View {
     pub(crate) has_responses: bool,
     /// Whether the node holds client data or a membership change.
     pub(crate) is_used: bool,
-    /// Whether the node holds client data, a membership change, or evidence of corruption.
+    /// Whether the node holds client data, a membership change, or evidence of corruption. A rollback that a peer has
+    /// revealed counts only once a peer has also reported client data. Until then the node's state is the same as after
+    /// a rollback in a cluster that was never used, and such a cluster must bootstrap again.
     pub(crate) has_data: bool,
 }
 
@@ -65,6 +67,8 @@ impl View {
             () => Health::Voting,
         };
         let is_used = !log.is_unused() || host.has_accepted();
+        let is_evidence =
+            |damage: &Corruption| !Corruption::is_rollback(&damage.what) || recovery.durable().cluster.is_used;
         Self {
             health,
             is_acceptor_intact: !recovery.is_lost(Part::Single) && !recovery.is_lost(Part::Register),
@@ -84,7 +88,7 @@ impl View {
             is_in_handoff: host.acceptors().previous.is_some(),
             has_responses: recovery.logs().next().is_some(),
             is_used,
-            has_data: is_used || !recovery.durable().damages.is_empty(),
+            has_data: is_used || recovery.durable().damages.iter().any(is_evidence),
         }
     }
 

@@ -54,6 +54,7 @@ pub const KNOWN: &[Mutant] = &[
     Mutant::EarlierAnswersCount,
     Mutant::LossSavedAtOnce,
     Mutant::RecoversFromOldCopy,
+    Mutant::LateReportIgnored,
     Mutant::GapEndsOwnEpoch,
     Mutant::FullDiskEndsRepair,
     Mutant::EarlierEntryTakenBack,

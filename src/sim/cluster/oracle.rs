@@ -15,6 +15,7 @@ use synod_protocol::host::{Host, Sender};
 use synod_protocol::log::entries::Command;
 use synod_protocol::log::state::Record as LogRecord;
 use synod_protocol::quorum::Members;
+use synod_protocol::recovery::Message as Recovery;
 use synod_protocol::recovery::state::{BootId, Part, Record as RecoveryRecord};
 use synod_protocol::service::command::V7;
 use synod_protocol::service::reply::Position;
@@ -242,6 +243,21 @@ impl Observed {
     }
 }
 
+/// Checks that a recovering node has saved a report of client data from a peer that it knows. A second bootstrap counts
+/// as undetectable if no node has saved such a report, so an ignored report must be a violation of its own.
+fn check_use_is_saved(host: &Host, received: &[(Sender, Message)]) -> Verdict {
+    let durable = host.recovery().durable();
+    let reporter = received.iter().find_map(|(sender, message)| {
+        let Message::Recovery(Recovery::Told(response)) = message else { return None };
+        let (identity, known) = (sender.identity.as_ref()?, durable.heard.get(&sender.from)?);
+        let is_known = identity.life == known.life && identity.cluster.id? == host.cluster().id?;
+        (is_known && response.part == Part::Log && !response.referral.as_ref()?.is_unused).then_some(sender.from)
+    });
+    ensure(reporter.is_none() || durable.cluster.is_used, rule::REMEMBERS_USE, || {
+        format!("node {} ignores the report of node {}", host.id(), crate::check::shown(reporter))
+    })
+}
+
 fn is_sole_acceptor(host: &Host) -> bool {
     host.acceptors().nodes().iter().eq([host.id()])
 }
@@ -343,6 +359,9 @@ impl World {
         }
         if !received.is_empty() {
             node.votes.check_held(host)?;
+        }
+        if !has_reloaded && [node.view.health, view.health] == [Health::Recovering; 2] {
+            check_use_is_saved(host, received)?;
         }
         if node.is_rolled_back && view.incarnation != node.view.incarnation {
             node.is_rolled_back = false;

@@ -252,6 +252,28 @@ fn wiped_nodes_do_not_bootstrap_again_after_a_write() {
     assert!(THREE.into_iter().all(|id| !cluster.votes(id)));
 }
 
+/// Nodes 1 and 2 return to copies from before any write. Only node 3 can tell them whether they have lost data.
+#[test]
+fn rolled_back_majority_bootstraps_again_only_if_the_cluster_was_never_used() {
+    for is_used in [false, true] {
+        let mut cluster = HostCluster::of(&THREE, 1);
+        let disks = cluster.disks.clone();
+        assert!(!is_used || cluster.put(1, "acknowledged"));
+        cluster.stop(&[1, 2]);
+        [1, 2].into_iter().for_each(|id| cluster.boot(id, &THREE));
+        cluster.run(100);
+        cluster.stop(&[1, 2]);
+        [1, 2].into_iter().for_each(|id| cluster.replace_disk(node(id), disks[&node(id)].clone()));
+        [1, 2].into_iter().for_each(|id| cluster.boot(id, &THREE));
+        cluster.run(100);
+        assert!([1, 2].into_iter().all(|id| cluster.host(id).identity().life.incarnation > 0));
+        cluster.wipe(3);
+        cluster.boot(3, &THREE);
+        cluster.run(300);
+        assert_eq!(THREE.map(|id| cluster.votes(id)), [!is_used; 3]);
+    }
+}
+
 #[test]
 fn empty_nodes_with_different_contact_lists_do_not_bootstrap() {
     let mut cluster = HostCluster::empty(1);

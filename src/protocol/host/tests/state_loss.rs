@@ -321,6 +321,38 @@ fn bootstrap_waits_for_a_caller_even_if_its_message_was_ignored() {
     }
 }
 
+/// Node 2 reports client data in a response that cannot readmit node 1, and then loses its own state. That response is
+/// the only remaining sign of the data.
+#[test]
+fn any_response_that_reports_client_data_prevents_a_repeated_bootstrap() {
+    let expected = || first_page(Part::Log, None);
+    let responses = [
+        InquiryResponse { incarnation: LOST, ..expected() },
+        InquiryResponse { is_pre_vote: true, ..expected() },
+        InquiryResponse { part: Part::Single, after: Some("x".into()), ..expected() },
+        expected(),
+    ];
+    for (response, is_unused) in responses.iter().flat_map(|response| [(response, false), (response, true)]) {
+        let (mut host, _) = inquiring_host(2, &Part::ALL);
+        let referral = Some(Box::new(Referral { members: None, initial: None, is_unused }));
+        let sender = sender_in(&host, (2, 0, false));
+        receive(&mut host, sender, Recovery::Told(InquiryResponse { referral, ..response.clone() }));
+        abstain(&mut host, 2, true);
+        assert_eq!(host.recovery().is_lost(Part::Log), !is_unused, "{response:?}");
+    }
+}
+
+/// Node 2's report of client data arrives only after node 1 has learned that node 2 was wiped.
+#[test]
+fn a_report_of_client_data_counts_although_its_sender_has_lost_its_state_since() {
+    let (mut host, _) = inquiring_host(3, &Part::ALL);
+    let (before, after) = (sender_in(&host, (2, 0, false)), sender_in(&host, (2, LOST, false)));
+    receive(&mut host, after, Recovery::Progress { batches: 0 });
+    let referral = Some(Box::new(Referral { members: None, initial: None, is_unused: false }));
+    receive(&mut host, before, Recovery::Told(InquiryResponse { referral, ..first_page(Part::Log, None) }));
+    assert!(host.recovery().durable().cluster.is_used);
+}
+
 /// The last response completes both the pre-vote and the conditions for a repeated bootstrap.
 #[test]
 fn a_repeated_bootstrap_inherits_the_log_in_the_responses() {

@@ -26,6 +26,7 @@ pub(crate) const ONE_PROCESS: &str = "a member is the process at its address";
 pub(crate) const FORCED: &str = "a forced recovery gives one working cluster with a new ID";
 pub(crate) const HARMLESS_START: &str = "a start that has not passed its pre-vote invalidates no other directory";
 pub(crate) const NO_OLD_SOURCE: &str = "no node relies on a directory that a reachable member knows to be rolled back";
+pub(crate) const REMEMBERS_USE: &str = "a recovering node saves a peer's report that the cluster has been used";
 pub(crate) const TRUE_ROLLBACK: &str = "no peer reports an intact directory as rolled back";
 pub(crate) const NO_FALSE_ALARM: &str = "nodes with one history report no divergence";
 pub(crate) const READY: &str = "a node that reports its state has the log, the instances and the registers";
