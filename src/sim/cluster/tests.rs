@@ -67,27 +67,30 @@ mod rare_states {
 
     use crate::tests::recorded::{self, Target};
 
-    /// A name, the number of initial members, the faults that lead to the state, and whether a run's events show it.
-    struct RareState(&'static str, u32, &'static [Action], fn(&str) -> bool);
+    /// A name, the number of initial members, the faults that lead to the state, and whether a run's report shows it.
+    struct RareState(&'static str, u32, &'static [Action], fn(&Report) -> bool);
 
-    const STATES: [RareState; 5] = [
-        RareState("FullDiskDuringChange", 2, &[Action::FullDisk, Action::Add], |events| {
+    const STATES: [RareState; 6] = [
+        RareState("FullDiskDuringChange", 2, &[Action::FullDisk, Action::Add], |Report { events, .. }| {
             events.match_indices("fault: full disk, at ").any(|(at, fault)| {
                 let view = events[..at].rsplit_once(&format!(" {}: ", &events[at + fault.len()..][.."node 1".len()]));
                 view.and_then(|(_, view)| view.lines().next())
                     .is_some_and(|view| view.contains("leader, changing members"))
             })
         }),
-        RareState("SoleMemberBootstrapsAgain", 1, &[Action::Wipe], |events| {
+        RareState("SoleMemberBootstrapsAgain", 1, &[Action::Wipe], |Report { events, .. }| {
             events.contains(Sometimes::SecondBootstrap.name())
         }),
-        RareState("ItemIsDeliveredAgain", 1, &[], |events| events.contains(r#""deliveries":2"#)),
-        RareState("BothMembersWipedBesideJoiner", 2, &[Action::Wipe, Action::Add], |events| {
+        RareState("ItemIsDeliveredAgain", 1, &[], |Report { events, .. }| events.contains(r#""deliveries":2"#)),
+        RareState("BothMembersWipedBesideJoiner", 2, &[Action::Wipe, Action::Add], |Report { events, .. }| {
             events
                 .split_once("not a member")
                 .is_some_and(|(_, later)| later.contains("node 1: wiped") && later.contains("node 2: wiped"))
         }),
-        RareState("StaleDatabaseAheadOfSeal", 3, &[Action::Rollback, Action::Stale], |events| {
+        RareState("AllReplaced", 1, &[Action::Replace], |Report { coverage, .. }| {
+            coverage.counts.contains_key(Sometimes::AllReplaced.name())
+        }),
+        RareState("StaleDatabaseAheadOfSeal", 3, &[Action::Rollback, Action::Stale], |Report { events, .. }| {
             events.contains("is ahead of its seal")
         }),
     ];
@@ -113,8 +116,7 @@ mod rare_states {
         }
 
         fn replay(&self, options: &str) -> Option<String> {
-            self.3(&assert_passes(&case(options.strip_prefix("--seed ")?)?, &self.options()).events)
-                .then(|| "none".to_owned())
+            self.3(&assert_passes(&case(options.strip_prefix("--seed ")?)?, &self.options())).then(|| "none".to_owned())
         }
 
         fn similar(&self, stale: &str) -> Vec<String> {
@@ -141,7 +143,9 @@ fn campaign_reaches_every_condition_without_a_violation() {
     // The rarest conditions need all seeds.
     if sample_or_full(false, true) {
         let mut unreached = totals.unreached();
-        unreached.retain(|name| *name != Sometimes::Undecided.name());
+        // Few seeds reach these two, so the next test and `rare_states` choose seeds that do, and require them there.
+        let directed = [Sometimes::DecidedOnNarrowLink, Sometimes::AllReplaced].map(Sometimes::name);
+        unreached.retain(|name| *name != Sometimes::Undecided.name() && !directed.contains(name));
         assert_eq!(unreached, [""; 0]);
     }
     assert!(totals.branched > 0);
