@@ -48,6 +48,22 @@ fn until_one_ring(nodes: &Nodes, members: &[usize]) {
     });
 }
 
+/// Waits until each virtual node of a whole cluster has its true predecessor and successors. A list can name all nodes
+/// and still skip a virtual node. A lookup then returns a wrong owner, and a write goes to that node too.
+#[track_caller]
+fn until_stable_ring(nodes: &Nodes) {
+    wait_for("a stable ring", || {
+        let rows = |node| ring(nodes, node).own.into_iter().map(move |own| (id(nodes, node), own));
+        let mut points: Vec<_> = nodes.all().flat_map(rows).collect();
+        points.sort_by_key(|(_, own)| own.position);
+        let node_at = |index: usize| points[index % points.len()].0;
+        points.iter().enumerate().all(|(index, (_, own))| {
+            own.predecessor == Some(node_at(index + points.len() - 1))
+                && (index + 1..).zip(&own.successors).all(|(next, successor)| *successor == node_at(next))
+        })
+    });
+}
+
 /// Asserts that each of these nodes finds the value, by a loop-free route that starts at that node.
 #[track_caller]
 fn assert_all_find(nodes: &Nodes, from: &[usize], overlay: &str, key: &str, value: &str) {
@@ -72,6 +88,7 @@ fn the_dht_survives_leaves_crashes_and_rejoins() {
     let mut nodes = Nodes::production(5);
     let all: Vec<usize> = nodes.all().collect();
     until_one_ring(&nodes, &all);
+    until_stable_ring(&nodes);
     for number in 0..20 {
         let key = format!("key {number}");
         let answer = set(&nodes, number % 5, "dht", &key, &format!("value {number}")).unwrap();
