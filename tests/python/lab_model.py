@@ -119,6 +119,7 @@ class Lab:
 
 
 lab = Lab()
+crashed = set()
 
 
 def expect(condition):
@@ -177,6 +178,7 @@ def miss_a_restart():
     """A node is down during a restart or reset, and is called as soon as it has been started."""
     down, port = rng.sample(PORTS, 2)
     NODES[port].lab.node.crash(down)
+    crashed.add(down)
     options = rng.choice([{}, {"all": True}, {"only_default": True}])
     lab.restart(port, options, NODES[port].restart(options), [down])
     NODES[port].lab.node.start(down)
@@ -220,6 +222,10 @@ def stage(port, name):
     for frame in frames:
         cells = [html.unescape(re.sub("<[^>]*>", "", cell)) for cell in re.findall("<dd>(.*?)</dd>", frame)]
         rows = [cells[at : at + 3] for at in range(0, 3 * len(PORTS), 3)]
+        # A reset keeps the instance "other", so its frames include the crash. A node that is down shows "?" for "none".
+        for down in map(int, re.findall(r'is-down" data-key="(\d+)"', frame)):
+            assert down in crashed
+            rows[PORTS.index(down)] = ["none" if cell == "?" else cell for cell in rows[PORTS.index(down)]]
         state = [
             (None if promised == "none" else parse(promised), None if ballot == "none" else (parse(ballot), value))
             for promised, ballot, value in rows
