@@ -217,7 +217,8 @@ fn an_ordinary_proposal_takes_one_row_for_each_broadcast() {
     let expected = "client proposes 5; starts ballot 1.@0; Prepare 1.@0; Promise 1.@0 ✓ 3 of 5; Accept 1.@0 5; \
                     Accepted 1.@0 ✓ 3 of 5; learns 5 is chosen; responds to client: 5";
     for _ in 0..sample_or_full(15, 200) {
-        lab.own("restart; set value 5 on @0");
+        // A node whose regular poll falls into the proposal could learn the value first, which takes another row.
+        lab.own("restart; hold learn all -> all; set value 5 on @0");
         wait_for("all messages to arrive", || !lab.own("diagram --all")["diagram"].to_string().contains("sent"));
         let output = lab.own("diagram");
         let diagram = output["diagram"].as_str().unwrap();
