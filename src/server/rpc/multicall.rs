@@ -16,6 +16,7 @@ use synod_protocol::acl::{Space, Use};
 use synod_xmlrpc::{self as xmlrpc, ArrayResponse, Call, Fault, I8, Value};
 
 use super::methods::{self, InOnePass, Method, Request};
+use super::record::RecordMethods;
 use super::run::{MethodResult, cannot_encode};
 
 /// The limits of one `system.multicall`.
@@ -140,6 +141,8 @@ impl OneCall {
                 let is_remote = |space| matches!(space, Space::Register | Space::Dht | Space::Index);
                 call.objects().iter().flatten().any(|object| object.usage == Use::Read && is_remote(object.space))
             }
+            // Each check fetches the records of all nodes.
+            Request::Call(methods::Call::RecordMethods(RecordMethods::Check(_))) => true,
             _ => false,
         }
     }
