@@ -374,8 +374,8 @@ impl Host {
         // Earlier releases send no referral, so they cannot confirm that the cluster is unused.
         let is_used = response.referral.as_ref().map_or(response.part == Part::Log, |referral| !referral.is_unused);
         let stored = &self.recovery.durable().cluster;
-        // A node that has its state saves nothing, because a peer that is merely corrupt sends the same report. Saving it
-        // would keep an unused cluster from bootstrapping again after that peer is wiped.
+        // Only a node that is recovering or copying this part saves the report. A peer that is merely corrupt sends the
+        // same report, and saving it at every restart would keep an unused cluster from bootstrapping again.
         if is_used && !stored.is_used && self.recovery.wants(response.part) {
             self.save_stored(Stored { is_used, generation: self.generation(), ..stored.clone() }, out);
         }

@@ -2,8 +2,8 @@
 //!
 //! A node may have started on the wrong directory: an empty mount point, or an old copy. A peer that saved the boot ID
 //! of that start would later report the real directory as rolled back. So the messages of a new process carry a
-//! [`PreVote`] mark, and **a peer saves nothing from a marked message, and counts no vote in it.** The process sends
-//! inquiries about the log, and removes the mark when the responses allow that:
+//! [`PreVote`] mark, and **a peer saves no boot ID from a marked message, and counts no vote in it.** The process
+//! sends inquiries about the log, and removes the mark when the responses allow that:
 //!
 //! | mark | the node | the pre-vote ends when |
 //! |---|---|---|
