@@ -397,6 +397,15 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_check_of_the_lab_counts_as_a_fetch() {
+        let call = |name: &str| serde_json::json!({ "methodName": name, "params": [] });
+        let mut out = Vec::new();
+        xmlrpc::to_call("system.multicall", &(["lab.check", "synod.version"].map(call),), &mut out).unwrap();
+        let calls = read_with_fallback(&String::from_utf8(out).unwrap(), &xmlrpc::Limits::default());
+        assert_eq!(Vec::from_iter(calls.into_iter().map(|call| call.unwrap().fetches_values())), [true, false]);
+    }
+
     fn read_with_fallback(text: &str, limits: &xmlrpc::Limits) -> Vec<Result<OneCall, Fault>> {
         read(Call::parse(text, limits).unwrap(), text, limits, 10).unwrap()
     }
