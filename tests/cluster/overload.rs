@@ -2,32 +2,46 @@
 
 use std::{fs, thread};
 
+use serde::Serialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value as Json, json};
-use synod::rpc::client::CallError;
 use synod::rpc::raw_connection::{RawConnection, request_head};
-use synod::xmlrpc::to_call;
+use synod::xmlrpc::{Limits, from_response, to_call};
 
 use crate::support::MAX_WAIT;
 use crate::support::cluster::{Cluster, THREE};
 use crate::support::nodes::{Nodes, address_of, wait_until_settled};
 
-/// Makes 64 calls at once, first at the leader and then at all nodes.
-fn check_flood(method: &str, params: impl Fn(usize) -> Json + Sync) {
+/// The HTTP request of an XML-RPC call.
+fn request(address: &str, method: &str, params: &impl Serialize) -> Vec<u8> {
+    let mut body = Vec::new();
+    to_call(method, params, &mut body).unwrap();
+    let length = format!("Content-Length: {}", body.len());
+    let head = request_head("POST", "/RPC2", &[&format!("Host: {address}"), "Content-Type: text/xml", &length]);
+    [head.as_bytes(), &body].concat()
+}
+
+/// Makes 64 calls at once, first at the leader and then at all nodes. The calls are encoded beforehand. They then arrive
+/// closer together, and the clients do not take the nodes' CPU time, as clients on other machines would not.
+fn check_flood(method: &str, params: impl Fn(usize) -> Json) {
     let cluster = Cluster::bootstrap(3, &THREE);
     cluster.put(1, "ready", "");
     let (leader, epoch) = (cluster.leader(1), cluster.log_status(1).epoch);
     for nodes in [&[leader][..], &THREE] {
+        let addresses = (0..64).map(|n| cluster.address(nodes[n % nodes.len()]));
+        let calls = Vec::from_iter(addresses.enumerate().map(|(n, to)| (request(&to, method, &params(n)), to)));
+        let send = |(request, address): &(Vec<u8>, String)| {
+            let mut connection = RawConnection::open(address.parse().unwrap(), MAX_WAIT).unwrap();
+            connection.send(request).unwrap();
+            from_response::<IgnoredAny>(connection.receive().unwrap(), &Limits::default()).unwrap()
+        };
         let results: Vec<_> = thread::scope(|scope| {
-            let start = |n: usize| {
-                let (client, params) = (cluster.client(nodes[n % nodes.len()]), params(n));
-                scope.spawn(move || client.call::<_, IgnoredAny>(method, &params))
-            };
-            Vec::from_iter((0..64).map(start)).into_iter().map(|call| call.join().unwrap()).collect()
+            let threads = Vec::from_iter(calls.iter().map(|call| scope.spawn(|| send(call))));
+            threads.into_iter().map(|thread| thread.join().unwrap()).collect()
         });
         assert!(results.iter().any(Result::is_ok), "{results:?}");
-        for error in results.iter().filter_map(|result| result.as_ref().err()) {
-            assert!(matches!(error, CallError::Fault(fault) if [100, 102].contains(&fault.code)), "{error}");
+        for fault in results.iter().filter_map(|result| result.as_ref().err()) {
+            assert!([100, 102].contains(&fault.code), "{fault}");
         }
     }
     cluster.wait_until_equal(&THREE);
@@ -67,15 +81,11 @@ fn growth_during_watches(put: impl Fn(usize) -> Json, prefixes: &[&str], uses_un
     };
     let (before, address) = (peak_mib(), address_of(nodes.ports.first()));
     let mut connections = Vec::from_iter(prefixes.iter().map(|prefix| {
-        let mut body = Vec::new();
-        to_call("kv.watch", &(prefix, 0, 60_000), &mut body).unwrap();
-        let length = format!("Content-Length: {}", body.len());
-        let head = request_head("POST", "/RPC2", &[&format!("Host: {address}"), "Content-Type: text/xml", &length]);
         let mut connection = match uses_unix_socket {
             true => RawConnection::open_socket(&socket, MAX_WAIT).unwrap(),
             false => RawConnection::open(address.parse().unwrap(), MAX_WAIT).unwrap(),
         };
-        connection.send(&[head.as_bytes(), &body].concat()).unwrap();
+        connection.send(&request(&address, "kv.watch", &(prefix, 0, 60_000))).unwrap();
         connection
     }));
     let reply = String::from_utf8_lossy(connections.last_mut().unwrap().receive().unwrap());

@@ -194,9 +194,10 @@ impl Service {
     }
 
     /// Takes the lock that lets only one large request be decoded at a time. A request with many small structs can use
-    /// up to 35 MiB before it is rejected, and the allocator cannot return those blocks to the system. Peers skip the
-    /// lock once their secret or an earlier message has identified them.
-    fn lock_decoder(&self, body: &[u8], auth: &Principal) -> DecoderGuard<'_> {
+    /// up to 35 MiB before it is rejected, and the allocator cannot return those blocks to the system. Take the lock
+    /// before the first pass over the body: dozens of threads that scan bodies at once leave the driver so little CPU time
+    /// that its heartbeats are late. Peers skip the lock once their secret or an earlier message has identified them.
+    pub(crate) fn lock_decoder(&self, body: &[u8], auth: &Principal) -> DecoderGuard<'_> {
         let waits = body.len() > LARGE_REQUEST_BYTES && auth.grant != Grant::Role(Role::Peer) && !is_peer_connection();
         waits.then(|| self.decoder.try_lock().unwrap_or_else(|| while_blocked(|| self.decoder.lock())))
     }
@@ -224,6 +225,7 @@ impl Service {
         cluster: Option<&str>,
         defer: Defer<'_>,
     ) -> Result<Pending, Fault> {
+        let guard = self.lock_decoder(body, auth);
         let text = xmlrpc::text(body, &self.limits)?;
         let call = Call::parse(&text, &self.limits)?;
         let method = match Method::known(call.method()) {
@@ -234,7 +236,6 @@ impl Service {
             }
         };
         cluster_id::check(&self.handle, method.name, cluster)?;
-        let guard = self.lock_decoder(body, auth);
         if method.is_multicall() {
             let calls = multicall::read(call, &text, &self.limits, self.multicall.calls)?;
             return Ok(self.start_multicall(calls, auth, guard));

@@ -226,11 +226,30 @@ impl Transport for TimedTransport {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::mpsc::channel;
+    use std::thread;
+
     use serde_json::{Value as Json, json};
     use synod_xmlrpc::{Limits, from_response, to_call};
 
     use super::*;
     use crate::node::driver::TICK;
+
+    #[test]
+    fn a_large_body_is_not_scanned_while_another_is_decoded() {
+        let (id, dir) = (NodeId::new(1).unwrap(), tempfile::tempdir().unwrap());
+        let settings = Settings::new(id, [(id, "node:1".to_owned())].into(), dir.path().to_owned());
+        let node = SteppedNode::start(settings, &mut || 1, &|store| Box::new(store)).unwrap();
+        // The first pass over a body rejects this character.
+        let (service, caller, body) = (&node.service, &node.caller, vec![1; 100_000]);
+        let (sender, responses) = channel();
+        thread::scope(|scope| {
+            let _other = service.lock_decoder(&body, caller);
+            scope.spawn(|| sender.send(service.call(&body, caller)).unwrap());
+            assert!(responses.recv_timeout(Duration::from_millis(200)).is_err());
+        });
+        assert!(String::from_utf8(responses.recv().unwrap()).unwrap().contains("U+0001"));
+    }
 
     #[test]
     fn watch_that_times_out_during_compaction_returns_the_latest_revision() {
