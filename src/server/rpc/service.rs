@@ -194,8 +194,8 @@ impl Service {
     }
 
     /// Takes the lock that lets only one large request be decoded at a time. A request with many small structs can use
-    /// up to 35 MiB before it is rejected, and the allocator cannot return those blocks to the system. Take the lock
-    /// before the first pass over the body: dozens of threads that scan bodies at once leave the driver so little CPU time
+    /// up to 35 MiB before it is rejected, and the allocator cannot return those blocks to the system. Each pass over
+    /// the whole body needs the lock, too: dozens of threads that scan bodies at once leave the driver so little CPU time
     /// that its heartbeats are late. Peers skip the lock once their secret or an earlier message has identified them.
     pub(crate) fn lock_decoder(&self, body: &[u8], auth: &Principal) -> DecoderGuard<'_> {
         let waits = body.len() > LARGE_REQUEST_BYTES && auth.grant != Grant::Role(Role::Peer) && !is_peer_connection();
@@ -225,8 +225,11 @@ impl Service {
         cluster: Option<&str>,
         defer: Defer<'_>,
     ) -> Result<Pending, Fault> {
-        let guard = self.lock_decoder(body, auth);
-        let text = xmlrpc::text(body, &self.limits)?;
+        // The lock is released after the scan, because the check of the cluster's ID may wait for a second.
+        let text = {
+            let _guard = self.lock_decoder(body, auth);
+            xmlrpc::text(body, &self.limits)?
+        };
         let call = Call::parse(&text, &self.limits)?;
         let method = match Method::known(call.method()) {
             Ok(method) => method,
@@ -236,6 +239,7 @@ impl Service {
             }
         };
         cluster_id::check(&self.handle, method.name, cluster)?;
+        let guard = self.lock_decoder(body, auth);
         if method.is_multicall() {
             let calls = multicall::read(call, &text, &self.limits, self.multicall.calls)?;
             return Ok(self.start_multicall(calls, auth, guard));
