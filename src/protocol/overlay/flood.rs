@@ -64,6 +64,8 @@ const RETRY_TICKS: u64 = 50;
 const MAX_SEEN: usize = 4096;
 /// The maximum number of hits per query.
 const MAX_HITS: usize = 256;
+/// A value of this size may take long enough to send that the origin must wait for it.
+const LARGE_VALUE_BYTES: usize = 8 << 10;
 
 /// The flooding overlay's degree and TTL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -349,15 +351,17 @@ impl Flood {
         if route.len() >= MAX_HOPS || route.last() != Some(&from) {
             return out.ignore(from, "the query's route is invalid");
         }
-        if !self.is_first_visit(origin, id, &route) {
-            return;
-        }
+        let (is_first_visit, is_direct) = (self.is_first_visit(origin, id, &route), route.len() == 1);
         route.push(self.me);
-        if let Some(version) = self.items.version(&key) {
+        // The origin can see that a hit is in transit only if the hit is the response to the origin's own query. So a
+        // holder of a large value responds to that query even if a copy that another node forwarded has arrived first.
+        if let Some(version) = self.items.version(&key)
+            && (is_first_visit || is_direct && version.bytes() >= LARGE_VALUE_BYTES)
+        {
             out.send(origin, Message::Hit { id, version: version.clone(), route: route.clone() });
         }
         let left = self.remaining_ttl(ttl);
-        if left == 0 {
+        if !is_first_visit || left == 0 {
             return;
         }
         for &node in self.neighbours.keys().filter(|&&node| node != from && node != origin) {
@@ -387,7 +391,7 @@ impl Flood {
         let newest = newest_hit(&hits).cloned();
         let holders: BTreeSet<NodeId> =
             hits.iter().filter_map(|(_, route)| route.last().copied()).filter(|&node| node != self.me).collect();
-        let copies = hits.len();
+        let copies = BTreeSet::from_iter(hits.iter().map(|(_, route)| route.last())).len();
         let result = match (call, newest) {
             (Call::Get { .. }, None) => Ok(Answer { value: None, hops: vec![self.me], copies, messages: 0 }),
             (Call::Get { .. }, Some((version, hops))) => Ok(Answer { value: version.value, hops, copies, messages: 0 }),

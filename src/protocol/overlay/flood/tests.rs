@@ -8,11 +8,12 @@ use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 pub(crate) use scripts::{NAMES, holds};
 
-use super::Flood;
+use super::{Flood, LARGE_VALUE_BYTES, Message};
 use crate::overlay::net::{Net, Outcome, id};
 use crate::overlay::script::Scripted;
 use crate::overlay::{Call, Failure, Key, Options};
 use crate::types::Value;
+use crate::{Effect, Out};
 
 fn cluster(nodes: u32, seed: u64) -> Net<Flood> {
     let mut net = Net::new(Options::default(), seed);
@@ -153,6 +154,35 @@ pub(crate) fn a_later_set_replaces_an_earlier_one() {
         assert_eq!(get(&mut net, on, "a").unwrap(), "new");
     }
     assert_eq!(net.running().filter(|(_, node)| !node.items().is_empty()).count(), 1, "older copies are forgotten");
+}
+
+#[test]
+fn a_holder_of_a_large_value_responds_to_a_direct_query_that_was_overtaken() {
+    for (bytes, hits) in [(1, 0), (LARGE_VALUE_BYTES, 1)] {
+        let mut net = cluster(3, 1);
+        set(&mut net, 1, "a", &"x".repeat(bytes)).unwrap();
+        let mut holder = net.node(id(1)).unwrap().clone();
+        let query = |route| Message::Query { id: 1, key: key("a"), time_to_live: 6, route };
+        holder.on_message(id(3), query(vec![id(2), id(3)]), &mut Out::default());
+        let mut out = Out::default();
+        holder.on_message(id(2), query(vec![id(2)]), &mut out);
+        assert_eq!(out.effects.len(), hits);
+        assert!(out.effects.iter().all(|effect| matches!(effect, Effect::Send { to, .. } if *to == id(2))));
+    }
+}
+
+#[test]
+fn two_hits_of_one_holder_count_as_one_copy() {
+    let mut net = cluster(3, 1);
+    set(&mut net, 1, "a", "1").unwrap();
+    let version = net.node(id(1)).unwrap().items.version(&key("a")).unwrap().clone();
+    let request = net.call(id(2), Call::Get { key: key("a") }, 500);
+    net.step(id(2), |origin, out| {
+        let hit = Message::Hit { id: origin.next_id, version, route: vec![id(2), id(3), id(1)] };
+        origin.on_message(id(1), hit, out);
+    });
+    net.run(100);
+    assert_eq!(net.take(request).unwrap().unwrap().copies, 1);
 }
 
 crate::overlay::script::tables! {
