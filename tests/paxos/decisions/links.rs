@@ -146,6 +146,8 @@ fn overlays_route_around_a_node_that_receives_a_slow_transfer() {
     open_proxy([cluster.port(4), cluster.port(1)], 0, delay, Arc::default());
     cluster.start(&THREE, &THREE, &["--new"]);
     cluster.wait_until_ready(&THREE);
+    // Any node may win the first election. If node 1 led, the put below would have to cross the slow link.
+    cluster.retry::<Json>(3, "cluster.transfer", &(3,));
     let call = |method: &str, params: Json| cluster.call::<Json>(3, method, &params).unwrap();
     wait_for("a whole ring", || cluster.retry::<Json>(3, "dht.set", &("key", 1))["copies"] == 3);
     // The value needs 12 s, and each call may take 10 s.
