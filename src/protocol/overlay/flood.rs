@@ -9,6 +9,10 @@
 //!   and forwards the query, unless it has seen it before. A holder of the key responds directly to the origin, with
 //!   the query's route. Shortly after the first hit, the origin returns the newest version. Without a hit, the key is
 //!   reported as not found once the query must have ended.
+//! - *Large values*: the origin can see a slow transfer only if the transfer is the response to the origin's own query.
+//!   If a forwarded query reaches the holder of a large value first, the hit travels separately. The holder then responds
+//!   to the origin's own query with an *announcement*, which makes the origin wait for the hit. A get does not wait
+//!   for a version that is older than a hit it already has.
 //! - *Set*: a query runs first, so that the new version is newer than all reachable ones. The node then persists the
 //!   value, and instructs the holders of older versions to delete them.
 //! - *Remove*: after a query, all reachable holders delete the key.
@@ -99,6 +103,7 @@ pub enum Message {
         time_to_live: u32,
         route: Vec<NodeId>,
     },
+    /// An announcement is a hit without a route and without a value. Releases up to 0.5.0 ignore it.
     Hit {
         id: u64,
         version: Version,
@@ -171,10 +176,22 @@ struct Running {
     state: State,
 }
 
+impl Running {
+    /// Whether the call needs a hit that a holder has announced. A get needs only the newest version.
+    fn awaits_announced_hit(&self) -> bool {
+        let State::Gathering { hits, announced, .. } = &self.state else { return false };
+        announced.iter().any(|(holder, stamp)| match self.call {
+            Call::Get { .. } => hits.iter().all(|(version, _)| version.stamp < *stamp),
+            _ => hits.iter().all(|(_, route)| route.last() != Some(holder)),
+        })
+    }
+}
+
 #[derive(Debug, Clone)]
 enum State {
-    /// Collects hits until the tick `until`, which a slow transfer may postpone up to `latest`.
-    Gathering { until: u64, latest: u64, hits: Vec<(Version, Vec<NodeId>)> },
+    /// Collects hits until the tick `until`. A slow transfer, or a holder that has `announced` its hit, may prolong the wait
+    /// up to the tick `latest`.
+    Gathering { until: u64, latest: u64, hits: Vec<(Version, Vec<NodeId>)>, announced: BTreeMap<NodeId, Stamp> },
     /// Waits until these holders confirm that they have deleted the key.
     Forgetting { holders: BTreeSet<NodeId>, upto: Stamp, copies: usize, hops: Vec<NodeId>, again: u64 },
 }
@@ -255,7 +272,7 @@ impl Flood {
             *seen_at = self.now.min(*seen_at + u64::from(peers.contains(node)));
         }
         for Running { call, state, .. } in self.calls.values_mut() {
-            if let State::Gathering { until, latest, hits } = state
+            if let State::Gathering { until, latest, hits, .. } = state
                 && until < latest
             {
                 *until += u64::from(hits.is_empty() || !matches!(call, Call::Get { .. }));
@@ -275,7 +292,9 @@ impl Flood {
         }
         let now = self.now;
         let is_due = |running: &Running| match running.state {
-            State::Gathering { until, .. } => until <= now,
+            State::Gathering { until, latest, .. } => {
+                until <= now && (latest <= now || !running.awaits_announced_hit())
+            }
             State::Forgetting { again, .. } => running.deadline.min(again) <= now,
         };
         let due: Vec<u64> = self.calls.iter().filter(|(_, running)| is_due(running)).map(|(&id, _)| id).collect();
@@ -324,7 +343,8 @@ impl Flood {
         let ttl = self.options.time_to_live;
         let until = deadline.min(self.now + u64::from(ttl) * HOP_TICKS);
         let mine = self.items.version(&key).map(|version| (version.clone(), vec![self.me]));
-        let state = State::Gathering { until, latest: self.now.midpoint(deadline), hits: mine.into_iter().collect() };
+        let latest = self.now.midpoint(deadline);
+        let state = State::Gathering { until, latest, hits: mine.into_iter().collect(), announced: BTreeMap::new() };
         self.calls.insert(id, Running { request, call, deadline, state });
         self.mark_seen(self.me, id);
         for &node in self.neighbours.keys() {
@@ -351,17 +371,22 @@ impl Flood {
         if route.len() >= MAX_HOPS || route.last() != Some(&from) {
             return out.ignore(from, "the query's route is invalid");
         }
-        let (is_first_visit, is_direct) = (self.is_first_visit(origin, id, &route), route.len() == 1);
+        if !self.is_first_visit(origin, id, &route) {
+            if let Some(held) = self.items.version(&key)
+                && from == origin
+                && held.bytes() >= LARGE_VALUE_BYTES
+            {
+                let version = Version { stamp: held.stamp, value: None };
+                out.send(origin, Message::Hit { id, version, route: Vec::new() });
+            }
+            return;
+        }
         route.push(self.me);
-        // The origin can see that a hit is in transit only if the hit is the response to the origin's own query. So a
-        // holder of a large value responds to that query even if a copy that another node forwarded has arrived first.
-        if let Some(version) = self.items.version(&key)
-            && (is_first_visit || is_direct && version.bytes() >= LARGE_VALUE_BYTES)
-        {
+        if let Some(version) = self.items.version(&key) {
             out.send(origin, Message::Hit { id, version: version.clone(), route: route.clone() });
         }
         let left = self.remaining_ttl(ttl);
-        if !is_first_visit || left == 0 {
+        if left == 0 {
             return;
         }
         for &node in self.neighbours.keys().filter(|&&node| node != from && node != origin) {
@@ -373,7 +398,11 @@ impl Flood {
     fn on_hit(&mut self, from: NodeId, id: u64, version: Version, route: Vec<NodeId>) {
         let (now, me) = (self.now, self.me);
         let Some(running) = self.calls.get_mut(&id) else { return };
-        let State::Gathering { until, hits, .. } = &mut running.state else { return };
+        let State::Gathering { until, hits, announced, .. } = &mut running.state else { return };
+        if route.is_empty() {
+            announced.insert(from, version.stamp);
+            return;
+        }
         let credible = route.first() == Some(&me) && route.last() == Some(&from) && route.len() <= MAX_HOPS;
         if credible && hits.len() < MAX_HITS && version.stamp.counter <= Stamp::MAX_COUNTER {
             hits.push((version, route));
@@ -391,7 +420,7 @@ impl Flood {
         let newest = newest_hit(&hits).cloned();
         let holders: BTreeSet<NodeId> =
             hits.iter().filter_map(|(_, route)| route.last().copied()).filter(|&node| node != self.me).collect();
-        let copies = BTreeSet::from_iter(hits.iter().map(|(_, route)| route.last())).len();
+        let copies = hits.len();
         let result = match (call, newest) {
             (Call::Get { .. }, None) => Ok(Answer { value: None, hops: vec![self.me], copies, messages: 0 }),
             (Call::Get { .. }, Some((version, hops))) => Ok(Answer { value: version.value, hops, copies, messages: 0 }),
@@ -484,7 +513,7 @@ fn newest_hit(hits: &[(Version, Vec<NodeId>)]) -> Option<&(Version, Vec<NodeId>)
 }
 
 impl Flood {
-    /// A node handles and forwards a query at most once.
+    /// A node forwards a query, and sends its value in response, at most once.
     fn is_first_visit(&mut self, origin: NodeId, id: u64, route: &[NodeId]) -> bool {
         mutant!(FloodPassesOnAgain => return true);
         !route.contains(&self.me) && self.mark_seen(origin, id)

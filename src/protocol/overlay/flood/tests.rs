@@ -9,11 +9,11 @@ use rand_pcg::Pcg64Mcg;
 pub(crate) use scripts::{NAMES, holds};
 
 use super::{Flood, LARGE_VALUE_BYTES, Message};
+use crate::Out;
 use crate::overlay::net::{Net, Outcome, id};
 use crate::overlay::script::Scripted;
-use crate::overlay::{Call, Failure, Key, Options};
+use crate::overlay::{Call, Failure, Key, Options, Stamp, Version};
 use crate::types::Value;
-use crate::{Effect, Out};
 
 fn cluster(nodes: u32, seed: u64) -> Net<Flood> {
     let mut net = Net::new(Options::default(), seed);
@@ -156,33 +156,66 @@ pub(crate) fn a_later_set_replaces_an_earlier_one() {
     assert_eq!(net.running().filter(|(_, node)| !node.items().is_empty()).count(), 1, "older copies are forgotten");
 }
 
+/// An origin of 0.5.0 would count a hit with a route as a second copy, and a second value would slow down the first.
 #[test]
-fn a_holder_of_a_large_value_responds_to_a_direct_query_that_was_overtaken() {
-    for (bytes, hits) in [(1, 0), (LARGE_VALUE_BYTES, 1)] {
-        let mut net = cluster(3, 1);
+fn a_holder_announces_a_large_hit_in_response_to_a_direct_query_that_was_overtaken() {
+    for (bytes, route, announcements) in
+        [(1, vec![2], 0), (LARGE_VALUE_BYTES, vec![2, 4], 0), (LARGE_VALUE_BYTES, vec![2], 1)]
+    {
+        let mut net = cluster(4, 1);
         set(&mut net, 1, "a", &"x".repeat(bytes)).unwrap();
         let mut holder = net.node(id(1)).unwrap().clone();
         let query = |route| Message::Query { id: 1, key: key("a"), time_to_live: 6, route };
         holder.on_message(id(3), query(vec![id(2), id(3)]), &mut Out::default());
-        let mut out = Out::default();
-        holder.on_message(id(2), query(vec![id(2)]), &mut out);
-        assert_eq!(out.effects.len(), hits);
-        assert!(out.effects.iter().all(|effect| matches!(effect, Effect::Send { to, .. } if *to == id(2))));
+        let (mut out, mut expected) = (Out::default(), Out::default());
+        holder.on_message(id(*route.last().unwrap()), query(route.into_iter().map(id).collect()), &mut out);
+        let version = Version { stamp: holder.items.stamp(&key("a")).unwrap(), value: None };
+        (0..announcements)
+            .for_each(|_| expected.send(id(2), Message::Hit { id: 1, version: version.clone(), route: Vec::new() }));
+        assert_eq!(out.effects, expected.effects);
+    }
+}
+
+/// Delivers to node 2 a hit of `holder` with this counter, or only its announcement if there is no value.
+fn deliver_hit(net: &mut Net<Flood>, holder: u32, counter: u64, value: Option<&str>) {
+    let version = Version { stamp: Stamp { counter, node: id(holder) }, value: value.map(Value::new) };
+    let route = if value.is_some() { vec![id(2), id(4), id(holder)] } else { Vec::new() };
+    net.step(id(2), |origin, out| {
+        origin.on_message(id(holder), Message::Hit { id: origin.next_id, version, route }, out)
+    });
+}
+
+#[test]
+fn a_get_waits_for_an_announced_hit_only_if_it_is_newer() {
+    for (counter, expected) in [(9, "announced"), (1, "first")] {
+        let mut net = cluster(4, 1);
+        let request = net.call(id(2), Call::Get { key: key("a") }, 500);
+        deliver_hit(&mut net, 1, counter, None);
+        deliver_hit(&mut net, 3, 5, Some("first"));
+        net.run(200);
+        let early = net.take(request);
+        assert_eq!(early.is_some(), counter == 1);
+        deliver_hit(&mut net, 1, counter, Some("announced"));
+        net.run(10);
+        assert_eq!(early.or_else(|| net.take(request)).unwrap().unwrap().value.unwrap().as_str(), expected);
     }
 }
 
 #[test]
-fn two_hits_of_one_holder_count_as_one_copy() {
-    let mut net = cluster(3, 1);
-    set(&mut net, 1, "a", "1").unwrap();
-    let version = net.node(id(1)).unwrap().items.version(&key("a")).unwrap().clone();
-    let request = net.call(id(2), Call::Get { key: key("a") }, 500);
-    net.step(id(2), |origin, out| {
-        let hit = Message::Hit { id: origin.next_id, version, route: vec![id(2), id(3), id(1)] };
-        origin.on_message(id(1), hit, out);
-    });
-    net.run(100);
-    assert_eq!(net.take(request).unwrap().unwrap().copies, 1);
+fn a_remove_waits_for_every_announced_hit_for_up_to_half_of_its_deadline() {
+    for (arrives, ticks, copies) in [(true, 30, 2), (false, 80, 1)] {
+        let mut net = cluster(4, 1);
+        let request = net.call(id(2), Call::Remove { key: key("a") }, 500);
+        deliver_hit(&mut net, 1, 1, None);
+        deliver_hit(&mut net, 3, 5, Some("first"));
+        net.run(200);
+        assert!(net.take(request).is_none());
+        if arrives {
+            deliver_hit(&mut net, 1, 1, Some("announced"));
+        }
+        net.run(ticks);
+        assert_eq!(net.take(request).unwrap().unwrap().copies, copies);
+    }
 }
 
 crate::overlay::script::tables! {
