@@ -1,6 +1,6 @@
 # Container image for nodes and simulations:
 #   docker build -f packaging/Dockerfile -t synod .
-FROM rust:1.95-slim-bookworm AS build
+FROM rust:1.100-slim-bookworm AS build
 WORKDIR /synod
 COPY . .
 RUN cargo build --locked --profile dist --no-default-features --bin synod && cp target/dist/synod /usr/local/bin/

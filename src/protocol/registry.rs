@@ -95,6 +95,7 @@ macro_rules! registry {
                     all.$module.as_mut()
                 }
 
+                #[allow(unreachable_code, reason = "a protocol without client requests uses the never type here")]
                 fn done(done: Done) -> Option<Self::Done> {
                     if let Done::$Name(done) = done { Some(done) } else { None }
                 }
@@ -116,12 +117,14 @@ macro_rules! registry {
             }
 
             impl From<<$Name as Protocol>::Ask> for super::ask::ClientRequest {
+                #[allow(unreachable_code, reason = "a protocol without client requests uses the never type here")]
                 fn from(ask: <$Name as Protocol>::Ask) -> Self {
                     Self::Registered(Ask::$Name(ask))
                 }
             }
 
             impl From<<$Name as Protocol>::Done> for super::ask::ClientResult {
+                #[allow(unreachable_code, reason = "a protocol without client requests uses the never type here")]
                 fn from(done: <$Name as Protocol>::Done) -> Self {
                     Self::Registered(Done::$Name(done))
                 }
@@ -255,6 +258,7 @@ macro_rules! registry {
                 }
             }
 
+            #[allow(unreachable_code, reason = "a protocol without client requests uses the never type here")]
             pub(super) fn ask(&mut self, request: RequestId, ask: Ask, deadline_ticks: u64, out: &mut Out) -> Option<()> {
                 match ask {
                     $(Ask::$Name(ask) => Protocol::ask(self.$module.as_mut()?, request, ask, deadline_ticks, out),)*

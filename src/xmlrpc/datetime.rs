@@ -62,7 +62,7 @@ const FORMS: &str = "invalid date: expected 19980717T14:08:55, 1998-07-17T14:08:
 fn canonical(text: &[u8]) -> Option<String> {
     let mut rest = Rest(text);
     let (mut year, mut month, mut day) = rest.date()?;
-    if ![b'T', b't', b' '].into_iter().any(|between| rest.take(between)) {
+    if !b"Tt ".iter().any(|&between| rest.take(between)) {
         return None;
     }
     let (mut hour, minute, second) = rest.time()?;

@@ -390,7 +390,7 @@ impl Scenario {
                 (state.view, state.done) = (state.view + 1, Set::EMPTY);
             }
             Action::Crash(node) => {
-                let acceptor = Some(&mut state.acceptors[node]).filter(|_| state.crashes < self.crashes)?;
+                let acceptor = (state.crashes < self.crashes).then_some(&mut state.acceptors[node])?;
                 (acceptor.votes, acceptor.is_complete, acceptor.responded) =
                     (acceptor.synced.take()?, false, Set::EMPTY);
                 state.crashes += 1;

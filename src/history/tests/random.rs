@@ -225,7 +225,7 @@ fn lock_pair() -> impl Strategy<Value = (Op, Answer)> {
     // Positions are milliseconds, and a tick has ten: a time to live of 30 ms expires within such a history.
     (prop_oneof!["a", "b"], 1..4_u64, prop_oneof![Just(30_u64), Just(900)], 0..7_u8, 0..4_u8).prop_map(
         move |(owner, token, ttl_ms, which, share): (String, _, _, _, _)| {
-            let holders = Some(2).filter(|_| share == 1);
+            let holders = (share == 1).then_some(2);
             let acquire = |owner| Op::Acquire { name: name(), owner, ttl_ms, shared: share == 0, holders };
             match which {
                 0 => (acquire(owner), Answer::Busy),

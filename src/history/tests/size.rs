@@ -46,7 +46,7 @@ fn concurrent_appends(rounds: usize, clients: usize) -> Vec<Operation> {
         for client in 0..clients {
             let text = format!("{round}-{client}\n");
             // The last client of each round gives up.
-            let answer = Some((position + clients + client, Answer::Done)).filter(|_| client + 1 < clients);
+            let answer = (client + 1 < clients).then_some((position + clients + client, Answer::Done));
             operations.push(operation(client as u64, Op::Append { name: name(), text }, position + client, answer));
         }
         // The appends took effect in reverse order, and the abandoned ones only in even rounds.

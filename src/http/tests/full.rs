@@ -15,7 +15,7 @@ impl Fixture {
             let mut client = self.connect();
             client.send(post("hello"));
             let is_served = client.response(true).status == 200;
-            served = Some(client).filter(|_| is_served);
+            served = is_served.then_some(client);
             is_served
         });
         served.unwrap()

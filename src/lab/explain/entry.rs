@@ -53,8 +53,8 @@ pub(super) fn explain_write(trace: &Trace, call: &Call) -> Vec<String> {
     path.extend(entry.map(|entry| format!("In {}", entry.describe(trace, call.start))));
     path.extend(describe_contacts(call));
     let rule = match &call.response {
-        _ if call.is_open() => Some(IN_DOUBT).filter(|_| !path.is_empty() && call.response.is_some()),
-        Some(response) if response.members.is_some() => Some(NO_WRITE).filter(|_| is_unavailable(call)),
+        _ if call.is_open() => (!path.is_empty() && call.response.is_some()).then_some(IN_DOUBT),
+        Some(response) if response.members.is_some() => is_unavailable(call).then_some(NO_WRITE),
         _ => entry.map(|_| if call.is_refused() { REJECTED } else { NO_PREPARE }),
     };
     [&path.join(" "), rule.unwrap_or_default()].into_iter().filter(|text| !text.is_empty()).map(str::to_owned).collect()

@@ -180,7 +180,7 @@ fn any_entry() -> impl Strategy<Value = Vec<u8>> {
                     let bytes = Some(time_ms % 30).filter(|bytes| *bytes > 9);
                     Action::KvLimit { change: KvLimitsChange { keys: Some(id), bytes, value_bytes: token } }
                 }
-                16 => Action::SessionOpen { name: Some(name).filter(|_| id > 2), caller: None, ttl_ms },
+                16 => Action::SessionOpen { name: (id > 2).then_some(name), caller: None, ttl_ms },
                 17 => Action::SessionClose { session },
                 18 => Action::SessionExpire { id: session.id },
                 19 => Action::KvPutFor { key: name, value: text, version: None, lease: Lease::Session(session), fence },

@@ -48,7 +48,7 @@ pub(super) fn check_restored(dir: &Path, durable: &Durable, contacts: &Membershi
 
 /// The record that updates the stored cluster identity, if needed. `durable` includes the other startup records.
 pub(super) fn startup_record(dir: &Path, durable: &Durable, start: Start<'_>) -> Result<Option<Record>, NodeError> {
-    let (recovery, listed) = (&durable.recovery, Some(start.contacts.members().clone()).filter(|_| !start.joins));
+    let (recovery, listed) = (&durable.recovery, (!start.joins).then(|| start.contacts.members().clone()));
     // Ignore any identity left over from before the database was emptied.
     let mut stored = if start.was_empty { Stored::default() } else { recovery.cluster.clone() };
 

@@ -189,7 +189,7 @@ impl LiveView {
     /// Opens a stream of the changes since an id; returns `None` if [`MAX_STREAMS`] are open.
     pub(super) fn stream(self: &Arc<Self>, caller: Caller, after: &str, with_trace: bool) -> Option<Events> {
         let open = |open: usize| (open < MAX_STREAMS).then_some(open + 1);
-        self.streams.fetch_update(Ordering::AcqRel, Ordering::Acquire, open).ok()?;
+        self.streams.try_update(Ordering::AcqRel, Ordering::Acquire, open).ok()?;
         let (now, after) = (Instant::now(), after.to_owned());
         Some(Events { live_view: Arc::clone(self), caller, after, with_trace, opened: now, last_write: None })
     }

@@ -104,10 +104,10 @@ fn revert(image: &mut Image, earlier: &Image, dice: &mut Dice) -> Option<String>
         image.0.remove(WAL);
         return Some(EARLIER_DATABASE.to_owned());
     }
-    let pages = now.chunks_exact_mut(PAGE_BYTES).zip(old.chunks_exact(PAGE_BYTES)).enumerate();
+    let pages = now.as_chunks_mut::<PAGE_BYTES>().0.iter_mut().zip(old.as_chunks::<PAGE_BYTES>().0).enumerate();
     let mut stale = dice.shuffled(pages.filter(|(_, (now, old))| now != old).collect());
     stale.truncate(dice.scaled(1, 7) as usize);
-    stale.iter_mut().for_each(|(_, (now, old))| now.copy_from_slice(old));
+    stale.iter_mut().for_each(|(_, (now, old))| **now = **old);
     let numbers: Vec<usize> = stale.iter().map(|(number, _)| *number).collect();
     (!numbers.is_empty()).then(|| format!("earlier pages {numbers:?}"))
 }

@@ -175,7 +175,7 @@ impl World {
         match input {
             Input::Message { from, generation, identity, message, .. } => {
                 let sends_identity = self.fault_rates.rate(Fault::Unsaid) == 0;
-                let identity = Some(identity).filter(|_| from != at && sends_identity);
+                let identity = (from != at && sends_identity).then_some(identity);
                 host.on_message(Sender { from: self.ids[from], generation: Some(generation), identity }, message, out);
             }
             Input::Call(Call::Ask { request, ask, deadline_ticks }) => _ = host.ask(request, ask, deadline_ticks, out),

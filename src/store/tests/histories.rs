@@ -1,6 +1,5 @@
 //! Both stores keep random records of all kinds across restarts.
 
-use proptest::prelude::*;
 use synod_protocol::log::entries::Entries;
 use synod_protocol::log::state::Record as LogRecord;
 use synod_protocol::recovery::state::{BootId, PeerState};

@@ -155,7 +155,7 @@ struct Change {
 impl Change {
     fn to_event(&self, with_value: bool) -> KvSeen {
         let before = self.before.as_ref().map(|entry| KvBefore {
-            value: Some(entry.value.clone()).filter(|_| with_value),
+            value: with_value.then(|| entry.value.clone()),
             version: entry.version,
             at: entry.at,
         });

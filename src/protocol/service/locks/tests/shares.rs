@@ -3,8 +3,6 @@
 use std::collections::BTreeMap;
 use std::mem::discriminant;
 
-use proptest::prelude::*;
-
 use super::*;
 use crate::service::queues::Item;
 
