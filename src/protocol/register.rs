@@ -699,6 +699,8 @@ pub(crate) mod tests;
 
 #[cfg(test)]
 mod recovery_tests {
+    use std::assert_matches;
+
     use rand::SeedableRng;
     use rand_pcg::Pcg64Mcg;
 
@@ -784,6 +786,6 @@ mod recovery_tests {
         assert_eq!(disk_full_failure(&register, &kept), Failure::NoRoom, "an unsaved value is never sent");
         kept.apply(Register::saved(record).unwrap());
         let known = disk_full_failure(&register, &kept);
-        assert!(matches!(&known, Failure::Unknown { stored, .. } if *stored == [id(1)]), "{known:?}");
+        assert_matches!(&known, Failure::Unknown { stored, .. } if *stored == [id(1)]);
     }
 }

@@ -1,6 +1,7 @@
 //! Tests that the SQLite and in-memory stores agree, that opening refuses a locked or foreign directory, and that
 //! corruption is reported.
 
+use std::assert_matches;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -170,7 +171,7 @@ fn overlay_state_persists_and_corrupt_replicas_are_dropped() {
 fn opening_a_directory_that_is_in_use_is_refused() {
     let dir = TempDir::new().unwrap();
     let first = Sqlite::open(dir.path(), id(8000)).unwrap();
-    assert!(matches!(Sqlite::open(dir.path(), id(8000)), Err(StoreError::InUse { .. })));
+    assert_matches!(Sqlite::open(dir.path(), id(8000)), Err(StoreError::InUse { .. }));
     drop(first);
     assert!(Sqlite::open(dir.path(), id(8000)).is_ok());
 }
@@ -194,7 +195,7 @@ fn a_write_waits_for_the_write_lock_of_another_connection() {
 fn another_nodes_directory_is_refused() {
     let dir = TempDir::new().unwrap();
     drop(Sqlite::open(dir.path(), id(8000)).unwrap());
-    assert!(matches!(Sqlite::open(dir.path(), id(8001)), Err(StoreError::Foreign { owner: 8000, id: 8001, .. })));
+    assert_matches!(Sqlite::open(dir.path(), id(8001)), Err(StoreError::Foreign { owner: 8000, id: 8001, .. }));
 }
 
 /// Records of the protocols without a leader: a post, its deletion, the version vector, and a register.
@@ -490,7 +491,7 @@ fn a_batch_that_hits_a_full_disk_leaves_nothing_behind() {
     store.limit_pages(Some(20));
     for _ in 0..2 {
         let refused = store.write(&values(50), "now", true);
-        assert!(matches!(refused, Err(StoreError::NoRoom { .. })), "{refused:?}");
+        assert_matches!(refused, Err(StoreError::NoRoom { .. }));
         // The store has released the reserve and retried the write before giving up.
         assert!(!reserve.exists() && store.is_short());
         assert_eq!(store.load().unwrap(), before);

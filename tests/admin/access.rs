@@ -8,6 +8,7 @@ mod revocation;
 pub(crate) mod roles;
 mod rules;
 
+use std::assert_matches;
 use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -215,7 +216,7 @@ fn only_nodes_may_send_peer_messages() {
     assert_eq!(nodes.row(0, "default"), None);
     let promised: Value =
         nodes.client_as(0, Some(keys.node())).call("prepare", &(&ballot, "default", &envelope)).unwrap();
-    assert!(matches!(&promised, Value::Struct(answer) if answer["promised"] == true.into()), "{promised:?}");
+    assert_matches!(&promised, Value::Struct(answer) if answer["promised"] == true.into());
 }
 
 #[test]
@@ -367,7 +368,7 @@ fn a_cluster_decides_over_tls() {
     let quick = |calling: Calling| Calling { timeout: Duration::from_secs(20), ..calling };
     for calling in [keys.as_root(), trusting("theirs")] {
         let answer = Client::calling(&address, &quick(calling)).call::<_, Version>("synod.version", &());
-        assert!(matches!(answer, Err(CallError::NoAnswer(_) | CallError::Unreachable(_))), "{answer:?}");
+        assert_matches!(answer, Err(CallError::NoAnswer(_) | CallError::Unreachable(_)));
     }
     is_401(nodes.client_as(0, None).call::<_, Version>("synod.version", &()));
 

@@ -1,5 +1,6 @@
 //! `synod certs`, and reloading certificates and credentials in a running node.
 
+use std::assert_matches;
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -272,7 +273,7 @@ fn a_client_certificate_authenticates_without_a_secret() {
     let refused = fault(node.call::<_, Got>("kv.get", &("x",)));
     assert!(refused.code == FORBIDDEN.code && refused.string.contains("synod credentials add node:n"), "{refused}");
     let nobody = Client::calling(&address, &dir.calling(None)).call::<_, Got>("kv.get", &("x",));
-    assert!(matches!(nobody, Err(CallError::Status(401))), "{nobody:?}");
+    assert_matches!(nobody, Err(CallError::Status(401)));
 
     let shell = |name: &str| {
         let files = format!("--tls-ca certs/ca.pem --client-cert certs/{name}.pem");
@@ -294,7 +295,7 @@ fn a_client_certificate_authenticates_without_a_secret() {
     let identity = Some(Identity::read(&other.path("certs/ann.pem")).unwrap());
     let theirs = || Client::calling(&address, &Calling { identity: identity.clone(), ..dir.calling(None) });
     let read = || theirs().call::<_, Got>("kv.get", &("x",));
-    assert!(matches!(read(), Err(CallError::NoAnswer(_) | CallError::Unreachable(_))), "of another authority");
+    assert_matches!(read(), Err(CallError::NoAnswer(_) | CallError::Unreachable(_)), "of another authority");
     let authority = |dir: &OperatorDir| fs::read_to_string(dir.path("certs/ca.pem")).unwrap();
     fs::write(dir.path("certs/ca.pem"), authority(&dir) + &authority(&other)).unwrap();
     nodes.process(0).signal("HUP");

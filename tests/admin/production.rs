@@ -1,5 +1,6 @@
 //! Production clusters as the manual deploys them, with TLS and credentials, and without.
 
+use std::assert_matches;
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -125,7 +126,7 @@ fn the_cluster_secret_and_the_ca_rotate_without_an_outage() {
     }
     let old = basic("synod-node", fs::read_to_string(dir.path("old")).unwrap().trim());
     let response = nodes.client_as(0, Some(old)).call::<_, Value>("synod.version", &());
-    assert!(matches!(response, Err(CallError::Status(401))), "{response:?}");
+    assert_matches!(response, Err(CallError::Status(401)));
 }
 
 const ROUND_TRIP: Duration = Duration::from_millis(500);
@@ -182,7 +183,7 @@ fn a_stopping_node_is_not_ready_refuses_new_calls_and_still_reports_its_status()
     let client = Client::new(&address, TIMEOUT);
     wait_for("the node to be ready", || client.get("/readyz").is_ok());
     node.drain();
-    assert!(matches!(client.get("/readyz"), Err(CallError::Status(503))));
+    assert_matches!(client.get("/readyz"), Err(CallError::Status(503)));
     assert!(put(&client, "k", "x").unwrap_err().is_stopping());
     client.call::<_, Value>("status", &()).unwrap();
 }

@@ -1,5 +1,6 @@
 //! The XML-RPC methods, called from Rust: value types, faults, guest proposers and multicalls.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -65,7 +66,7 @@ fn values_keep_their_types() {
         assert_eq!(proposed["instance"], Value::from(&*instance));
         assert_eq!(proposed["outcome"], "yours".into());
         assert_eq!(proposed["attempts"], Value::Int(1));
-        assert!(matches!(&proposed["ballot"], Value::String(ballot) if ballot.starts_with("1.")), "{proposed:?}");
+        assert_matches!(&proposed["ballot"], Value::String(ballot) if ballot.starts_with("1."), "{proposed:?}");
         for node in nodes.all() {
             nodes.learned(node, &instance);
             let decided: Struct = nodes.call(node, "decided", &(&*instance,));
@@ -299,7 +300,7 @@ fn a_guest_commit_is_trusted_but_never_changes_a_decision() {
     // A different value for a decided instance is either rejected with a reason or acknowledged without effect.
     let second = nodes.client(0).call::<_, Struct>("commit", &(10, "changed", "told"));
     if let Err(error) = second {
-        assert!(matches!(&error, CallError::Fault(fault) if fault.code == IGNORED.code), "{error}");
+        assert_matches!(&error, CallError::Fault(fault) if fault.code == IGNORED.code, "{error}");
     }
     nodes.wait_learned("told", "told");
 }
@@ -474,7 +475,7 @@ fn malformed_multicall_items_fail_individually() {
             (0, Value::Array(one)) => assert_eq!(one[..], [value(&[("decided", false.into())])], "{item:?}"),
             (code, Value::Struct(fault)) => {
                 assert_eq!(fault["faultCode"], Value::Int((*code).into()), "{item:?}");
-                assert!(matches!(&fault["faultString"], Value::String(text) if !text.is_empty()), "{item:?}");
+                assert_matches!(&fault["faultString"], Value::String(text) if !text.is_empty(), "{item:?}");
             }
             other => panic!("{item:?}: {other:?}"),
         }
@@ -509,7 +510,7 @@ fn multicall_count_and_response_size_are_limited() {
             },
             Value::Struct(fault) => {
                 assert_eq!(fault["faultCode"], Value::Int(INTERNAL_ERROR.into()));
-                assert!(matches!(&fault["faultString"], Value::String(text) if text.contains("4194304 bytes")));
+                assert_matches!(&fault["faultString"], Value::String(text) if text.contains("4194304 bytes"));
                 None
             }
             other => panic!("{other:?}"),

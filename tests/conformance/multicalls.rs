@@ -1,6 +1,7 @@
 //! Calls that share a request keep their own request IDs, deadlines and outcomes. These scenarios run the Rust client;
 //! those of the Python client are in its `test_many.py`.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::net::TcpListener;
 use std::sync::Arc;
@@ -133,5 +134,5 @@ fn a_call_succeeds_beside_one_that_reaches_no_majority() {
     cluster.retry::<Json>(1, "propose", &(1, "decided"));
     cluster.kill(&[2]);
     let results = client.propose_many([("stuck", 2), ("decided", 2)]);
-    assert!(matches!(&results[..], [Err(_), Ok(chosen)] if chosen.value == 1), "{results:?}");
+    assert_matches!(&results[..], [Err(_), Ok(chosen)] if chosen.value == 1);
 }

@@ -1,6 +1,7 @@
 //! Node failures: five nodes decide with two down and report unavailability with three. A returning node learns the
 //! decisions.
 
+use std::assert_matches;
 use std::thread;
 
 use synod::protocol::faults::{UNAVAILABLE, UNKNOWN};
@@ -120,7 +121,7 @@ fn a_proposal_on_a_node_that_is_killed_meanwhile_has_no_answer() {
     nodes.wait_held(0, "accept", 0..3);
     nodes.kill(0);
     let answer = call.join().unwrap();
-    assert!(matches!(answer, Err(CallError::NoAnswer(_))), "{answer:?}");
+    assert_matches!(answer, Err(CallError::NoAnswer(_)));
     let again: Result<synod::api::Version, _> = nodes.client(0).call("synod.version", &());
-    assert!(matches!(again, Err(CallError::Unreachable(_))), "{again:?}");
+    assert_matches!(again, Err(CallError::Unreachable(_)));
 }

@@ -1,6 +1,7 @@
 //! Watch cursors from another history: from before a restart, from another cluster, or newer than a restored backup. A
 //! client that resumes from one gets a fault instead of silently missing events. Also cursors beyond 32 bits.
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
@@ -242,5 +243,5 @@ fn a_number_sent_as_a_double_is_accepted_as_a_cursor() {
         }
     }
     let ran = Shell::connect(port).commands([format!("get k at {revision}"), format!("watch k 0 since {revision}")]);
-    assert!(matches!(ran.success()[..], ["v", change] if change.starts_with("Key 'k' is now")), "{}", ran.stdout);
+    assert_matches!(ran.success()[..], ["v", change] if change.starts_with("Key 'k' is now"), "{}", ran.stdout);
 }

@@ -1,5 +1,6 @@
 //! Failed calls to real sockets, and how each is described.
 
+use std::assert_matches;
 use std::fs;
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -120,5 +121,5 @@ fn each_failure_reports_address_cause_and_advice() {
 fn a_503_without_retry_after_is_indefinite() {
     let proxy = raw_server("HTTP/1.1 503 So\r\nContent-Length: 0\r\n\r\n".to_owned());
     let error = Client::new(&proxy, crate::cluster::TIMEOUT).call::<_, NodeStatus>("status", &()).unwrap_err();
-    assert!(matches!(error, CallError::NoAnswer(_)), "{error}");
+    assert_matches!(error, CallError::NoAnswer(_), "{error}");
 }

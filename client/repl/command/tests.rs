@@ -7,6 +7,8 @@ mod nodes;
 mod options;
 mod warnings;
 
+use std::assert_matches;
+
 use proptest::prelude::*;
 
 use super::shell::help::{details, full_help, overview, with_ports};
@@ -55,7 +57,7 @@ fn check_errors(usage: &str, lines: &[(&str, &str)]) {
 #[test]
 fn blank_lines_and_comments_yield_no_command() {
     for line in ["", " ", "\t \r\n", "# set value 5 on 8000", "   #x", "\u{a0}"] {
-        assert!(matches!(parse(line), Ok(None)), "{line:?}");
+        assert_matches!(parse(line), Ok(None), "{line:?}");
     }
 }
 
@@ -113,7 +115,7 @@ fn help_begins_with_the_three_uses_and_names_only_what_exists() {
     assert!(names.contains(&"restart") && text.contains("ServerProxy(\"http://127.0.0.1:8000\").propose(5)"));
     for (topic, example) in [("xml-rpc", ".propose("), ("testing", "def setUp")] {
         assert!(text.contains(&format!("'help {topic}'")));
-        assert!(matches!(parsed(&format!("help {topic}")).work, Work::Say(text) if text.contains(example)), "{topic}");
+        assert_matches!(parsed(&format!("help {topic}")).work, Work::Say(text) if text.contains(example), "{topic}");
     }
 }
 

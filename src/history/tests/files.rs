@@ -1,5 +1,6 @@
 //! The file format: a written history is read back, and an error names its line.
 
+use std::assert_matches;
 use std::io::Cursor;
 
 use super::*;
@@ -129,10 +130,10 @@ fn read_errors_name_their_line() {
     }
     let mut long = FIRST.as_bytes().to_vec();
     long.resize(17 << 20, b' ');
-    assert!(matches!(History::read(Cursor::new(long)), Err(ReadError::TooLong { line: 2 })));
+    assert_matches!(History::read(Cursor::new(long)), Err(ReadError::TooLong { line: 2 }));
     // Invalid UTF-8 is no event either.
-    assert!(matches!(
+    assert_matches!(
         History::read(&b"{\"type\":\"history\",\"version\":1}\n\xff"[..]),
         Err(ReadError::Malformed { .. })
-    ));
+    );
 }

@@ -1,5 +1,6 @@
 //! TLS: rustls is the client, and each test makes its own certificates.
 
+use std::assert_matches;
 use std::fs;
 use std::path::PathBuf;
 
@@ -298,7 +299,7 @@ fn new_connections_get_the_reloaded_certificate() {
     assert_eq!(read_response(&mut old).0, 200);
 
     fs::copy(others.path("server.pem"), files.path("server.pem")).unwrap();
-    assert!(matches!(certified.reload(), Err(TlsError::Mismatch { .. })), "the key is still the old one");
+    assert_matches!(certified.reload(), Err(TlsError::Mismatch { .. }), "the key is still the old one");
     assert!(say(&mut connect_to(&files)).is_ok());
     fs::copy(others.path("server.key"), files.path("server.key")).unwrap();
     certified.reload().unwrap();

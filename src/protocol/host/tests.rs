@@ -9,6 +9,7 @@ pub(crate) mod state_loss;
 mod states;
 pub(crate) mod wrong_directories;
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::*;
@@ -139,10 +140,10 @@ fn message_from_an_earlier_generation_changes_nothing() {
 pub(crate) fn generation_of_non_member_is_ignored_and_guest_needs_none() {
     let mut host = host(1, generation_disk(3, false, true));
     let done = receive(&mut host, sent_by(9, 8), prepare(5, 2));
-    assert!(matches!(done[..], [Effect::Notify(Event::Ignored { .. })]), "{done:?}");
+    assert_matches!(done[..], [Effect::Notify(Event::Ignored { .. })]);
     assert_eq!(host.generation(), 3);
     let done = receive(&mut host, Sender::GUEST, prepare(5, 2));
-    assert!(matches!(done[..], [Effect::Save(_), Effect::Send { to: NodeId::GUEST, .. }]), "{done:?}");
+    assert_matches!(done[..], [Effect::Save(_), Effect::Send { to: NodeId::GUEST, .. }]);
 }
 
 #[test]
@@ -295,7 +296,7 @@ pub(crate) fn production_node_stays_in_its_generation() {
     for (durable, later) in [(generation_disk(1, false, true), None), (Durable::empty(), Some(2))] {
         let mut host = Host::new(node(1), first_nodes(3), options, durable, 7);
         let done = receive(&mut host, sent_by(2, 2), prepare(5, 2));
-        assert!(matches!(done[..], [Effect::Notify(Event::Ignored { .. })]), "{done:?}");
+        assert_matches!(done[..], [Effect::Notify(Event::Ignored { .. })]);
         assert_eq!((host.generation(), host.later_generation()), (1, later));
     }
 }

@@ -50,6 +50,8 @@ pub(super) fn check_byte_limit(wanted: u64) -> Result<(), Refusal> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::service::Services;
     use crate::service::command::{Action, Command};
@@ -69,7 +71,7 @@ mod tests {
         (0..MAX_PREFIXES).for_each(|day| _ = retire(&mut services, &format!("job/{day}/")));
         assert_eq!(retire(&mut services, "other"), Reply::Refused(Refusal::TooManyRetired));
         for prefix in ["job/7/covered", "job/", "other"] {
-            assert!(matches!(retire(&mut services, prefix), Reply::Limited { .. }), "{prefix}");
+            assert_matches!(retire(&mut services, prefix), Reply::Limited { .. }, "{prefix}");
         }
         let mut copy = Services::restore(&services.snapshot()).unwrap();
         copy.start_new_cluster(0);

@@ -472,6 +472,8 @@ impl State {
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use std::assert_matches;
+
     use proptest::prelude::*;
 
     pub(crate) use super::super::sample::state;
@@ -604,6 +606,6 @@ pub(crate) mod tests {
         assert!(state.page(&[HEAD, 255], 10).is_none() && state.page(&[200], 10).is_none());
         let mut builder = Builder::default();
         builder.add(&state.page(&[1], 1 << 20).unwrap().rows).unwrap();
-        assert!(matches!(builder.finish(), Err(RestoreError::Damaged { .. })), "the keys are missing");
+        assert_matches!(builder.finish(), Err(RestoreError::Damaged { .. }), "the keys are missing");
     }
 }

@@ -33,6 +33,7 @@ impl PendingTransfer {
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use std::assert_matches;
     use std::collections::VecDeque;
 
     use rand::SeedableRng;
@@ -192,7 +193,7 @@ pub(crate) mod tests {
         assert_eq!((three.epoch().node, three.waiting.len()), (id(0), 1));
         three.release();
         three.run_ticks(5);
-        assert!(matches!(three.results[..], [ClientResult::Applied { result: Ok(_), .. }]), "{:?}", three.results);
+        assert_matches!(three.results[..], [ClientResult::Applied { result: Ok(_), .. }], "{:?}", three.results);
         assert_eq!(three.nodes[0].services.kv_get("k").unwrap().version, 1);
     }
 

@@ -4,6 +4,8 @@ mod scripts;
 mod simulation;
 mod state_loss;
 
+use std::assert_matches;
+
 use rand::SeedableRng;
 
 use super::*;
@@ -158,7 +160,7 @@ fn invalid_accounts_transactions_and_senders_are_rejected() {
         [Ask::default(), one_sided, transfer(1, (one, "A"), (non_member, "B")), transfer(1, (one, "A"), (one, "A"))]
     {
         cluster.ask(one, ask, 10);
-        assert!(matches!(cluster.adapter.results.pop(), Some(Err(Failure::Invalid(_)))));
+        assert_matches!(cluster.adapter.results.pop(), Some(Err(Failure::Invalid(_))));
     }
     let message = Message::Prepare { id: "1.8000".parse().unwrap(), changes: [("A".into(), 5)].into() };
     for from in [other, non_member, NodeId::GUEST] {

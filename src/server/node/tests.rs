@@ -1,5 +1,6 @@
 //! Tests of the driver in a single-node cluster, with a store that fails on demand.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, TryRecvError, channel, sync_channel};
@@ -290,7 +291,7 @@ fn driver_panic_on_any_thread_stops_the_node() {
     let put = single.put();
     drop(single.inspect(|_| panic!("on purpose")));
     open.send(()).unwrap();
-    assert!(matches!(single.thread.join().unwrap(), Err(NodeError::Panicked)));
+    assert_matches!(single.thread.join().unwrap(), Err(NodeError::Panicked));
     assert_eq!(put.recv_timeout(TIMEOUT), Err(RecvTimeoutError::Disconnected));
     assert!(single.inputs.send(Input::Waiting).is_err());
 }

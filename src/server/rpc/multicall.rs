@@ -326,6 +326,8 @@ impl<'de, E: serde::de::Error> Deserializer<'de> for Missing<E> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use synod_api::calls::WriteOptions;
     use synod_xmlrpc::from_response;
 
@@ -419,7 +421,7 @@ mod tests {
             found[..4].iter().map(code).collect::<Vec<_>>(),
             [-32603, -32603, -32603, 7].map(Value::Int).each_ref()
         );
-        assert!(matches!(&found[3], Value::Struct(fault) if fault["faultString"] == "a\u{fffd}b\u{fffd}".into()));
+        assert_matches!(&found[3], Value::Struct(fault) if fault["faultString"] == "a\u{fffd}b\u{fffd}".into());
         assert_eq!(found[4], success(1.into()));
     }
 }

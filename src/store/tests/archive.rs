@@ -1,5 +1,6 @@
 //! The archive: its reader against a model, its corruption, and the records that move or delete its values.
 
+use std::assert_matches;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::ops::{Range, RangeBounds};
 
@@ -501,7 +502,7 @@ fn a_full_disk_leaves_the_catalog_unchanged() {
     for first in [archive(known(11)), Record::Generation { generation: 2, followed: false }] {
         let records = [vec![first], archive_all(11..2000)].concat();
         let refused = store.write(&records, "now", false);
-        assert!(matches!(refused, Err(StoreError::NoRoom { .. })), "{refused:?}");
+        assert_matches!(refused, Err(StoreError::NoRoom { .. }));
         assert_reads(&store, &model(1..10));
     }
     assert_eq!(load_dir(crash_copy(dir.path()).path()), before);

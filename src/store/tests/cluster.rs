@@ -3,6 +3,7 @@
 //! The network is a queue without loss, time advances in ticks, and a node saves a step's records before it sends its
 //! messages.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -384,7 +385,7 @@ impl ClusterFixture {
 }
 
 fn assert_succeeded(response: ClientResponse, what: &str) {
-    assert!(matches!(response, ClientResponse::Value(_)), "{what}: {response:?}");
+    assert_matches!(response, ClientResponse::Value(_), "{what}: {response:?}");
 }
 
 fn write(cluster: &mut Cluster, written: &mut Written, time: usize) {

@@ -1,6 +1,7 @@
 //! The proofs of a loss that remain when a power failure has left the seal out of date, and the files that a start must
 //! quarantine instead of deleting them.
 
+use std::assert_matches;
 use std::fs;
 
 use synod_protocol::log::state::Record as LogRecord;
@@ -115,7 +116,7 @@ fn every_flipped_bit_in_the_header_of_the_vote_file_is_a_loss() {
         flipped[bit / 8] ^= 1 << (bit % 8);
         fs::write(dir.path().join(VOTES), flipped).unwrap();
         let content = vote_file::VoteContent::read(dir.path(), id(8000));
-        assert!(matches!(content, Ok(vote_file::VoteContent::Unreadable)), "bit {bit}: {content:?}");
+        assert_matches!(content, Ok(vote_file::VoteContent::Unreadable), "bit {bit}: {content:?}");
     }
     for is_marked in [true, false] {
         let dir = after_power_failure();

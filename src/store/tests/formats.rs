@@ -1,6 +1,8 @@
 //! Migration of the unreleased formats 2 and 3, and of corrupt databases. These are derived from a current database;
 //! `tests/upgrade.rs` has those that the releases wrote.
 
+use std::assert_matches;
+
 use rusqlite::Connection;
 use tempfile::TempDir;
 
@@ -184,7 +186,7 @@ fn earlier_formats_are_migrated() {
         assert_eq!((after.registered.eventual.entries.len(), after.registered.register.registers.len()), (2, 1));
         drop(store);
         assert_eq!(Sqlite::open(dir.path(), id(8000)).unwrap().load().unwrap(), after, "format {format}");
-        assert!(matches!(Sqlite::open(dir.path(), id(8001)), Err(StoreError::Foreign { .. })));
+        assert_matches!(Sqlite::open(dir.path(), id(8001)), Err(StoreError::Foreign { .. }));
     }
 }
 
@@ -193,7 +195,7 @@ fn another_nodes_database_of_an_earlier_format_is_refused() {
     let dir = TempDir::new().unwrap();
     Sqlite::open(dir.path(), id(8000)).unwrap().write(&records(4), "now", true).unwrap();
     write_old(dir.path(), 4);
-    assert!(matches!(Sqlite::open(dir.path(), id(8001)), Err(StoreError::Foreign { owner: 8000, id: 8001, .. })));
+    assert_matches!(Sqlite::open(dir.path(), id(8001)), Err(StoreError::Foreign { owner: 8000, id: 8001, .. }));
     assert!(Sqlite::open(dir.path(), id(8000)).is_ok(), "it was not touched");
 }
 
@@ -206,15 +208,13 @@ fn newer_database_format_is_refused() {
         .execute_batch(&format!("CREATE TABLE more (it TEXT); PRAGMA user_version = {}", FORMAT_WITH_VOTES + 1))
         .unwrap();
     drop(connection);
-    assert!(
-        matches!(Sqlite::open(dir.path(), id(8000)), Err(StoreError::Format { found, .. }) if found == FORMAT_WITH_VOTES + 1)
-    );
+    assert_matches!(Sqlite::open(dir.path(), id(8000)), Err(StoreError::Format { found, .. }) if found == FORMAT_WITH_VOTES + 1);
 }
 
 #[test]
 fn a_corrupt_database_is_migrated_only_by_force_and_stays_corrupt() {
     let force = |dir: &Path| {
-        assert!(matches!(Sqlite::open(dir, id(8000)), Err(StoreError::Migration { found: 4, .. })));
+        assert_matches!(Sqlite::open(dir, id(8000)), Err(StoreError::Migration { found: 4, .. }));
         Sqlite::open_migrating(dir, id(8000), None, IfCorrupt::Migrate).unwrap().load().unwrap()
     };
     for (change, part) in [

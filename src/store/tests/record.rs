@@ -4,6 +4,7 @@
 //! from each file. If you change the format on purpose, record again (see `synod::record`): this adds a file for the
 //! new format and keeps the older ones.
 
+use std::assert_matches;
 use std::fmt::Write as _;
 use std::{fs, iter};
 
@@ -224,7 +225,7 @@ fn migration_from_format_7_keeps_a_complete_copy_of_the_original() {
 fn a_corrupt_directory_of_format_7_is_not_migrated() {
     let assert_refused = |dir: &Path, reason: &str| {
         let error = Sqlite::open(dir, id(8000)).unwrap_err();
-        assert!(matches!(&error, StoreError::Migration { found: 7, why, .. } if why.contains(reason)), "{error}");
+        assert_matches!(&error, StoreError::Migration { found: 7, why, .. } if why.contains(reason), "{error}");
     };
     let dir = restore_format(7);
     Connection::open(dir.path().join("node.db")).unwrap().execute("DELETE FROM decided", []).unwrap();

@@ -1,5 +1,6 @@
 //! The vote file. The simulator's tests put it through power failures and corruption at every write.
 
+use std::assert_matches;
 use std::fs;
 
 use super::*;
@@ -172,11 +173,11 @@ fn the_vote_file_of_another_node_or_a_later_format_is_refused() {
     let _store = with_lap(dir.path());
     let mut bytes = fs::read(dir.path().join(VOTES)).unwrap();
     fs::write(other.path().join(VOTES), &bytes).unwrap();
-    assert!(matches!(Sqlite::open(other.path(), id(8001)), Err(StoreError::Foreign { owner: 8000, .. })));
+    assert_matches!(Sqlite::open(other.path(), id(8001)), Err(StoreError::Foreign { owner: 8000, .. }));
     let later = vote_file::first_line(2);
     bytes[..later.len()].copy_from_slice(later.as_bytes());
     fs::write(other.path().join(VOTES), &bytes).unwrap();
-    assert!(matches!(Sqlite::open(other.path(), id(8000)), Err(StoreError::Format { found: 2, .. })));
+    assert_matches!(Sqlite::open(other.path(), id(8000)), Err(StoreError::Format { found: 2, .. }));
     assert!(!other.path().join("node.db").exists());
 }
 
@@ -198,8 +199,8 @@ fn on_a_full_disk_the_lap_stays_in_the_vote_file_and_is_loaded() {
     let mut store = with_lap(dir.path());
     store.limit_pages(Some(1));
     let refused = store.write(&[Record::Retire { prefix: "r".parse().unwrap() }, accept("refused")], "", true);
-    assert!(matches!(refused, Err(StoreError::NoRoom { .. })), "{refused:?}");
-    assert!(matches!(store.write(&[accept("refused")], "", true), Err(StoreError::NoRoom { .. })));
+    assert_matches!(refused, Err(StoreError::NoRoom { .. }));
+    assert_matches!(store.write(&[accept("refused")], "", true), Err(StoreError::NoRoom { .. }));
     (0..7).for_each(|_| store.tick(true).unwrap());
     store.idle().unwrap();
     for durable in [load_all(&mut store), load_dir(killed(dir.path()).path())] {
@@ -225,7 +226,7 @@ fn a_repair_takes_the_lap_or_changes_nothing() {
     Connection::open(copy.path().join("node.db")).unwrap().execute("UPDATE log_committed SET crc = 0", []).unwrap();
     let mut store = Sqlite::open(copy.path(), id(8000)).unwrap();
     store.limit_pages(Some(1));
-    assert!(matches!(store.load(), Err(StoreError::NoRoom { .. })));
+    assert_matches!(store.load(), Err(StoreError::NoRoom { .. }));
     drop(store);
     let durable = load_dir(copy.path());
     assert_has_lap(&durable);

@@ -1,5 +1,7 @@
 //! The faults for invalid messages, one row each.
 
+use std::assert_matches;
+
 use super::*;
 
 fn code(body: &[u8]) -> i32 {
@@ -180,7 +182,7 @@ fn duplicate_struct_members_are_refused() {
     let member = |name: &str| format!("<member><name>{name}</name><value/></member>");
     for count in [1, 2, 15, 16, 17, 40] {
         let names: String = (0..count).map(|i| member(&format!("n{i}"))).collect();
-        assert!(matches!(&value(&format!("<struct>{names}</struct>")), Value::Struct(m) if m.len() == count));
+        assert_matches!(&value(&format!("<struct>{names}</struct>")), Value::Struct(m) if m.len() == count);
         for again in ["n0", &format!("n{}", count - 1), "&#110;0"] {
             check_values(-32600, &[&format!("<struct>{names}{}</struct>", member(again))]);
         }

@@ -1,5 +1,6 @@
 //! The permissions of readers and of callers with access rules, on every API.
 
+use std::assert_matches;
 use std::fs;
 use std::process::Command;
 
@@ -283,10 +284,8 @@ fn a_rule_covers_exactly_its_names_on_every_api() {
     let odd = record(&[("methodName", "no such method".into())]);
     for calls in [vec![put("app/x"), put("prod/x")], vec![put("app/x"), put("prod/x"), odd]] {
         let answers: Vec<Value> = client.call("system.multicall", &(Value::Array(calls),)).unwrap();
-        assert!(matches!(&answers[0], Value::Array(_)), "{answers:?}");
-        assert!(
-            matches!(&answers[1], Value::Struct(fault) if fault["faultCode"] == Value::from(i64::from(FORBIDDEN.code)))
-        );
+        assert_matches!(&answers[0], Value::Array(_), "{answers:?}");
+        assert_matches!(&answers[1], Value::Struct(fault) if fault["faultCode"] == Value::from(i64::from(FORBIDDEN.code)));
     }
 
     // Status and pages reveal no names outside the rules.

@@ -1,5 +1,7 @@
 //! The shell's waits end at the user's deadline or by a signal, and not because of an outage.
 
+use std::assert_matches;
+
 use super::Workdir;
 use crate::support::nodes::{Nodes, address_of, is_listening};
 use crate::support::ports::Ports;
@@ -30,7 +32,7 @@ fn check_outage(killed: usize) {
     let limited = start_waits(&work, "limited", "20");
     (0..killed).for_each(|node| nodes.kill(node));
     for (at, running) in limited.into_iter().enumerate() {
-        assert!(matches!(running.finish().code, Some(3 | 4)), "{}", work.read(&format!("limited{at}")));
+        assert_matches!(running.finish().code, Some(3 | 4), "{}", work.read(&format!("limited{at}")));
     }
     for (signal, waits, codes) in
         [("TERM", terminated, [Some(143), None, Some(143), None]), ("INT", interrupted, [None; 4])]

@@ -1,5 +1,7 @@
 //! Tests of the warnings about misplaced arguments and other shells' syntax in names and values.
 
+use std::assert_matches;
+
 use synod::guide::CHAPTERS;
 
 use super::options::examples;
@@ -49,7 +51,7 @@ fn subcommand_warnings(line: &str, removed: &[(usize, &str)]) -> Vec<String> {
 fn check_warning(form: &str, text: &str, advice: &str) {
     let (bare, quoted) = (form.replace('_', text), form.replace('_', &quote(text)));
     let found = warnings(&bare);
-    assert!(matches!(&found[..], [only] if only.contains(advice) && only.ends_with(&quote(text))), "{bare}: {found:?}");
+    assert_matches!(&found[..], [only] if only.contains(advice) && only.ends_with(&quote(text)), "{bare}: {found:?}");
     assert_eq!(warnings(&quoted), [""; 0], "{quoted}");
     let command = parse(&bare).unwrap().unwrap();
     assert_eq!(command.as_data.as_deref().unwrap_or(&command).to_string(), parsed(&quoted).to_string());

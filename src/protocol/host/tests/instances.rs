@@ -1,5 +1,7 @@
 //! The fast ballot and the archive across recoveries and handoffs, with complete hosts.
 
+use std::assert_matches;
+
 use super::adapter::HostCluster;
 use super::*;
 use crate::cluster::View;
@@ -191,7 +193,7 @@ fn cluster_after_lab_restart(restarted: &[u32]) -> HostCluster {
     restarted.iter().for_each(|id| cluster.boot(*id, &THREE));
     cluster.run(300);
     let decided = cluster.call(1, lifecycle::propose(0, "A"));
-    assert!(matches!(decided, ClientResult::Chosen(Outcome::Chosen { .. })), "{decided:?}");
+    assert_matches!(decided, ClientResult::Chosen(Outcome::Chosen { .. }));
     cluster
 }
 

@@ -1,5 +1,6 @@
 //! Bootstrap, membership changes, readmission and the handoff of acceptors, with complete hosts.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use rand::RngExt;
@@ -96,7 +97,7 @@ fn failed_save_is_definite_only_if_no_other_node_can_have_the_value() {
     let chosen = cluster.call(1, propose(0, "value"));
     assert_eq!(chosen.clone().withheld(cluster.host(1), 0), ClientResult::Chosen(Outcome::NoRoom));
     cluster.add(2, 1);
-    assert!(matches!(chosen.withheld(cluster.host(1), 0), ClientResult::Chosen(Outcome::Unknown { .. })));
+    assert_matches!(chosen.withheld(cluster.host(1), 0), ClientResult::Chosen(Outcome::Unknown { .. }));
 }
 
 #[test]
@@ -314,7 +315,7 @@ fn decisions_and_registers_survive_replacing_all_members() {
     assert_eq!(chosen(cluster.call(6, propose(0, "new"))), Some(Value::new("old")));
     assert_eq!(chosen(cluster.call(5, propose(1, "new"))), Some(Value::new("new")));
     let read = cluster.call(6, register(None)).of::<Register>().unwrap();
-    assert!(matches!(&read, Ok(register::Done::Read(Some(held))) if held.value.as_str() == "last"), "{read:?}");
+    assert_matches!(&read, Ok(register::Done::Read(Some(held))) if held.value.as_str() == "last");
 }
 
 #[test]

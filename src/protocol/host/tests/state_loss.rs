@@ -1,5 +1,6 @@
 //! A node's responses, and the votes that it counts, when another node has lost its state.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::*;
@@ -45,7 +46,7 @@ pub(crate) fn corrupt_node_does_not_report_itself_empty() {
         let corruption = Corruption { table: "promises".to_owned(), what: "all".to_owned(), at: String::new() };
         let damages = is_corrupt.then_some(corruption).into_iter().collect();
         let response = response_to(DurableState { damages, ..DurableState::empty() }, Recovery::Blank);
-        assert!(matches!(response, Some(Recovery::Memory { blank, .. }) if blank != is_corrupt), "{response:?}");
+        assert_matches!(response, Some(Recovery::Memory { blank, .. }) if blank != is_corrupt);
     }
 }
 
@@ -105,7 +106,7 @@ fn entering_another_generation_clears_peer_boot_ids() {
     let mut host = Host::new(node(1), first_nodes(3), Options::default(), durable, 7);
     let sender = Sender { identity: Some(Arc::new(Identity { life: id(2), ..Identity::default() })), ..sent_by(2, 7) };
     let done = receive(&mut host, sender, Message::Elsewhere);
-    assert!(matches!(done[..], [Effect::Save(_)]), "{done:?}");
+    assert_matches!(done[..], [Effect::Save(_)]);
 
     let mut durable = Durable::default();
     durable.apply(&Record::Promise { instance: Instance::default(), ballot: ballot(4, 1) });

@@ -1,5 +1,6 @@
 //! Tests of which votes count during a membership change, driving a single node step by step.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use super::super::state::DurableState;
@@ -111,7 +112,7 @@ pub(crate) fn membership_change_waits_for_first_commit_of_epoch_and_previous_cha
     assert_eq!(one.committed(), 1);
     assert_eq!(one.change(&add(2)), Err(ChangeRefusal::Member));
     assert_eq!(one.change(&remove(4)), Err(ChangeRefusal::NoMember));
-    assert!(matches!(one.change(&remove(3)), Ok(Begun::Entered { slot: 2, .. })));
+    assert_matches!(one.change(&remove(3)), Ok(Begun::Entered { slot: 2, .. }));
     assert_eq!(one.change(&add(4)), Err(ChangeRefusal::Busy), "the change before is not committed");
     one.acknowledge(2);
     assert_eq!(one.change(&add(4)), Err(ChangeRefusal::Busy), "the repetition is not committed");
@@ -263,7 +264,7 @@ fn joining_node_with_empty_log_neither_votes_nor_campaigns() {
     log.campaign(&mut out);
     assert!(!log.durable().proven && log.durable().promised.is_none(), "a non-member does not campaign");
     let sent = deliver(&mut log, 1, Message::Prepare { epoch: epoch(1, 1) });
-    assert!(matches!(sent[..], [Message::Promise { votes: false, .. }]), "{sent:?}");
+    assert_matches!(sent[..], [Message::Promise { votes: false, .. }]);
 }
 
 /// A delayed Accept makes a synchronised follower fetch entries that then arrive in another Accept. The late response

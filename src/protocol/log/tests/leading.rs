@@ -1,5 +1,6 @@
 //! Tests of a leader's messages: their receivers, content and timing.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use super::super::leader::{LAZY_SEND_TICKS, MAX_BATCH_BYTES, MAX_BATCH_ENTRIES, MAX_LAG_ENTRIES};
@@ -181,7 +182,7 @@ fn fetch_does_not_return_unsent_entries() {
     let fetch = Message::Fetch { epoch: Some(leader.epoch), after: 1, offset: 0, rows: None };
     // Only the flushed entry is served. The leader may still discard the others, so no follower may have them.
     let [Message::Fetched { piece, .. }] = &deliver(&mut leader.log, 1, fetch)[..] else { panic!() };
-    assert!(matches!(piece, Piece::Entries { after: 1, entries } if entries.len() == 1), "{piece:?}");
+    assert_matches!(piece, Piece::Entries { after: 1, entries } if entries.len() == 1);
 }
 
 #[test]
@@ -207,7 +208,7 @@ fn thrifty_leader_sends_to_quorum_at_once_and_to_others_periodically() {
     }
     let entries = |message: &Sent| if let Sent::Accept { entries, .. } = message { *entries } else { 0 };
     let entries: Vec<usize> = to_the_rest.iter().map(entries).collect();
-    assert!(matches!(entries[..], [_, _, 5, 5, 5, 5]), "{to_the_rest:?}");
+    assert_matches!(entries[..], [_, _, 5, 5, 5, 5], "{to_the_rest:?}");
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Tests of a node that has lost promises, acceptances or entries, and whose log is not complete yet.
 
+use std::assert_matches;
+
 use super::changes::empty_log;
 use super::*;
 use crate::log::state::Gap;
@@ -118,7 +120,7 @@ pub(crate) fn recovering_node_inherits_highest_promised_epoch() {
     log.inherit([(node(2), &report), (node(3), &report)].into_iter(), &mut Out::default());
     assert_eq!(log.durable().promised, Some(epoch(5)));
     let sent = deliver(&mut log, 2, Message::Prepare { epoch: epoch(4) });
-    assert!(matches!(sent[..], [Message::Reject { .. }]), "{sent:?}");
+    assert_matches!(sent[..], [Message::Reject { .. }]);
 }
 
 /// A node has lost the record that it accepted the epoch of its entries, and its peers have accepted nothing. Without a

@@ -1,6 +1,7 @@
 //! A small simulation of the log alone: candidates are random; messages are lost, duplicated and delayed; nodes crash;
 //! members change, and removed ones may return with an empty disk. The simulator tests complete nodes.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use rand::{RngExt, SeedableRng};
@@ -281,7 +282,7 @@ impl LogCluster {
                 // Adds a non-member, or removes a node if all are members.
                 let change = others.map(|node| Change::Add { node, address: Arc::from("") }).next();
                 let change = change.unwrap_or(Change::Remove { node: ids[0] });
-                self.step(id, |log, out| assert!(matches!(log.change(&change, out), Some(Ok(_))), "{change:?}"));
+                self.step(id, |log, out| assert_matches!(log.change(&change, out), Some(Ok(_)), "{change:?}"));
                 self.run(300);
                 let log = &self.nodes[&id];
                 assert!(!log.durable().is_changing() && *log.members() != members, "{change:?} was not committed");

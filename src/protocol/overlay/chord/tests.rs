@@ -3,6 +3,7 @@
 mod rings;
 mod scripts;
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 
 use rand::{RngExt, SeedableRng};
@@ -319,8 +320,8 @@ fn leave_fails_a_pending_join() {
     net.step(id(2), |node, out| node.join(joins, 1000, out));
     net.step(id(2), |node, out| node.leave(leaves, 1000, out));
     net.run(300);
-    assert!(matches!(net.take(joins), Some(Err(Failure::Unknown(_)))));
-    assert!(matches!(net.take(leaves), Some(Ok(_))));
+    assert_matches!(net.take(joins), Some(Err(Failure::Unknown(_))));
+    assert_matches!(net.take(leaves), Some(Ok(_)));
 }
 
 #[test]
@@ -340,7 +341,7 @@ fn last_node_with_keys_cannot_leave() {
     let mut net = cluster(1, 1);
     await_stable_ring(&mut net);
     set(&mut net, 1, "a", "1").unwrap();
-    assert!(matches!(leave(&mut net, 1), Err(Failure::Refused(_))));
+    assert_matches!(leave(&mut net, 1), Err(Failure::Refused(_)));
     assert_eq!(get(&mut net, 1, "a").unwrap(), "1");
 }
 
@@ -440,7 +441,7 @@ fn set_is_unavailable_without_a_ring() {
     net.crash(id(2));
     net.crash(id(3));
     let outcome = net.ask(id(1), Call::Set { key: key("a"), value: value("1") }, 200);
-    assert!(matches!(outcome, Err(Failure::Unavailable(_))), "{outcome:?}");
+    assert_matches!(outcome, Err(Failure::Unavailable(_)));
 }
 
 /// An acknowledgement of an earlier attempt of a write does not count for the current attempt.

@@ -2,6 +2,7 @@
 
 mod scripts;
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use rand::{RngExt, SeedableRng};
@@ -90,7 +91,7 @@ pub(crate) fn calls_fail_while_the_index_is_down() {
     set(&mut net, 2, "a", "1").unwrap();
     net.crash(id(1));
     assert_eq!(set(&mut net, 3, "a", "2"), Err(Failure::Unavailable("the index is not responding")));
-    assert!(matches!(net.ask(id(2), Call::Get { key: key("a") }, 100), Err(Failure::Unavailable(_))));
+    assert_matches!(net.ask(id(2), Call::Get { key: key("a") }, 100), Err(Failure::Unavailable(_)));
     net.start(id(1));
     assert_eq!(get(&mut net, 3, "a").unwrap(), "1");
     net.crash(id(2));

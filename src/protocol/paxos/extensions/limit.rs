@@ -181,6 +181,8 @@ impl Paxos {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::service::Services;
     use crate::service::chunks::FilePosition;
@@ -232,7 +234,7 @@ mod tests {
         };
         for (instances, keys) in [(0, Some(7)), (MAX_INSTANCES + 1, None), (5, Some(0))] {
             let (services, reply) = applied(&command(instances, keys));
-            assert!(matches!(reply, Reply::Refused(Refusal::BadLimit { .. })), "{reply:?}");
+            assert_matches!(reply, Reply::Refused(Refusal::BadLimit { .. }));
             assert_eq!(services.snapshot(), unset);
         }
         assert_eq!(applied(&command(5, None)).0.snapshot().len(), unset.len() + 1);

@@ -1,5 +1,6 @@
 //! The archive: its cache, and the acceptor of an archived instance.
 
+use std::assert_matches;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
 
@@ -80,7 +81,7 @@ pub(crate) fn an_archived_instance_responds_as_if_it_had_accepted_the_value() {
         }
         assert_eq!(cached(&paxos), before);
         paxos.set_recovering(true);
-        assert!(matches!(receive(&mut paxos, 8001, prepare("5.8001"))[..], [Effect::Notify(Event::Ignored { .. })]));
+        assert_matches!(receive(&mut paxos, 8001, prepare("5.8001"))[..], [Effect::Notify(Event::Ignored { .. })]);
     }
 }
 

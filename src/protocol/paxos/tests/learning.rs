@@ -1,5 +1,7 @@
 //! The learner: paging, responses for open instances, and the counting of acceptances.
 
+use std::assert_matches;
+
 use super::*;
 use crate::Message as HostMessage;
 use crate::paxos::learner::{Answer, Ask, Known};
@@ -125,7 +127,7 @@ pub(crate) fn learned_from_non_member_is_ignored() {
     for from in [NodeId::GUEST, node(9000)] {
         let message = Message::Learned(Answer { decided: decided.clone(), ..Answer::default() });
         let done = effects(&mut paxos, |paxos, out| paxos.on_message(from, message, out));
-        assert!(matches!(done[..], [Effect::Notify(Event::Ignored { .. })]), "{done:?}");
+        assert_matches!(done[..], [Effect::Notify(Event::Ignored { .. })]);
     }
     assert!(paxos.instances().is_empty());
 }

@@ -1,5 +1,7 @@
 //! Compares the table of clients with a list in the order of their last calls.
 
+use std::assert_matches;
+
 use proptest::prelude::*;
 
 use super::*;
@@ -122,11 +124,11 @@ fn refusals_are_cached_for_retries() {
     let mut node = Node::default();
     let cas = Action::KvCas { key: "k", version: 1, value: "new", fence: None };
     let lost = node.command(Some(("c", 1)), 0, cas);
-    assert!(matches!(lost, Reply::Refused(Refusal::Compare { current: None, .. })));
+    assert_matches!(lost, Reply::Refused(Refusal::Compare { current: None, .. }));
     node.run(Action::KvPut { key: "k", value: "old", fence: None });
     node.restore_snapshot();
     assert_eq!(node.command(Some(("c", 1)), 0, cas), lost);
-    assert!(matches!(node.command(Some(("c", 2)), 0, cas), Reply::Put { version: 2, .. }));
+    assert_matches!(node.command(Some(("c", 2)), 0, cas), Reply::Put { version: 2, .. });
 }
 
 /// A retry that arrives later and at another node is still the same call.

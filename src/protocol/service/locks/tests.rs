@@ -1,5 +1,7 @@
 //! Compares the locks with two plain lists: the holders, and the waiters in FIFO order.
 
+use std::assert_matches;
+
 use proptest::prelude::*;
 
 use super::*;
@@ -372,8 +374,8 @@ pub(crate) fn stealing_a_lock_fences_the_former_holder() {
     assert_eq!(token_of(&node.run(acquire("a", 0))), Some(1));
     assert_eq!(queue_position(&node.run(acquire("b", 50))), Some(1));
     assert_eq!(token_of(&node.run(Action::LockSteal { name: "l", owner: "c", ttl_ms: 100 })), Some(2));
-    assert!(matches!(node.run(write(1)), Reply::Refused(Refusal::TokenOld { newest: Some(2), .. })));
-    assert!(matches!(node.run(write(2)), Reply::Put { .. }));
+    assert_matches!(node.run(write(1)), Reply::Refused(Refusal::TokenOld { newest: Some(2), .. }));
+    assert_matches!(node.run(write(2)), Reply::Put { .. });
     // The waiter stays in the queue.
     node.run(Action::LockRelease { name: "l", owner: "c", token: Some(2) });
     assert_eq!(&*node.services.locks_list()[0].owner, "b");
@@ -439,7 +441,7 @@ fn clients_with_same_owner_name_are_distinguished() {
     // A client whose response was lost is recognized as the holder, and so is any client that sends the token.
     assert_eq!(token_of(&take(&mut node, "a", 2, None)), Some(1));
     assert_eq!(token_of(&take(&mut node, "z", 1, Some(1))), Some(1));
-    assert!(matches!(take(&mut node, "z", 2, Some(2)), Reply::Refused(Refusal::NotHolder { .. })));
+    assert_matches!(take(&mut node, "z", 2, Some(2)), Reply::Refused(Refusal::NotHolder { .. }));
     // Other clients with the same owner wait, each in its own position; a client that retries keeps its position.
     assert_eq!(queue_position(&take(&mut node, "b", 1, None)), Some(1));
     assert_eq!(queue_position(&take(&mut node, "c", 1, None)), Some(2));
@@ -456,7 +458,7 @@ fn clients_with_same_owner_name_are_distinguished() {
     let list = node.services.locks_list();
     assert_eq!((list[0].token, list[0].queue.len()), (2, 0));
     let cached = node.services.outcome(&RequestKey { client: "c", sequence: 2 });
-    assert!(matches!(cached, Outcome::Applied { reply, .. } if token_of(&reply) == Some(2)));
+    assert_matches!(cached, Outcome::Applied { reply, .. } if token_of(&reply) == Some(2));
     assert_eq!(token_of(&take(&mut node, "c", 3, None)), Some(2), "the cached reply gave it the token");
 }
 

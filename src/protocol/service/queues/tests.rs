@@ -1,5 +1,7 @@
 //! Delivery and redelivery of items; `locks::tests::shares` compares queues with a model.
 
+use std::assert_matches;
+
 use crate::service::command::{Action, Fence, Lease, SessionKey};
 use crate::service::locks::Share;
 use crate::service::reply::{LockStatus, Refusal, Reply, Resource};
@@ -51,8 +53,8 @@ fn item_is_redelivered_in_order_until_acknowledged() {
         assert_eq!(acknowledge(&mut node, token), Reply::Refused(Refusal::NotTaken { name: "q".into(), token }));
     }
     let write = |token| Action::KvPut { key: "k", value: "v", fence: Some(Fence { token, lock: Some("q") }) };
-    assert!(matches!(node.run(write(1)), Reply::Refused(Refusal::TokenOld { newest: Some(5), .. })));
-    assert!(matches!(node.run(write(5)), Reply::Put { .. }));
+    assert_matches!(node.run(write(1)), Reply::Refused(Refusal::TokenOld { newest: Some(5), .. }));
+    assert_matches!(node.run(write(5)), Reply::Put { .. });
     for token in [5, 3] {
         assert_eq!(acknowledge(&mut node, token), Reply::Released { at: node.at() });
     }
@@ -72,10 +74,10 @@ fn queues_are_bounded() {
     let mut node = Node::new(small());
     let full = |what, most| Reply::Refused(Refusal::Full { what, most });
     let mut add = |name, value| node.run(Action::QueuePut { name, value, fence: None });
-    assert!(matches!(add("q", "12345678"), Reply::Opened { .. }));
-    assert!(matches!(add("r", "12345678"), Reply::Opened { .. }));
+    assert_matches!(add("q", "12345678"), Reply::Opened { .. });
+    assert_matches!(add("r", "12345678"), Reply::Opened { .. });
     assert_eq!(add("q", "123456"), full(Resource::ItemsBytes, 24));
-    assert!(matches!(add("q", "12345"), Reply::Opened { .. }));
+    assert_matches!(add("q", "12345"), Reply::Opened { .. });
     assert_eq!(add("q", ""), full(Resource::Items, 3));
     node.restore_snapshot();
     let (_, token, _) = take(&mut node, "a", Lease::Time(TTL_MS)).unwrap();

@@ -1,5 +1,7 @@
 //! Tests of keys and locks that are bound to a session or a TTL.
 
+use std::assert_matches;
+
 use super::*;
 use crate::service::command::Action;
 use crate::service::kv::KvChange;
@@ -87,7 +89,7 @@ fn session_is_usable_only_by_its_user() {
         assert!(is_no_session(&node.run(Action::LockTakeFor { name: "l", owner: "o", wait_ms: 0, session })));
     }
     let session = SessionKey { id, caller: Some("ann") };
-    assert!(matches!(put(&mut node, "a", Lease::Session(session)), Reply::Put { .. }));
+    assert_matches!(put(&mut node, "a", Lease::Session(session)), Reply::Put { .. });
 }
 
 #[test]
@@ -127,5 +129,5 @@ fn expirations_per_log_entry_and_keys_per_session_are_bounded() {
         let reply = put(&mut node, &format!("k{key}"), Lease::Session(by_id(id)));
         assert_eq!(reply == Reply::Refused(full.clone()), key >= Limits::PAGE, "{key}: {reply:?}");
     }
-    assert!(matches!(put(&mut node, "k1", Lease::Session(by_id(id))), Reply::Put { .. }), "it has that key already");
+    assert_matches!(put(&mut node, "k1", Lease::Session(by_id(id))), Reply::Put { .. }, "it has that key already");
 }

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use proptest::prelude::*;
 
 use super::*;
@@ -129,7 +131,7 @@ fn comparisons_choose_the_branch() {
     let mut node = Node::default();
     node.run(Action::KvPut { key: "a", value: "1", fence: None });
     let grant = node.run(Action::LockAcquire { name: "l", owner: "o", ttl_ms: 1000, wait_ms: 0 });
-    assert!(matches!(grant, Reply::Lock { .. }));
+    assert_matches!(grant, Reply::Lock { .. });
     let token = node.services.locks_list()[0].token;
     for (comparison, holds) in [
         (Comparison::Value { key: "a", value: "1" }, true),
@@ -244,15 +246,15 @@ pub(crate) fn oversized_transactions_are_refused() {
     }
     let get = |key| Operation::Get { key };
     let refused = |reply| if let Reply::Refused(refusal) = reply { refusal } else { panic!("{reply:?}") };
-    assert!(matches!(run(&mut node, &[], &[get("a"), get("b")], &[]), Reply::Txn { .. }));
+    assert_matches!(run(&mut node, &[], &[get("a"), get("b")], &[]), Reply::Txn { .. });
     let read = refused(run(&mut node, &[], &[put("d", "1"), get("a"), get("b"), get("c")], &[]));
-    assert!(matches!(read, Refusal::TooLarge { what: Resource::TxnAnswer, .. }), "{read}");
+    assert_matches!(read, Refusal::TooLarge { what: Resource::TxnAnswer, .. }, "{read}");
     assert!(node.services.kv_get("d").is_none());
     let many = refused(run(&mut node, &[], &[], &[get("a"); MOST + 1]));
     assert_eq!(many, Refusal::TxnTooLong { count: 129, most: 128 });
     let bytes = refused(run(&mut node, &[], &[put("d", &large), put("e", &large)], &[]));
-    assert!(matches!(bytes, Refusal::TooLarge { what: Resource::Txn, .. }), "{bytes}");
-    assert!(matches!(run(&mut node, &[], &[put("d", &large)], &[]), Reply::Txn { .. }));
+    assert_matches!(bytes, Refusal::TooLarge { what: Resource::Txn, .. }, "{bytes}");
+    assert_matches!(run(&mut node, &[], &[put("d", &large)], &[]), Reply::Txn { .. });
     // No client can send these malformed transactions.
     let nested = Txn::default().encode();
     for action in [Action::Expire, Action::Txn { body: &nested, fence: None }] {

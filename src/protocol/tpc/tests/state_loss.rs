@@ -1,5 +1,7 @@
 //! Wipes, rollbacks and replacements.
 
+use std::assert_matches;
+
 use super::*;
 use crate::testing::cluster::node;
 
@@ -67,7 +69,7 @@ fn rolled_back_accounts_are_reported_as_lost_until_reopened() {
             cluster.step(payer, |tpc, out| tpc.on_state_loss(1, out));
         }
         cluster.run_transfer("", &[]);
-        assert!(matches!(cluster.adapter.results.pop(), Some(Err(Failure::Refused(..)))));
+        assert_matches!(cluster.adapter.results.pop(), Some(Err(Failure::Refused(..))));
         cluster.restore(payer, cluster.disks[&payer].registered.tpc.clone(), 7);
         assert_eq!(cluster.nodes[&payer].lost.accounts["A"], 100);
         cluster.open(payer);

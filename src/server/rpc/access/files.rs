@@ -338,6 +338,8 @@ pub(super) fn hash(secret: &str) -> Result<String, AccessError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::super::tests::add_user;
     use super::super::{Access, Secret};
     use super::*;
@@ -397,7 +399,7 @@ mod tests {
         add_user(&file, "alice", Role::Admin).unwrap();
         assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
         let before = fs::read(&file).unwrap();
-        assert!(matches!(add_user(&file, "alice", Role::Client), Err(AccessError::Exists { .. })));
+        assert_matches!(add_user(&file, "alice", Role::Client), Err(AccessError::Exists { .. }));
         assert_eq!(fs::read(&file).unwrap(), before);
         assert_eq!(list(&file).unwrap(), [("alice".to_owned(), Role::Admin, None)]);
         add(&file, "alice", Some(Role::Client), None, true, |_| Ok(())).unwrap();

@@ -343,6 +343,7 @@ fn try_verify(hash: &PasswordHash, secret: &str, memory: &mut Vec<Block>) -> Opt
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::sync::mpsc::{Receiver, Sender, channel};
     use std::thread::{self, ScopedJoinHandle};
 
@@ -486,7 +487,7 @@ mod tests {
         held.force_long_backoff();
         assert_eq!(held.hashing.check(HERE, "alice", "wrong", |_| false), Err(Denied::Unknown));
         let refused = held.expect_denial(HERE, "right");
-        assert!(matches!(refused, Denied::PutOff(left) if left <= MAX_BACKOFF), "{refused:?}");
+        assert_matches!(refused, Denied::PutOff(left) if left <= MAX_BACKOFF);
         assert_eq!(held.hashing.check(address(1), "alice", "right", |_| true), Ok(()));
         let guesses = u64::from(FREE_GUESSES);
         assert_eq!(held.hashing.counts(), Counts { hashes: guesses + 1, busy: 0, put_off: 1, wrong: guesses });
@@ -502,7 +503,7 @@ mod tests {
             drop(unused);
             end.send(false).unwrap();
             assert_eq!(first.join().unwrap(), Err(Denied::Unknown));
-            assert!(matches!(next.join().unwrap(), Err(Denied::PutOff(_))));
+            assert_matches!(next.join().unwrap(), Err(Denied::PutOff(_)));
         });
         assert_eq!(held.hashing.counts().hashes, 1);
     }

@@ -108,6 +108,8 @@ impl ResponseReader {
 #[cfg(test)]
 mod tests {
 
+    use std::assert_matches;
+
     use super::*;
 
     fn read_all(mut bytes: &[u8]) -> Vec<Result<(Vec<u8>, bool), ReadError>> {
@@ -137,15 +139,15 @@ mod tests {
         let one = b"HTTP/1.1 200 OK\r\nServer: x\r\ncontent-length: 3\r\n\r\nabc";
         let two = b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
         let all = read_all(&[one.as_slice(), two].concat());
-        assert!(matches!(&all[0], Ok((body, false)) if body == b"abc"), "{all:?}");
-        assert!(matches!(&all[1], Ok((body, true)) if body.is_empty()), "{all:?}");
-        assert!(matches!(&all[2], Err(ReadError::Closed(_))), "{all:?}");
+        assert_matches!(&all[0], Ok((body, false)) if body == b"abc", "{all:?}");
+        assert_matches!(&all[1], Ok((body, true)) if body.is_empty(), "{all:?}");
+        assert_matches!(&all[2], Err(ReadError::Closed(_)), "{all:?}");
     }
 
     #[test]
     fn truncated_response_is_reported_as_broken_connection() {
         let all = read_all(b"HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nab");
-        assert!(matches!(&all[..], [Err(ReadError::Broken(_))]), "{all:?}");
+        assert_matches!(&all[..], [Err(ReadError::Broken(_))]);
     }
 
     #[test]
@@ -173,10 +175,10 @@ mod tests {
             "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
         ] {
             let all = read_all(wrong.as_bytes());
-            assert!(matches!(&all[..], [Err(ReadError::Garbled(_))]), "{wrong:?}: {all:?}");
+            assert_matches!(&all[..], [Err(ReadError::Garbled(_))], "{wrong:?}: {all:?}");
         }
         let endless = format!("HTTP/1.1 200 OK\r\nX: {}", "x".repeat(16 << 10));
-        assert!(matches!(&read_all(endless.as_bytes())[..], [Err(ReadError::Garbled(_))]));
+        assert_matches!(&read_all(endless.as_bytes())[..], [Err(ReadError::Garbled(_))]);
     }
 
     #[test]

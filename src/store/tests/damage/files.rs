@@ -1,5 +1,6 @@
 //! Corrupts, truncates, replaces and removes the files of a store: pages of the database, the database and the seal.
 
+use std::assert_matches;
 use std::path::PathBuf;
 
 use super::*;
@@ -142,7 +143,7 @@ fn another_nodes_corrupt_directory_is_refused() {
             _ = fs::remove_file(dir.path().join("seal"));
         }
         let refused = Sqlite::open(dir.path(), id(8001)).err();
-        assert!(matches!(refused, Some(StoreError::Foreign { owner: 8000, .. })), "{refused:?}");
+        assert_matches!(refused, Some(StoreError::Foreign { owner: 8000, .. }));
         _ = fs::remove_file(dir.path().join("seal"));
         assert_eq!(fs::read(dir.path().join("node.db")).unwrap(), bytes, "it was not touched");
     }
@@ -221,7 +222,7 @@ fn a_start_on_another_nodes_directory_leaves_its_seal() {
     let (foreign, own, elsewhere) = (fixture.fresh_copy(), TempDir::new().unwrap(), TempDir::new().unwrap());
     let open = |dir: &TempDir| Sqlite::open_with(dir.path(), id(8001), Some(elsewhere.path()));
     open(&own).unwrap().load().unwrap();
-    assert!(matches!(open(&foreign), Err(StoreError::Foreign { .. })));
+    assert_matches!(open(&foreign), Err(StoreError::Foreign { .. }));
     assert_eq!(load_dir(foreign.path()), fixture.expected);
 }
 
@@ -242,16 +243,16 @@ fn interrupted_database_replacement_is_completed_or_undone() {
 #[test]
 fn verify_distinguishes_non_node_busy_intact_and_corrupt_directories() {
     let dir = TempDir::new().unwrap();
-    assert!(matches!(verify::verify(dir.path(), None), Err(verify::VerifyError::NotANode(_))));
+    assert_matches!(verify::verify(dir.path(), None), Err(verify::VerifyError::NotANode(_)));
     // An unreadable path gives an I/O error instead of `NotANode`, because it might still hold a node's data.
     fs::write(dir.path().join("file"), "").unwrap();
     for path in ["none", "file", "file/below"] {
         let answer = verify::verify(&dir.path().join(path), None);
-        assert!(matches!(answer, Err(verify::VerifyError::Store(StoreError::Io { .. }))), "{path}: {answer:?}");
+        assert_matches!(answer, Err(verify::VerifyError::Store(StoreError::Io { .. })), "{path}: {answer:?}");
     }
     let store = Sqlite::open(dir.path(), id(8000)).unwrap();
     let busy = verify::verify(dir.path(), None);
-    assert!(matches!(busy, Err(verify::VerifyError::Store(StoreError::InUse { .. }))), "{busy:?}");
+    assert_matches!(busy, Err(verify::VerifyError::Store(StoreError::InUse { .. })));
     drop(store);
     let report = verify::verify(dir.path(), None).unwrap();
     assert!(report.is_whole() && report.id == Some(id(8000)), "{report}");

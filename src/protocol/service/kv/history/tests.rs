@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
@@ -170,7 +171,7 @@ fn compacted_revisions_are_refused() {
     assert_eq!(ahead, Reply::Refused(Refusal::NotYet { revision: 7, newest: 6 }));
     for history_ms in [0, MAX_MS + 1] {
         let refused = configure(&mut node, HistoryChange { history_ms: Some(history_ms), ..HistoryChange::default() });
-        assert!(matches!(refused, Reply::Refused(Refusal::BadLimit { .. })), "{refused:?}");
+        assert_matches!(refused, Reply::Refused(Refusal::BadLimit { .. }));
     }
 }
 
