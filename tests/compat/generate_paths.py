@@ -3,7 +3,7 @@
 
 Usage: tests/compat/generate_paths.py COMMIT
 
-The paths come from rustdoc's JSON output (tested with Rust 1.95). Set CARGO_TARGET_DIR to reuse compiled
+The paths come from rustdoc's JSON output (tested with Rust 1.100). Set CARGO_TARGET_DIR to reuse compiled
 dependencies.
 """
 
