@@ -51,6 +51,11 @@ fn directories_of_57fec12_open_intact() {
     directories_open_intact("57fec12", 8);
 }
 
+#[test]
+fn directories_of_b724754_open_intact() {
+    directories_open_intact("b724754", 8);
+}
+
 /// No release writes version 6 of the log commands, or the snapshot of that version.
 #[test]
 #[ignore = "slow"]
@@ -65,21 +70,26 @@ fn directories_with_command_version_7_open_intact() {
     fixture_opens_intact("eb0803e", "snapshot", 7);
 }
 
-/// Version 11 of the log commands numbers the successive sets of acceptors in a new way.
 #[test]
-#[ignore = "slow"]
-fn directories_with_command_version_11_open_intact() {
-    fixture_opens_intact("0a33af0", "snapshot", 8);
+fn decisions_that_57fec12_left_in_a_vote_file_are_kept() {
+    decisions_in_a_vote_file_are_kept("57fec12", 8);
+}
+
+/// Format 9 of `node.db` has the tables of format 8, and marks a database that is incomplete without its vote file.
+#[test]
+fn decisions_that_b724754_left_in_a_vote_file_are_kept() {
+    decisions_in_a_vote_file_are_kept("b724754", 9);
 }
 
 /// Without its peers, a crashed node can have these decisions only from its vote file.
-#[test]
-fn decisions_that_57fec12_left_in_a_vote_file_are_kept() {
-    let fixture = Fixture::unpack("57fec12", "snapshot-killed");
+fn decisions_in_a_vote_file_are_kept(release: &str, format: i64) {
+    let fixture = Fixture::unpack(release, "snapshot-killed");
     let node = &fixture.recorded.nodes[0];
+    let database = || Connection::open(fixture.data(node).join("node.db")).unwrap();
+    assert_eq!(database().pragma_query_value(None, "user_version", |row| row.get(0)), Ok(format));
     let is_archived = || -> bool {
         let query = "SELECT count(*) > 0 FROM archive WHERE instance = 'last/2'";
-        Connection::open(fixture.data(node).join("node.db")).unwrap().query_row(query, [], |row| row.get(0)).unwrap()
+        database().query_row(query, [], |row| row.get(0)).unwrap()
     };
     assert!(!is_archived(), "the kill came after the end of a lap; record the fixture again");
     // Closing the database has moved SQLite's own log into it.
@@ -90,13 +100,7 @@ fn decisions_that_57fec12_left_in_a_vote_file_are_kept() {
     assert!(is_archived());
 }
 
-/// Format 9 of `node.db` marks a database that has a vote file. No release up to 0.5.0 writes that format, so this
-/// fixture comes from the commit that introduced it.
-#[test]
-fn a_crashed_directory_of_bf8ef0b_opens_intact() {
-    fixture_opens_intact("bf8ef0b", "snapshot-killed", 9);
-}
-
+/// `format` is that of `node.db` after a clean stop.
 fn directories_open_intact(release: &str, format: i64) {
     for name in ["lab", "killed", "snapshot", "snapshot-killed"] {
         fixture_opens_intact(release, name, format);
@@ -143,6 +147,11 @@ fn the_journal_of_5aef14b_is_continued() {
 #[test]
 fn the_journal_of_57fec12_is_continued() {
     journal_is_continued("57fec12", r#""["a\\n"]""#);
+}
+
+#[test]
+fn the_journal_of_b724754_is_continued() {
+    journal_is_continued("b724754", r#""["a\\n"]""#);
 }
 
 fn journal_is_continued(release: &str, json_text: &str) {
@@ -243,6 +252,11 @@ fn a_backup_of_57fec12_restores_intact() {
     backup_restores_intact("57fec12", &["decided", "decisions", "register.read", "board.eventual.list"]);
 }
 
+#[test]
+fn a_backup_of_b724754_restores_intact() {
+    backup_restores_intact("b724754", &["decided", "decisions", "register.read", "board.eventual.list"]);
+}
+
 /// Asserts that a release's backup restores intact. `leaderless` lists the methods that read any state that the backup
 /// holds outside the log.
 fn backup_restores_intact(release: &str, leaderless: &[&str]) {
@@ -285,6 +299,11 @@ fn an_export_of_5aef14b_imports_intact() {
 #[test]
 fn an_export_of_57fec12_imports_intact() {
     export_imports_intact("57fec12");
+}
+
+#[test]
+fn an_export_of_b724754_imports_intact() {
+    export_imports_intact("b724754");
 }
 
 fn export_imports_intact(release: &str) {

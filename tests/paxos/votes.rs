@@ -216,11 +216,10 @@ fn the_vote_file_of_57fec12_is_quarantined_after_a_start_of_5aef14b() {
     assert!(fs::read(cluster.data(3).join("quarantine-2.votes")).unwrap() == votes);
 }
 
-/// No release writes format 9 of the database yet.
 #[test]
 fn recorded_directories_of_format_9_are_intact_only_with_their_vote_files() {
     let cluster = Cluster::new(1);
-    let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/upgrade/bf8ef0b/snapshot-killed.tar.gz");
+    let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/upgrade/b724754/snapshot-killed.tar.gz");
     tar::Archive::new(GzDecoder::new(fs::File::open(archive).unwrap())).unpack(cluster.root()).unwrap();
     for data in ["data/1", "data/2", "data/4"] {
         let report = synod(&["verify", data], &cluster);

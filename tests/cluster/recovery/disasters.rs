@@ -9,7 +9,7 @@ use synod::protocol::faults::UNAVAILABLE;
 use super::mistakes::wait_for_problem;
 use crate::support::cluster::{Cluster, THREE};
 use crate::support::nodes::{SYNOD, fault};
-use crate::support::releases::earlier_binary;
+use crate::support::releases::binary_of;
 use crate::support::{security, wait_for};
 
 fn token(cluster: &Cluster, machine: u32) -> u64 {
@@ -150,7 +150,7 @@ fn fencing_tokens_never_decrease_across_restores() {
 #[test]
 fn the_fast_ballot_resumes_after_a_restore_and_a_replacement() {
     // Releases up to 0.5.0 number a set of acceptors by its log index.
-    for restorer in [SYNOD.into(), earlier_binary()] {
+    for restorer in [SYNOD.into(), binary_of("57fec12")] {
         let mut cluster = Cluster::new(4);
         cluster.program = restorer;
         cluster.start(&THREE, &THREE, &[]);
