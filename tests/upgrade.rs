@@ -5,6 +5,7 @@
 //! To keep fixtures small, `tests/upgrade/record` deletes log rows that a snapshot has made obsolete.
 
 mod fixture;
+mod handoff;
 mod migration;
 
 use std::fs;

@@ -25,6 +25,9 @@ pub(super) struct Recorded {
     /// The name and secret of an administrator, if the cluster needs credentials.
     pub(super) caller: Option<(String, String)>,
     pub(super) nodes: Vec<Node>,
+    /// The removed members whose directories were kept.
+    #[serde(default)]
+    pub(super) removed: Vec<Node>,
     /// Method, parameters and response.
     pub(super) calls: Vec<(String, Json, Json)>,
 }
