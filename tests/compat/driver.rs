@@ -11,7 +11,7 @@
 //! | `serve PORT ARGUMENTS` | starts `synod serve` on a port |
 //! | `rpc PORT METHOD PARAMS` | calls a method with XML-RPC; the parameters are a JSON array |
 //! | `v1 PORT METHOD PARAMS` | calls a method with JSON |
-//! | `method PORT NAME`, `peer-method PORT NAME` | requests a method's signatures |
+//! | `method PORT NAME` | requests a method's signatures |
 //! | `get PORT PATH`, `post PORT PATH FORM`, `events PORT PATH` | sends an HTTP request |
 //! | `metrics PORT`, `openapi PORT` | lists the metrics, or the operations of the OpenAPI document |
 //! | `run [NAME=VALUE...] ARGUMENTS` | runs the binary; single quotes group words |
@@ -46,20 +46,12 @@ use crate::support::{MAX_WAIT, wait_for};
 const FIRST_PORT: u16 = 8000;
 const PORT_COUNT: u16 = 10;
 
-/// Replacements for recorded arguments that would make the response depend on timing.
-const RELAXED: [(&str, &str); 2] = [
-    // A background message can precede the expected event.
-    ("lab.trace [0, 1]", "lab.trace [0, 1000]"),
-    // A benchmark fails if an election takes up its whole measurement.
-    ("--seconds 0.5", "--seconds 2"),
-];
-
 static NUMBER: LazyLock<Regex> = LazyLock::new(|| Regex::new("[0-9]+").unwrap());
 static VARIABLE: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"\$([a-z_]+)").unwrap());
 /// Every number in a script or a recording that could be mistaken for a port.
 static RECORDED_NUMBERS: LazyLock<BTreeSet<u16>> = LazyLock::new(|| {
     let entries = |dir: PathBuf| fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
-    let dirs = entries(super::root().join("recordings")).chain([super::root().join("scripts")]);
+    let dirs = ["recordings", "scripts"].into_iter().map(|dir| super::root().join(dir));
     let text = String::from_iter(dirs.flat_map(entries).map(|file| fs::read_to_string(file).unwrap()));
     NUMBER.find_iter(&text).filter_map(|number| number.as_str().parse().ok()).collect()
 });
@@ -67,7 +59,7 @@ static RECORDED_NUMBERS: LazyLock<BTreeSet<u16>> = LazyLock::new(|| {
 /// The version under test.
 pub(super) struct Subject {
     pub(super) binary: PathBuf,
-    /// The source file of the Python client, if this version has one.
+    /// The source file of the Python client.
     pub(super) python_client: PathBuf,
 }
 
@@ -118,7 +110,6 @@ impl<'a> Driver<'a> {
             Some((_, value)) => value.to_string(),
             None => panic!("{}: no earlier step saves {}", step.line, &found[0]),
         });
-        let line = RELAXED.iter().fold(line.into_owned(), |line, (recorded, relaxed)| line.replace(recorded, relaxed));
         let answer = self.perform(&Step::new(&renumber(&line, FIRST_PORT, self.ports.first()))).to_string();
         let answer = answer.replace(self.dir.path().to_str().unwrap(), "<dir>");
         serde_json::from_str(&renumber(&answer, self.ports.first(), FIRST_PORT)).unwrap()
@@ -260,7 +251,7 @@ fn request(verb: &str, rest: &str, step: &Step) -> Json {
             answer["result"] = answer.as_object_mut().unwrap().remove("body").unwrap_or_default();
             answer
         }
-        "method" | "peer-method" => {
+        "method" => {
             surface::signatures(&call(port, "system.methodSignature", &json!([target]).to_string(), &headers)["result"])
         }
         "get" => describe(&http::get(port, target, &headers)),

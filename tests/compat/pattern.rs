@@ -37,8 +37,8 @@ const VOLATILE: [&str; 6] = [
     "uptime_ms expires_in_ms held_for_ms led_for_ms waiting_ms now_us ms",
     // Routes in an overlay depend on the node ids, which are ports.
     "hops messages",
-    // The process and its build.
-    "process synod protocol counters",
+    // The process, its build, and the formats that it writes.
+    "process synod protocol counters writes",
 ];
 
 /// The values that earlier steps have saved. Maps each variable name to the source member's name and the value.

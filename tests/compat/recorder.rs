@@ -9,6 +9,7 @@ use serde_json::{Value as Json, json};
 use super::driver::{Driver, Subject};
 use super::pattern::{generalize, merge, words_of};
 use super::script::{Recording, Step};
+use super::surface::is_for_peers;
 
 /// The number of runs that are merged. A value that differs between them is volatile.
 const RUNS: usize = 3;
@@ -41,7 +42,7 @@ fn outcome((step, pattern): &(Step, Json)) -> String {
     format!("{} => {} {} {}", step.action, pattern["fault"], pattern["status"], pattern["exit_code"])
 }
 
-/// Records a step, and the steps derived from its response: `help` of each subcommand, and each listed method.
+/// Records a step, and the steps derived from its response: `help` of each subcommand, and each client method.
 fn record_step(driver: &mut Driver<'_>, step: &Step, recording: &mut Recording) {
     if step.has("poll") {
         thread::sleep(SETTLE_TIME);
@@ -62,8 +63,9 @@ fn record_step(driver: &mut Driver<'_>, step: &Step, recording: &mut Recording) 
         ["rpc", port, "system.listMethods", ..] => {
             for name in answer["result"].as_array().unwrap().iter().filter_map(Json::as_str) {
                 let help = driver.run(&Step::new(&format!("rpc {port} system.methodHelp {}", json!([name]))));
-                let is_for_peers = name == "paxos.batch" || help["result"].as_str().unwrap().contains("For nodes");
-                derived.push(format!("{} {port} {name}", if is_for_peers { "peer-method" } else { "method" }));
+                if !is_for_peers(name, help["result"].as_str().unwrap()) {
+                    derived.push(format!("method {port} {name}"));
+                }
             }
         }
         _ => {}

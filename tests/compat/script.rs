@@ -1,8 +1,7 @@
 //! The file formats of scripts and recordings.
 //!
 //! A script has one step per line: an action (see [`super::driver`]) and any number of directives, each after ` @`.
-//! Lines that start with `#` are comments. `[from RELEASE]`, `[until RELEASE]` and `[all]` select the releases for
-//! which the following steps are recorded. A recording has the same steps, each followed by its indented pattern.
+//! Lines that start with `#` are comments. A recording has the same steps, each followed by its indented pattern.
 //!
 //! | directive | effect |
 //! |---|---|
@@ -19,8 +18,6 @@
 //! | `@values METRIC...` | record the values of these metrics too |
 
 use serde_json::Value as Json;
-
-use crate::support::releases::releases;
 
 const WIDTH: usize = 160;
 const INDENT: &str = "  ";
@@ -54,25 +51,8 @@ impl Step {
     }
 }
 
-/// The steps of a script that apply to a release.
-pub(super) fn parse_script(text: &str, release: &str) -> Vec<Step> {
-    let age = |name: &str| {
-        releases().position(|known| known == name).unwrap_or_else(|| panic!("add {name} to tests/releases.txt"))
-    };
-    let (mut steps, mut applies) = (Vec::new(), true);
-    for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
-        let Some(range) = line.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) else {
-            steps.extend(applies.then(|| Step::new(line)));
-            continue;
-        };
-        applies = match range.split_once(' ') {
-            Some(("from", first)) => age(release) >= age(first),
-            Some(("until", last)) => age(release) <= age(last),
-            None if range == "all" => true,
-            _ => panic!("invalid release range: {line}"),
-        };
-    }
-    steps
+pub(super) fn parse_script(text: &str) -> Vec<Step> {
+    text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).map(Step::new).collect()
 }
 
 /// Steps, each with the pattern of its response.

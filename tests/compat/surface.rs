@@ -141,12 +141,19 @@ fn parameters(list: &str) -> Vec<String> {
     facts
 }
 
-/// Each operation of an OpenAPI document with its parameter names, which JSON calls can use as member names.
+/// Each client operation of an OpenAPI document with its parameter names, which JSON calls can use as member names.
 pub(super) fn openapi(document: &Json) -> Json {
     let operation = |item: &Json| {
         let schema = &item["post"]["requestBody"]["content"]["application/json"]["schema"];
         let alternatives = ["oneOf", "anyOf"].into_iter().filter_map(|key| schema[key].as_array()).flatten();
         words(alternatives.chain([schema]).filter_map(|form| form["properties"].as_object()).flat_map(Map::keys))
     };
-    document["paths"].as_object().into_iter().flatten().map(|(path, item)| (path.clone(), operation(item))).collect()
+    let paths = document["paths"].as_object().into_iter().flatten();
+    let for_clients = paths.filter(|(path, item)| !is_for_peers(path.trim_start_matches("/v1/"), &item.to_string()));
+    for_clients.map(|(path, item)| (path.clone(), operation(item))).collect()
+}
+
+/// Whether the method with this name and description is internal to a cluster.
+pub(super) fn is_for_peers(name: &str, description: &str) -> bool {
+    name == "paxos.batch" || description.contains("For nodes")
 }
