@@ -8,7 +8,7 @@
 //! Log rows have no digest, so that appending an entry touches only one page. Their hash chain reveals corrupt and
 //! missing rows in the middle; the [seal](super::seal) and `log_epoch` reveal missing last rows.
 
-use rusqlite::types::{ToSqlOutput, ValueRef};
+use rusqlite::types::ValueRef;
 use rusqlite::{Connection, OptionalExtension, ffi, params_from_iter};
 use synod_protocol::registry;
 use synod_protocol::registry::state::Field;
@@ -71,10 +71,6 @@ pub(super) struct Writer<'a> {
     pub(super) generation: u64,
 }
 
-fn binding(value: ValueRef<'_>) -> ToSqlOutput<'_> {
-    ToSqlOutput::Borrowed(value)
-}
-
 impl<'a> Writer<'a> {
     pub(super) const fn new(connection: &'a Connection, digests: Digests, generation: u64) -> Self {
         Self { connection, digests, generation }
@@ -122,7 +118,7 @@ impl<'a> Writer<'a> {
         let key = &row[..table.keys()];
         let crc = ValueRef::Integer(i64::from(crc));
         let mut statement = self.connection.prepare_cached(&table.statements().replace)?;
-        statement.execute(params_from_iter(row.iter().chain([&crc]).map(|value| binding(*value))))?;
+        statement.execute(params_from_iter(row.iter().chain([&crc])))?;
         self.digests.add(table, hash(table, key, crc));
         Ok(())
     }
@@ -131,7 +127,7 @@ impl<'a> Writer<'a> {
     pub(super) fn remove(&mut self, table: Table, key: &[ValueRef<'_>]) -> rusqlite::Result<()> {
         if self.subtract_from_digest(table, key)? {
             let mut statement = self.connection.prepare_cached(&table.statements().remove)?;
-            statement.execute(params_from_iter(key.iter().map(|value| binding(*value))))?;
+            statement.execute(params_from_iter(key))?;
         }
         Ok(())
     }
@@ -152,7 +148,7 @@ impl<'a> Writer<'a> {
         }
         let mut remove_exact = self.connection.prepare_cached(&table.statements().remove_exact)?;
         for (at, (key, crc)) in rows.iter().enumerate() {
-            if remove_exact.execute(params_from_iter(key.iter().chain([crc]).copied().map(binding)))? == 0 {
+            if remove_exact.execute(params_from_iter(key.iter().chain([crc])))? == 0 {
                 return rows[at..].iter().try_for_each(|(key, _)| self.remove(table, key));
             }
             self.digests.add(table, hash(table, key, *crc).wrapping_neg());
@@ -188,9 +184,7 @@ impl<'a> Writer<'a> {
     /// Subtracts the row with this key from the digest; returns whether there was one.
     fn subtract_from_digest(&mut self, table: Table, key: &[ValueRef<'_>]) -> rusqlite::Result<bool> {
         let mut statement = self.connection.prepare_cached(&table.statements().crc)?;
-        let old = statement
-            .query_row(params_from_iter(key.iter().map(|value| binding(*value))), |row| Ok(Cell::from(row.get_ref(0)?)))
-            .optional()?;
+        let old = statement.query_row(params_from_iter(key), |row| Ok(Cell::from(row.get_ref(0)?))).optional()?;
         if let Some(crc) = &old {
             self.digests.add(table, hash(table, key, crc.value()).wrapping_neg());
         }
@@ -330,7 +324,7 @@ impl Counts {
         let crc = ValueRef::Integer(i64::from(Self::checksum(self.format(), &row)));
         connection
             .prepare_cached("INSERT OR REPLACE INTO batches VALUES (1, ?1, ?2, ?3, ?4, ?5, ?6)")?
-            .execute(params_from_iter(row.iter().chain([&crc]).map(|value| binding(*value))))?;
+            .execute(params_from_iter(row.iter().chain([&crc])))?;
         Ok(())
     }
 

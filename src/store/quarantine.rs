@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use rusqlite::types::ToSqlOutput;
+use rusqlite::types::ValueRef;
 use rusqlite::{Connection, OpenFlags, Row, params_from_iter};
 use synod_base::warn;
 use xxhash_rust::xxh3::xxh3_128;
@@ -68,8 +68,8 @@ fn copy_removed(table: &str, before: &Connection, after: &Connection, to: &Conne
     let mut rows = rows.query([])?;
     while let Some(row) = rows.next()? {
         if !remaining.contains(&hash(row)?) {
-            let values = (0..width).map(|column| row.get_ref(column).map(ToSqlOutput::Borrowed));
-            let values: Vec<ToSqlOutput<'_>> = values.collect::<Result<_, _>>()?;
+            let values = (0..width).map(|column| row.get_ref(column));
+            let values: Vec<ValueRef<'_>> = values.collect::<Result<_, _>>()?;
             to.prepare_cached(&create)?.execute([])?;
             to.prepare_cached(&insert)?.execute(params_from_iter(values))?;
         }

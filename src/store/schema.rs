@@ -8,7 +8,7 @@ use std::cell::RefCell;
 use std::fmt;
 use std::sync::LazyLock;
 
-use rusqlite::types::{ToSqlOutput, ValueRef};
+use rusqlite::types::{Assign, ValueRef};
 use rusqlite::{Connection, ToSql, ffi, params_from_iter};
 use synod_protocol::recovery::state::Part;
 use synod_protocol::registry;
@@ -280,9 +280,9 @@ pub(super) fn insert_until_conflict(
         let sql = ["INSERT OR FAIL INTO ", table, " VALUES ", &values[1..]].concat();
         let mut statement = connection.prepare_cached(&sql)?;
         for chunk in chunks {
-            match statement.execute(params_from_iter(chunk.iter().copied().map(ToSqlOutput::Borrowed))) {
+            match statement.execute(params_from_iter(chunk)) {
                 Err(rusqlite::Error::SqliteFailure(error, _))
-                    if error.extended_code == ffi::SQLITE_CONSTRAINT_PRIMARYKEY =>
+                    if error.extended_code.get() == ffi::SQLITE_CONSTRAINT_PRIMARYKEY =>
                 {
                     return Ok(inserted + connection.changes() as usize);
                 }
@@ -328,8 +328,8 @@ impl Cell {
 }
 
 impl ToSql for Cell {
-    fn to_sql(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
-        Ok(ToSqlOutput::Borrowed(self.value()))
+    fn to_sql(&self, target: Assign<'_>) -> rusqlite::Result<()> {
+        self.value().to_sql(target)
     }
 }
 

@@ -724,7 +724,7 @@ impl Sqlite {
         }
         let length = |file: &Path| fs::metadata(file).map_or(0, |file| file.len());
         let longest = length(&self.file).max(length(&self.wal()));
-        let is_write = error.extended_code == ffi::SQLITE_IOERR_WRITE;
+        let is_write = error.extended_code.get() == ffi::SQLITE_IOERR_WRITE;
         is_write.then(|| self.reserve.probe(longest)).flatten().map(|refusal| refusal.to_string())
     }
 
