@@ -351,7 +351,7 @@ fn verify(file: &Path) -> Result<String, BackupError> {
 
 fn summary(file: &Path, head: &Head) -> String {
     let counter = head.at.counter;
-    let time = head.time.to_zoned(TimeZone::system()).strftime("%Y-%m-%d %H:%M:%S");
+    let time = head.time.to_zoned_datetime(TimeZone::system()).strftime("%Y-%m-%d %H:%M:%S");
     format!(
         "{}: state at revision {counter}, taken {time}; cluster generation {}; {} bytes\n{}",
         file.display(),

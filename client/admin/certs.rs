@@ -235,7 +235,7 @@ fn params(addresses: Vec<String>, name: &str, until: Date) -> Result<Certificate
 }
 
 fn today() -> Date {
-    Timestamp::now().to_zoned(TimeZone::UTC).date()
+    Timestamp::now().to_zoned_datetime(TimeZone::UTC).date()
 }
 
 /// The expiry date of a certificate that is valid for `days` days.
@@ -275,7 +275,7 @@ impl Authority {
             return Err(unusable(&key_path, format!("this key does not match {}", path.display())));
         }
         let until = Timestamp::from_second(parsed.validity().not_after.timestamp()).unwrap_or(Timestamp::MAX);
-        let until = until.to_zoned(TimeZone::UTC).date();
+        let until = until.to_zoned_datetime(TimeZone::UTC).date();
         if until <= today() {
             let what =
                 format!("this CA is only valid until {until}; create a new one with 'synod certs init --replace'");

@@ -186,7 +186,7 @@ pub fn local_time() -> String {
 fn local_time_at(time: Timestamp) -> String {
     // A simulation must write the same bytes in every time zone.
     let zone = if clock::virtual_time().is_some() { TimeZone::UTC } else { TimeZone::system() };
-    time.to_zoned(zone).strftime("%Y-%m-%d %H:%M:%S").to_string()
+    time.to_zoned_datetime(zone).strftime("%Y-%m-%d %H:%M:%S").to_string()
 }
 
 fn timestamp() -> Timestamp {
