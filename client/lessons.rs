@@ -19,7 +19,7 @@ pub(crate) mod tour;
 use std::time::Duration;
 
 pub(crate) use explorer::Explorer;
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 use parking_lot::Mutex;
 use serde_json::json;
 use synod::rpc::http::{Reply, Request, Service};
@@ -56,9 +56,11 @@ impl Pages {
         let page = |title, script, content| self.site.lesson(title, path, head(script), content);
         let reply = match path {
             TOUR => tour::page::draw(request.query, self.site).map(|content| page("tour", Some("tour"), content)),
-            EXPLORER => {
-                Ok(page("explorer", Some("explorer"), PreEscaped(include_str!("lessons/assets/explorer.html").into())))
-            }
+            EXPLORER => Ok(page(
+                "explorer",
+                Some("explorer"),
+                Html::from_already_escaped_const(include_str!("lessons/assets/explorer.html")),
+            )),
             MUSEUM if wants_html(request) => Ok(page("museum", None, museum::draw())),
             MUSEUM => Ok(ok(JSON, &json!(EXHIBITS).to_string())),
             ACT if request.method.as_str() == "POST" => self.with_explorer(|explorer| {
@@ -84,7 +86,7 @@ impl Pages {
     }
 }
 
-fn head(script: Option<&str>) -> Markup {
+fn head(script: Option<&str>) -> Html {
     html! {
         link rel="stylesheet" href="/assets/lessons.css";
         @if let Some(name) = script { script type="module" src={ "/assets/" (name) ".js" } {} }

@@ -1,11 +1,11 @@
 //! The museum's page. Each exhibit opens in the explorer.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod::sim::Protocol;
 use synod::sim::museum::EXHIBITS;
 use synod_server::site::EXPLORER;
 
-pub(super) fn draw() -> Markup {
+pub(super) fn draw() -> Html {
     html! {
         p { "Each exhibit is one bug, switched on in Synod's real code, with a short run that shows the harm." }
         @for (title, is_paxos) in [("Mistakes in Paxos", true), ("Mistakes in other protocols", false)] {

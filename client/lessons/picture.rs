@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, Render as _, html};
+use maud::{Html, ToHtml as _, html};
 use synod::lab::diagram::svg;
 use synod::lab::trace::Name;
 use synod::lab::words;
@@ -63,7 +63,7 @@ fn tone(flight: &FlightView) -> &'static str {
 }
 
 /// The explorer's picture. Each message in flight is a button in front of its receiver, the oldest nearest.
-pub(super) fn interactive(view: &View, before: &View) -> Markup {
+pub(super) fn interactive(view: &View, before: &View) -> Html {
     let mut flights: Vec<&FlightView> = view.flights.iter().collect();
     // Heartbeats would hide the messages that matter.
     flights.sort_by_key(|flight| flight.routine);
@@ -100,5 +100,5 @@ pub(super) fn interactive(view: &View, before: &View) -> Markup {
         cards: cards(view, before).into_iter().map(|card| Card { is_selectable: true, ..card }).collect(),
         inboxes: Some(ids.iter().map(inbox).collect()),
     }
-    .render()
+    .to_html()
 }

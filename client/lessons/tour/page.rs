@@ -1,6 +1,6 @@
 //! The tour as a page. Choices are links, so it works without scripts; `tour.js` plays the pictures in turn.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_server::drawing::{self, Wire, prose, value};
 use synod_server::site::{EXPLORER, Site, TOUR};
 
@@ -8,7 +8,7 @@ use super::super::picture;
 use super::{CHAPTERS, Chapter, Frame, Scene, Subject};
 
 /// The content for a query such as `chapter=bully&scene=2&answer=1`. The scene after the last one is the summary.
-pub(in crate::lessons) fn draw(query: &str, site: Site) -> Result<Markup, String> {
+pub(in crate::lessons) fn draw(query: &str, site: Site) -> Result<Html, String> {
     let name = argument(query, "chapter").unwrap_or(CHAPTERS[0].name);
     let chapter = CHAPTERS.into_iter().find(|chapter| chapter.name == name);
     let chapter = chapter.ok_or_else(|| format!("chapter must be one of {}", CHAPTERS.map(|it| it.name).join(", ")))?;
@@ -52,7 +52,7 @@ fn parameter(query: &str, name: &str, most: usize) -> Result<Option<usize>, Stri
     text.map(|text| parse(text).ok_or_else(|| format!("{name} must be a number from 1 to {most}"))).transpose()
 }
 
-fn draw_scene(chapter: &Chapter, scene: &Scene, number: usize, answer: Option<usize>) -> Result<Markup, String> {
+fn draw_scene(chapter: &Chapter, scene: &Scene, number: usize, answer: Option<usize>) -> Result<Html, String> {
     let (first, frames) = scene.play()?;
     let nodes = picture::ids(&first.view);
     let Some(answer) = answer else {
@@ -94,7 +94,7 @@ fn draw_scene(chapter: &Chapter, scene: &Scene, number: usize, answer: Option<us
     })
 }
 
-fn draw_frame(scene: &Scene, frame: &Frame, before: &Frame) -> Markup {
+fn draw_frame(scene: &Scene, frame: &Frame, before: &Frame) -> Html {
     let (mut wires, mut labels): (Vec<Wire>, Vec<&str>) =
         frame.arrows.iter().map(|(wire, label)| (*wire, label.as_str())).unzip();
     wires.extend(picture::cuts(&frame.view));
@@ -129,7 +129,7 @@ fn draw_frame(scene: &Scene, frame: &Frame, before: &Frame) -> Markup {
     }
 }
 
-fn ending(chapter: &Chapter, site: Site) -> Markup {
+fn ending(chapter: &Chapter, site: Site) -> Html {
     html! {
         p { (chapter.summary) }
         ol class="rules" { @for (name, rule) in chapter.rules { li { b { (name) ". " } (rule) } } }

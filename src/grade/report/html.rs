@@ -1,6 +1,6 @@
 //! The report as one self-contained HTML file, without scripts.
 
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 use synod_lab::diagram::svg;
 
 use super::{DISAGREEMENT, Report, counts, headline, listed_cases, points, printable, remark, total};
@@ -19,7 +19,7 @@ impl Report<'_> {
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'";
                 title { (printable(single.map_or("Class", |graded| &graded.name))) ": lab report" }
-                style { (PreEscaped(include_str!("style.css"))) (PreEscaped(svg::stylesheet())) }
+                style { (Html::from_already_escaped_const(include_str!("style.css"))) (Html::from_already_escaped(svg::stylesheet())) }
                 main {
                     @if single.is_none() { (self.overview()) }
                     @for (at, graded) in self.class.iter().enumerate() { (self.section(at, graded)) }
@@ -29,7 +29,7 @@ impl Report<'_> {
         page.into_string() + "\n"
     }
 
-    fn overview(&self) -> Markup {
+    fn overview(&self) -> Html {
         html! {
             h1 { "Class" }
             p { (self.summary()) }
@@ -47,7 +47,7 @@ impl Report<'_> {
         }
     }
 
-    fn section(&self, at: usize, graded: &Grade) -> Markup {
+    fn section(&self, at: usize, graded: &Grade) -> Html {
         let (defects, cases) = (graded.defects(), listed_cases(graded));
         html! {
             section id={ "s" (at) } {
@@ -84,7 +84,7 @@ impl Report<'_> {
         }
     }
 
-    fn failure_html(&self, failure: &Failure) -> Markup {
+    fn failure_html(&self, failure: &Failure) -> Html {
         html! {
             dl {
                 @for (term, text) in self.explanation(failure) { dt { (term) } dd { (printable(&text)) } }
@@ -93,13 +93,13 @@ impl Report<'_> {
                     dd { ol { @for step in &failure.schedule { li { (printable(step)) } } } }
                 }
             }
-            @if let Some(picture) = &failure.picture { figure { (PreEscaped(svg::embedded(picture))) } }
+            @if let Some(picture) = &failure.picture { figure { (Html::from_already_escaped(svg::embedded(picture))) } }
         }
     }
 }
 
 /// The verdict, title and score of a case.
-fn heading(graded: &Grade, case: &CaseResult) -> Markup {
+fn heading(graded: &Grade, case: &CaseResult) -> Html {
     html! {
         b { (case.verdict.label()) } " "
         span { (case.title) " " code { (case.id) } } " "
@@ -108,7 +108,7 @@ fn heading(graded: &Grade, case: &CaseResult) -> Markup {
 }
 
 /// A bar with a link to each case, as wide as its points.
-fn score_bar(at: usize, graded: &Grade) -> Markup {
+fn score_bar(at: usize, graded: &Grade) -> Html {
     html! {
         div class="strip" {
             @for case in listed_cases(graded) {

@@ -1,7 +1,7 @@
 //! Renders a diagram as one self-contained HTML file. The reader steps through it or plays it, and sees each step's
 //! explanation and the acceptors' state beside the diagram.
 
-use maud::{DOCTYPE, Markup, PreEscaped, Render, html};
+use maud::{DOCTYPE, Html, Output, ToHtml, html};
 
 use super::Picture;
 use super::svg::{self, Theme, escape_xml};
@@ -27,9 +27,9 @@ pub fn draw_dark(trace: &Trace, picture: &Picture, title: &str) -> String {
 /// Text from a trace. It is escaped in the same way as in the diagram, so control characters become visible.
 struct Text<'a>(&'a str);
 
-impl Render for Text<'_> {
-    fn render_to(&self, buffer: &mut String) {
-        buffer.push_str(&escape_xml(self.0));
+impl ToHtml for Text<'_> {
+    fn append_html_to(&self, output: &mut Output) {
+        output.push_already_escaped(&escape_xml(self.0));
     }
 }
 
@@ -44,7 +44,7 @@ fn page(trace: &Trace, picture: &Picture, title: &str, class: Option<&str>, colo
                 title { (Text(title)) } "\n"
                 meta name="viewport" content="width=device-width"; "\n"
                 meta http-equiv="Content-Security-Policy" content=(POLICY); "\n"
-                style { (PreEscaped(STYLE)) (PreEscaped(colours)) }
+                style { (Html::from_already_escaped_const(STYLE)) (Html::from_already_escaped(colours.to_owned())) }
             } "\n"
             body {
                 header {
@@ -62,23 +62,23 @@ fn page(trace: &Trace, picture: &Picture, title: &str, class: Option<&str>, colo
                 } "\n"
                 main {
                     div class="diagram" tabindex="0" {
-                        (PreEscaped(svg::embedded(picture)))
-                        (PreEscaped(svg::lane_names(picture)))
-                        (PreEscaped(svg::legend(picture)))
+                        (Html::from_already_escaped(svg::embedded(picture)))
+                        (Html::from_already_escaped(svg::lane_names(picture)))
+                        (Html::from_already_escaped(svg::legend(picture)))
                     } "\n"
                     div class="steps" role="status" tabindex="0" {
                         "\n"
                         @for at in 0..steps.len() { (section(picture, &steps, at, has_acceptors)) "\n" }
                     }
                 } "\n"
-                script { (PreEscaped(SCRIPT)) }
+                script { (Html::from_already_escaped_const(SCRIPT)) }
             }
         } "\n"
     };
     page.into_string()
 }
 
-fn section(picture: &Picture, steps: &[Step], at: usize, has_acceptors: bool) -> Markup {
+fn section(picture: &Picture, steps: &[Step], at: usize, has_acceptors: bool) -> Html {
     let step = &steps[at];
     html! {
         section {
@@ -94,7 +94,7 @@ fn section(picture: &Picture, steps: &[Step], at: usize, has_acceptors: bool) ->
 }
 
 /// Renders the table of the acceptors' states, and marks the cells that this step has changed.
-fn table(picture: &Picture, step: &Step, before: Option<&Step>) -> Markup {
+fn table(picture: &Picture, step: &Step, before: Option<&Step>) -> Html {
     let texts = |cells: &Cells| {
         [&cells.promised, &cells.accepted_ballot, &cells.accepted_value, &cells.decided].map(Clone::clone)
     };

@@ -1,7 +1,7 @@
 //! The drawing of a cluster that the stage, the tour, the explorer and the museum share: a row of nodes, with their
 //! messages as arcs above them. Its styles are in `assets/stage.css`.
 
-use maud::{Markup, PreEscaped, Render, html};
+use maud::{Html, Output, ToHtml, html};
 use synod_lab::diagram::{Picture, svg};
 use synod_lab::names::{Names, is_client};
 use synod_lab::steps::Cells;
@@ -27,12 +27,12 @@ pub struct Scene<'a> {
     /// The nodes, from left to right.
     pub cards: Vec<Card<'a>>,
     /// For each node, the messages that wait in front of it.
-    pub inboxes: Option<Vec<Markup>>,
+    pub inboxes: Option<Vec<Html>>,
 }
 
-impl Render for Scene<'_> {
-    fn render(&self) -> Markup {
-        self.draw(None)
+impl ToHtml for Scene<'_> {
+    fn append_html_to(&self, output: &mut Output) {
+        output.push(self.draw(None));
     }
 }
 
@@ -41,11 +41,11 @@ impl Scene<'_> {
     /// below its request.
     #[doc(hidden)]
     #[must_use]
-    pub fn labelled(&self, labels: &[&str]) -> Markup {
+    pub fn labelled(&self, labels: &[&str]) -> Html {
         self.draw(Some(labels))
     }
 
-    fn draw(&self, labels: Option<&[&str]>) -> Markup {
+    fn draw(&self, labels: Option<&[&str]>) -> Html {
         let height = if labels.is_some() { LABELLED_HEIGHT } else { HEIGHT };
         let nodes: Vec<u32> = self.cards.iter().map(|card| card.cells.node).collect();
         html! {
@@ -81,10 +81,10 @@ pub struct Wire {
 }
 
 impl Wire {
-    fn draw(&self, nodes: &[u32], height: f64, label: Option<&str>, is_nested: bool) -> Markup {
+    fn draw(&self, nodes: &[u32], height: f64, label: Option<&str>, is_nested: bool) -> Html {
         let centre = |node| nodes.iter().position(|&known| known == node).map(|at| at as f64 + 0.5);
         let Some((from, to)) = centre(self.from).zip(centre(self.to)).filter(|_| self.from != self.to) else {
-            return Markup::default();
+            return Html::default();
         };
         let (column, span) = (WIDTH / nodes.len() as f64, to - from);
         // Longer arcs are higher and end further out, so that the arcs of one node do not cross.
@@ -147,13 +147,13 @@ pub struct Field {
     /// The label.
     pub name: &'static str,
     /// The content, if there is any.
-    pub content: Option<Markup>,
+    pub content: Option<Html>,
     /// Whether the last step changed it.
     pub is_changed: bool,
 }
 
-impl Render for Card<'_> {
-    fn render(&self) -> Markup {
+impl ToHtml for Card<'_> {
+    fn append_html_to(&self, output: &mut Output) {
         let Self { cells, class, note, .. } = self;
         let name = html! {
             b { (Names::default().node(cells.node)) } " "
@@ -169,7 +169,7 @@ impl Render for Card<'_> {
             }
         };
         let none = html! { span class="none" { @if cells.down { "?" } @else { "none" } } };
-        html! {
+        output.push(html! {
             li class={ "node " (class) " " @if cells.down { "is-down" } } data-key=(cells.node) {
                 @if self.is_selectable {
                     button class="name" data-node=(cells.node) aria-pressed="false" { (name) }
@@ -190,14 +190,14 @@ impl Render for Card<'_> {
                     p class="knows" { @if let Some(text) = &cells.decided { "✓ learned " (value(text)) } }
                 }
             }
-        }
+        });
     }
 }
 
 /// The fields of an acceptor's persistent state, with the changes since `before` marked.
 #[must_use]
 pub fn acceptor_fields(now: &Cells, before: &Cells) -> Vec<Field> {
-    let field = |name, draw: fn(&str) -> Markup, now: &Option<String>, before: &Option<String>| Field {
+    let field = |name, draw: fn(&str) -> Html, now: &Option<String>, before: &Option<String>| Field {
         name,
         content: now.as_deref().map(draw),
         is_changed: now != before,
@@ -211,7 +211,7 @@ pub fn acceptor_fields(now: &Cells, before: &Cells) -> Vec<Field> {
 
 /// A value in its colour. A value that names a colour gets that one.
 #[must_use]
-pub fn value(text: &str) -> Markup {
+pub fn value(text: &str) -> Html {
     let named = COLOURS.iter().position(|colour| colour.eq_ignore_ascii_case(text));
     let colour = COLOURS[named.unwrap_or_else(|| text.bytes().map(usize::from).sum::<usize>() % COLOURS.len())];
     html! { bdi class={ "value " (colour) } title=(short(text)) { (short(text)) } }
@@ -219,7 +219,7 @@ pub fn value(text: &str) -> Markup {
 
 /// Renders a ballot, an epoch or a timestamp as `round.node`.
 #[must_use]
-pub fn ballot(text: &str) -> Markup {
+pub fn ballot(text: &str) -> Html {
     let Some((round, node)) = text.split_once('.') else { return html! { (text) } };
     html! {
         span class="ballot" title={ "round " (round) ", node " (node) } {
@@ -230,7 +230,7 @@ pub fn ballot(text: &str) -> Markup {
 
 /// Renders a sentence, with the ballots of these nodes styled as by [`ballot`].
 #[must_use]
-pub fn prose(text: &str, nodes: &[u32]) -> Markup {
+pub fn prose(text: &str, nodes: &[u32]) -> Html {
     html! {
         @for (found, rest) in split_ballots(text, nodes) { @if let Some(found) = found { (ballot(found)) } (rest) }
     }
@@ -239,7 +239,7 @@ pub fn prose(text: &str, nodes: &[u32]) -> Markup {
 /// A space-time diagram with one row marked. It has two layouts; the style sheet shows the one that fits the screen.
 #[doc(hidden)]
 #[must_use]
-pub fn diagram(picture: &Picture, marked: Option<usize>) -> Markup {
+pub fn diagram(picture: &Picture, marked: Option<usize>) -> Html {
     let layouts = [("wide", (svg::lane_names(picture), svg::embedded(picture))), ("narrow", svg::narrow(picture))];
     let mark = |rows: String| match marked {
         Some(row) => rows.replace(&format!(r#""r" data-step="{row}""#), &format!(r#""r now" data-step="{row}""#)),
@@ -251,8 +251,8 @@ pub fn diagram(picture: &Picture, marked: Option<usize>) -> Markup {
                 div class=(class) {
                     @if picture.cut && class == "narrow" { small { "Earlier rows are omitted." } }
                     // This copy of the lane names does not scroll.
-                    div class="lanes" aria-hidden="true" { (PreEscaped(names)) }
-                    (PreEscaped(mark(rows)))
+                    div class="lanes" aria-hidden="true" { (Html::from_already_escaped(names)) }
+                    (Html::from_already_escaped(mark(rows)))
                 }
             }
         }

@@ -2,7 +2,7 @@
 
 use std::slice;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use pulldown_cmark::{Event, HeadingLevel, Tag};
 
 use super::html::document;
@@ -14,21 +14,21 @@ type Events<'a> = slice::Iter<'a, Event<'static>>;
 pub(super) const PATH: &str = "/guide";
 
 /// The page of the guide with this path, if there is one.
-pub(super) fn page(path: &str, site: Site) -> Option<Markup> {
+pub(super) fn page(path: &str, site: Site) -> Option<Html> {
     let (title, content) = match path.strip_prefix(PATH)? {
         "" | "/" => ("guide", index()),
         rest => guide::chapter(rest.strip_prefix('/')?).map(|found| (found.title(), chapter(found)))?,
     };
     let body = html! {
         body class="guide" {
-            (site.header("guide", PATH, Markup::default()))
+            (site.header("guide", PATH, Html::default()))
             main id="main" { (content) }
         }
     };
-    Some(document(title, Markup::default(), body))
+    Some(document(title, Html::default(), body))
 }
 
-fn index() -> Markup {
+fn index() -> Html {
     html! {
         h1 { "Guide" }
         @for (section, chapters) in guide::sections() {
@@ -43,7 +43,7 @@ fn index() -> Markup {
     }
 }
 
-fn chapter(chapter: &Chapter) -> Markup {
+fn chapter(chapter: &Chapter) -> Html {
     let events: Vec<_> = chapter.parse().collect();
     html! {
         (children(&mut events.iter(), false))
@@ -52,12 +52,12 @@ fn chapter(chapter: &Chapter) -> Markup {
 }
 
 /// Renders the rest of the open element, and consumes its end tag.
-fn children(events: &mut Events<'_>, in_table_head: bool) -> Markup {
+fn children(events: &mut Events<'_>, in_table_head: bool) -> Html {
     html! { @while let Some(child) = next_child(events, in_table_head) { (child) } }
 }
 
 /// Renders one element or text; `None` at the end of the open element. Raw HTML is shown as text.
-fn next_child(events: &mut Events<'_>, in_table_head: bool) -> Option<Markup> {
+fn next_child(events: &mut Events<'_>, in_table_head: bool) -> Option<Html> {
     Some(match events.next()? {
         Event::Start(Tag::Table(_)) => {
             let head = next_child(events, false)?;
@@ -71,11 +71,11 @@ fn next_child(events: &mut Events<'_>, in_table_head: bool) -> Option<Markup> {
         Event::Text(text) | Event::Html(text) | Event::InlineHtml(text) => html! { (text) },
         Event::Code(code) => html! { code { (code) } },
         Event::SoftBreak | Event::HardBreak => html! { "\n" },
-        _ => Markup::default(),
+        _ => Html::default(),
     })
 }
 
-fn element(tag: &Tag<'_>, anchor: Option<String>, content: Markup, in_table_head: bool) -> Markup {
+fn element(tag: &Tag<'_>, anchor: Option<String>, content: Html, in_table_head: bool) -> Html {
     html! {
         @match tag {
             Tag::Paragraph => p { (content) },

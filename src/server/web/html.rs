@@ -1,28 +1,28 @@
 //! Markup shared by all pages, and the conversion of a template to a response body.
 //!
 //! Templates are [`maud`] macros, which escape every spliced value and put attribute values in double quotes.
-//! `PreEscaped` is only for constants and for SVG diagrams, which escape their own text.
+//! `Html::from_already_escaped` is only for constants and for SVG diagrams, which escape their own text.
 
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 
 use super::assets::VERSION;
 use super::csrf;
 use crate::rpc::http::Reply;
 
 /// A response with a page or a part of one.
-pub(super) fn reply(status: u16, markup: Markup) -> Reply {
+pub(super) fn reply(status: u16, markup: Html) -> Reply {
     Reply::new(status, "text/html; charset=utf-8", serialize(markup))
 }
 
 /// Converts markup to the response text, and escapes carriage returns and NUL characters. Maud leaves both unescaped,
 /// but an HTML parser turns a bare carriage return into a line feed, and drops or replaces NUL. The templates contain
 /// neither character, so only spliced values are affected.
-pub(super) fn serialize(markup: Markup) -> String {
+pub(super) fn serialize(markup: Html) -> String {
     markup.into_string().replace('\r', "&#13;").replace('\0', "\u{fffd}")
 }
 
 /// A complete document. `head` follows the common elements of the head; `body` is the `body` element.
-pub(super) fn document(title: &str, head: Markup, body: Markup) -> Markup {
+pub(super) fn document(title: &str, head: Html, body: Html) -> Html {
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -41,12 +41,12 @@ pub(super) fn document(title: &str, head: Markup, body: Markup) -> Markup {
 }
 
 /// Renders a document without scripts or navigation. `class` is the CSS class of the `body` element.
-pub(super) fn static_page(title: &str, class: &str, content: Markup) -> Markup {
-    document(title, Markup::default(), html! { body class=(class) { main { (content) } } })
+pub(super) fn static_page(title: &str, class: &str, content: Html) -> Html {
+    document(title, Html::default(), html! { body class=(class) { main { (content) } } })
 }
 
 /// A POST form with the CSRF token.
-pub(super) fn post_form(class: &str, action: &str, token: &str, fields: Markup) -> Markup {
+pub(super) fn post_form(class: &str, action: &str, token: &str, fields: Html) -> Html {
     html! {
         form class=(class) method="post" action=(action) data-live {
             input type="hidden" name=(csrf::FIELD) value=(token);
@@ -56,7 +56,7 @@ pub(super) fn post_form(class: &str, action: &str, token: &str, fields: Markup) 
 }
 
 /// A decorative symbol, hidden from screen readers.
-pub(super) fn icon(symbol: &str) -> Markup {
+pub(super) fn icon(symbol: &str) -> Html {
     html! { span aria-hidden="true" { (symbol) } }
 }
 

@@ -1,12 +1,12 @@
 //! The page at `GET /RPC2`: every method with its signatures, its help and an example.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::html::static_page;
 use crate::rpc::handle::Handle;
 use crate::rpc::methods::{LONG_NUMBERS, METHODS};
 
-pub(super) fn page(handle: &Handle) -> Markup {
+pub(super) fn page(handle: &Handle) -> Html {
     let (node, address) = (handle.node_info.id, handle.node_info.address);
     let content = html! {
         h1 { "Methods of node " (node) }

@@ -1,6 +1,6 @@
 //! The live pages with their navigation, and the small static pages.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_protocol::types::Instance;
 
 use super::assets::VERSION;
@@ -50,7 +50,7 @@ pub(super) struct Context<'a> {
 }
 
 /// A live page, with the stage at its top if `selection` is given.
-pub(super) fn live(page: &Page, selection: Option<&Selection<'_>>, view: &View, context: &Context<'_>) -> Markup {
+pub(super) fn live(page: &Page, selection: Option<&Selection<'_>>, view: &View, context: &Context<'_>) -> Html {
     let node = view.here.node;
     let head = html! {
         (styles())
@@ -98,7 +98,7 @@ pub(super) fn live(page: &Page, selection: Option<&Selection<'_>>, view: &View, 
 }
 
 /// A page with only one board.
-pub(super) fn board(panel: Panel, view: &View, token: &str) -> Markup {
+pub(super) fn board(panel: Panel, view: &View, token: &str) -> Html {
     let content = html! {
         h1 { (panel.labels().1) }
         (panels::draw(panel, view, token))
@@ -108,7 +108,7 @@ pub(super) fn board(panel: Panel, view: &View, token: &str) -> Markup {
 }
 
 /// A page with one sentence: a refusal, or the result of a form that changes no page.
-pub(super) fn notice(title: &str, text: &str, back_to: &str) -> Markup {
+pub(super) fn notice(title: &str, text: &str, back_to: &str) -> Html {
     let content = html! {
         h1 { (title) }
         p { (text) }

@@ -8,7 +8,7 @@ mod overlays;
 mod tables;
 mod xray;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_api::method::Role;
 use synod_lab::topics::Topic;
 
@@ -144,7 +144,7 @@ impl Panel {
 /// Renders a panel with its heading, if this node offers the panel and the user may see it. On the stage page, adds a
 /// container that shows the panel at the selected replay step. While that container has content, the live panel's
 /// elements of class `current` are hidden.
-pub(super) fn section(panel: Panel, view: &View, context: &Context<'_>, selection: Option<&Selection<'_>>) -> Markup {
+pub(super) fn section(panel: Panel, view: &View, context: &Context<'_>, selection: Option<&Selection<'_>>) -> Html {
     let exists = match panel {
         Panel::Eventual => view.eventual.is_some(),
         Panel::Faults | Panel::Links => view.is_lab(),
@@ -164,12 +164,12 @@ pub(super) fn section(panel: Panel, view: &View, context: &Context<'_>, selectio
 }
 
 /// A panel, in the element that the script keeps up to date.
-pub(super) fn container(panel: Panel, view: &View, token: &str) -> Markup {
+pub(super) fn container(panel: Panel, view: &View, token: &str) -> Html {
     html! { div class="panel" data-panel=(panel.name()) { (draw(panel, view, token)) } }
 }
 
 /// Draws a panel. Its forms contain `token`.
-pub(super) fn draw(panel: Panel, view: &View, token: &str) -> Markup {
+pub(super) fn draw(panel: Panel, view: &View, token: &str) -> Html {
     match panel {
         Panel::Stage => stage::frame::now(view),
         Panel::View(topic) => html! { @if view.is_lab() { (stage::frame::topic_now(view, topic, token)) } },

@@ -3,7 +3,7 @@
 //! The tour, the explorer and the museum need the simulator, which depends on this crate. So the program implements
 //! them, and passes them to a lab node as [`Lessons`].
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::assets::{self, VERSION};
 use super::page::{DASHBOARD, STAGE};
@@ -39,7 +39,7 @@ pub enum Site {
 
 impl Site {
     /// The top of a page. `current` is the path of its entry in the navigation.
-    pub(super) fn header(self, subtitle: &str, current: &str, badges: Markup) -> Markup {
+    pub(super) fn header(self, subtitle: &str, current: &str, badges: Html) -> Html {
         let (has_node, has_lessons) = (self != Self::Simulator, self != Self::Node);
         let entries = [
             (TOUR, "Tour", has_lessons),
@@ -72,7 +72,7 @@ impl Site {
 
     /// A lesson's page. `head` links its own styles and scripts.
     #[must_use]
-    pub fn lesson(self, title: &str, path: &str, head: Markup, content: Markup) -> Reply {
+    pub fn lesson(self, title: &str, path: &str, head: Html, content: Html) -> Reply {
         let body = html! {
             body {
                 (self.header(title, path, html! { p class="mode" { "simulated nodes" } }))
@@ -84,7 +84,7 @@ impl Site {
 }
 
 /// The style sheets of the drawing and the diagram.
-pub(super) fn styles() -> Markup {
+pub(super) fn styles() -> Html {
     html! {
         link rel="stylesheet" href={ "/assets/diagram.css?" (*VERSION) };
         link rel="stylesheet" href={ "/assets/stage.css?" (*VERSION) };

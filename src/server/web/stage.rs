@@ -11,7 +11,7 @@ pub(super) mod run;
 pub(super) mod topic;
 pub(super) mod tracer;
 
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use synod_lab::topics;
 
@@ -36,13 +36,13 @@ pub(super) struct Selection<'a> {
 
 impl Selection<'_> {
     /// The x-ray at the selected step; empty for the live state.
-    pub(super) fn moment(&self) -> Markup {
+    pub(super) fn moment(&self) -> Html {
         self.step.map(|at| moment::draw(self.run, at)).unwrap_or_default()
     }
 }
 
 /// The stage, and the diagram and the x-ray under it.
-pub(super) fn draw(selection: &Selection<'_>, view: &View, context: &Context<'_>) -> Markup {
+pub(super) fn draw(selection: &Selection<'_>, view: &View, context: &Context<'_>) -> Html {
     let step = selection.step.filter(|&step| step < selection.run.frames.len());
     let shown = selection.topic.view();
     let class = if selection.topic == Topic::Paxos {
@@ -81,7 +81,7 @@ pub(super) fn draw(selection: &Selection<'_>, view: &View, context: &Context<'_>
             div id="past" { @if let Some(step) = step { (selection.run.frames[step]) } }
             (panels::container(selection.topic.fields().filter(|_| view.is_lab()).map_or(Panel::Stage, Panel::View), view, context.token))
             @if view.is_lab() { (panels::container(Panel::Controls, view, context.token)) }
-            (PreEscaped(include_str!("stage/player.html")))
+            (Html::from_already_escaped_const(include_str!("stage/player.html")))
             (step_links(selection, step, context))
         }
         div class="below" {
@@ -114,7 +114,7 @@ pub(super) fn draw(selection: &Selection<'_>, view: &View, context: &Context<'_>
     }
 }
 
-fn race_form(view: &View, token: &str) -> Markup {
+fn race_form(view: &View, token: &str) -> Html {
     let fields = html! {
         @for (at, (name, value)) in [("A", "red"), ("B", "blue")].into_iter().enumerate() {
             span class="proposer" {
@@ -150,7 +150,7 @@ fn race_form(view: &View, token: &str) -> Markup {
 }
 
 /// The buttons under each node, and those for the whole lab.
-pub(super) fn controls(view: &View, token: &str) -> Markup {
+pub(super) fn controls(view: &View, token: &str) -> Html {
     let cluster = view.xray_input();
     let here = view.here.node;
     let other = view.here.members.iter().find(|member| member.node != here && view.status(member.node).is_some());
@@ -190,7 +190,7 @@ pub(super) fn controls(view: &View, token: &str) -> Markup {
 }
 
 /// Renders links that step through the replay, for browsers without scripts.
-fn step_links(selection: &Selection<'_>, step: Option<usize>, context: &Context<'_>) -> Markup {
+fn step_links(selection: &Selection<'_>, step: Option<usize>, context: &Context<'_>) -> Html {
     let count = selection.run.frames.len();
     let at = step.unwrap_or(count);
     let rest = match (selection.topic, context.pinned) {

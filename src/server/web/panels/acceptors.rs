@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_lab::steps::Cells;
 use synod_protocol::types::Ballot;
 use synod_protocol::values::shown;
@@ -14,7 +14,7 @@ use super::super::stage::frame::cells_now;
 use super::super::view::View;
 use super::short;
 
-pub(super) fn draw(view: &View, token: &str) -> Markup {
+pub(super) fn draw(view: &View, token: &str) -> Html {
     let chosen = chosen_proposal(view);
     let chosen_ballot = chosen.as_ref().map(|(ballot, _)| ballot.as_str());
     let rows = html! {
@@ -48,7 +48,7 @@ pub(super) fn draw(view: &View, token: &str) -> Markup {
 }
 
 /// The table around the acceptors' rows.
-fn table(rows: Markup) -> Markup {
+fn table(rows: Html) -> Html {
     html! {
         div class="scroll" role="region" aria-label="Acceptors of one instance" tabindex="0" {
             table class="acceptors" {
@@ -70,7 +70,7 @@ fn table(rows: Markup) -> Markup {
 
 /// Renders the table cells of one acceptor. `running` is the ballot that the node is proposing, and `chosen` is the
 /// ballot that a majority has accepted.
-fn columns(cells: &Cells, running: Option<Ballot>, chosen: Option<&str>) -> Markup {
+fn columns(cells: &Cells, running: Option<Ballot>, chosen: Option<&str>) -> Html {
     let number = |text: &Option<String>| ballot(text.as_deref().unwrap_or("none"));
     let value = |text: &Option<String>| short(text.as_deref().unwrap_or("none"));
     let class = if chosen.is_some() && chosen == cells.accepted_ballot.as_deref() { "quorum" } else { "" };
@@ -97,7 +97,7 @@ fn chosen_proposal(view: &View) -> Option<(String, String)> {
 }
 
 /// A form to choose the instance, if there are several.
-fn instance_picker(view: &View) -> Markup {
+fn instance_picker(view: &View) -> Html {
     let instances = view.instances();
     html! {
         @if instances.len() > 1 {
@@ -114,7 +114,7 @@ fn instance_picker(view: &View) -> Markup {
     }
 }
 
-fn propose_form(view: &View, token: &str) -> Markup {
+fn propose_form(view: &View, token: &str) -> Html {
     let fields = html! {
         div {
             label for="propose-value" { "Value" }

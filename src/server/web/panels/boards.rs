@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::super::html::{icon, post_form};
 use super::super::view::{Eventual, ROWS, Replication, View};
@@ -18,7 +18,7 @@ struct Post<'a> {
 }
 
 /// The replicated board, in the leader's order.
-pub(super) fn replicated(view: &View, token: &str) -> Markup {
+pub(super) fn replicated(view: &View, token: &str) -> Html {
     let posts = view.services.posts.iter().map(|row| Post {
         id: row.id.to_string(),
         text: &row.text,
@@ -34,8 +34,8 @@ pub(super) fn replicated(view: &View, token: &str) -> Markup {
 }
 
 /// This node's copy of the eventual board.
-pub(super) fn eventual(view: &View, token: &str) -> Markup {
-    let Some(eventual) = &view.eventual else { return Markup::default() };
+pub(super) fn eventual(view: &View, token: &str) -> Html {
+    let Some(eventual) = &view.eventual else { return Html::default() };
     let posts = eventual.entries.iter().map(|row| Post {
         id: row.id.clone(),
         text: &row.text,
@@ -51,7 +51,7 @@ pub(super) fn eventual(view: &View, token: &str) -> Markup {
 }
 
 /// Shows which nodes have the same content.
-fn convergence(eventual: &Eventual) -> Markup {
+fn convergence(eventual: &Eventual) -> Html {
     let mut groups: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for (node, status) in &eventual.nodes {
         groups.entry(&status.digest).or_default().push(node.to_string());
@@ -66,7 +66,7 @@ fn convergence(eventual: &Eventual) -> Markup {
     }
 }
 
-fn new_post_form(board: &str, path: &str, token: &str) -> Markup {
+fn new_post_form(board: &str, path: &str, token: &str) -> Html {
     let fields = html! {
         label for={ (board) "-entry" } { "New post" }
         input id={ (board) "-entry" } name="entry" required autocomplete="off" maxlength="60000";
@@ -75,7 +75,7 @@ fn new_post_form(board: &str, path: &str, token: &str) -> Markup {
     post_form("entry", path, token, fields)
 }
 
-fn list(board: &str, path: &str, posts: &[Post<'_>], token: &str) -> Markup {
+fn list(board: &str, path: &str, posts: &[Post<'_>], token: &str) -> Html {
     html! {
         @if posts.is_empty() {
             p class="empty" { "No posts yet." }
@@ -86,7 +86,7 @@ fn list(board: &str, path: &str, posts: &[Post<'_>], token: &str) -> Markup {
     }
 }
 
-fn item(board: &str, path: &str, post: &Post<'_>, token: &str) -> Markup {
+fn item(board: &str, path: &str, post: &Post<'_>, token: &str) -> Html {
     let Post { id, text, author, order, replication } = post;
     let key = format!("{board}-{id}");
     let (replication, symbol) = match replication {

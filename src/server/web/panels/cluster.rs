@@ -1,6 +1,6 @@
 //! The cluster panel: the leader, each node's progress, connectivity, and how many more failures the cluster tolerates.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_protocol::strong::status::StrongStatus;
 use synod_protocol::types::NodeId;
 
@@ -9,7 +9,7 @@ use super::super::view::View;
 use super::tables;
 use crate::api::Status;
 
-pub(super) fn draw(view: &View) -> Markup {
+pub(super) fn draw(view: &View) -> Html {
     let learners = &view.services.learners;
     html! {
         (summary(view))
@@ -37,13 +37,13 @@ pub(super) fn draw(view: &View) -> Markup {
 }
 
 /// The health table: each node's uptime, disk, persistent state, certificate and waiting calls.
-pub(super) fn health(view: &View) -> Markup {
+pub(super) fn health(view: &View) -> Html {
     let columns = ["Node", "Uptime", "Disk", "Persistent state", "Certificate", "Waiting calls"];
     let rows = html! { @for (node, status) in view.nodes() { (health_row(node, status)) } };
     tables::table("Disks and certificates", "", &columns, view.here.members.len(), rows)
 }
 
-fn health_row(node: NodeId, status: Option<&Status>) -> Markup {
+fn health_row(node: NodeId, status: Option<&Status>) -> Html {
     let Some(status) = status else { return tables::row(&node, &node, &[&"✕ down", &"", &"", &"", &""]) };
     let disk = match status.disk.as_deref() {
         None => "ok",
@@ -75,7 +75,7 @@ fn coarse_duration(seconds: u64) -> String {
 }
 
 /// The leader, and how many more nodes may fail.
-fn summary(view: &View) -> Markup {
+fn summary(view: &View) -> Html {
     let (log, progress) = (view.here.log.as_ref(), view.xray_input().progress());
     // A leader that has just crashed or lost its majority is still followed for a moment.
     let epoch = log
@@ -99,7 +99,7 @@ fn summary(view: &View) -> Markup {
     }
 }
 
-fn row(view: &View, node: NodeId, address: &str) -> Markup {
+fn row(view: &View, node: NodeId, address: &str) -> Html {
     let is_local = node == view.here.node;
     html! {
         tr data-key=(node) class=[is_local.then_some("here")] {
@@ -126,7 +126,7 @@ fn row(view: &View, node: NodeId, address: &str) -> Markup {
     }
 }
 
-fn log_cells(view: &View, node: NodeId, log: &StrongStatus) -> Markup {
+fn log_cells(view: &View, node: NodeId, log: &StrongStatus) -> Html {
     let (class, symbol, state) = match log.state.as_str() {
         "coordinating" => ("leads", "★", "leader"),
         "following" => ("follows", "●", "follower"),

@@ -1,6 +1,6 @@
 //! The lab's fault injection panel: the faulty links, and the forms that cut and heal links.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_protocol::types::NodeId;
 
 use super::super::html::{icon, post_form};
@@ -8,7 +8,7 @@ use super::super::view::View;
 use super::tables::{row, table};
 use crate::api::{LinkGroup, LinkRow};
 
-pub(super) fn draw(view: &View, token: &str) -> Markup {
+pub(super) fn draw(view: &View, token: &str) -> Html {
     let failing = failing(view);
     let buttons = html! {
         button name="do" value="heal" { "Heal all" } " "
@@ -29,7 +29,7 @@ pub(super) fn draw(view: &View, token: &str) -> Markup {
     }
 }
 
-pub(super) fn links_only(view: &View, token: &str) -> Markup {
+pub(super) fn links_only(view: &View, token: &str) -> Html {
     let failing = failing(view);
     html! {
         div { @if failing.is_empty() { p class="about" { "All links are healthy." } } @else { (links(&failing)) } }
@@ -49,7 +49,7 @@ fn failing(view: &View) -> Vec<(u32, &LinkRow)> {
 }
 
 /// A form that cuts some nodes off from the others.
-fn partition_form(view: &View, token: &str) -> Markup {
+fn partition_form(view: &View, token: &str) -> Html {
     let fields = html! {
         fieldset {
             legend { "Partition these nodes from the others" }
@@ -61,7 +61,7 @@ fn partition_form(view: &View, token: &str) -> Markup {
 }
 
 /// A form that makes one link fail in one direction.
-fn link_form(view: &View, token: &str) -> Markup {
+fn link_form(view: &View, token: &str) -> Html {
     let fields = html! {
         fieldset {
             legend { "One link, one direction" }
@@ -88,7 +88,7 @@ fn link_form(view: &View, token: &str) -> Markup {
 }
 
 /// The faulty links. Links with the same fault share a row, so that a partition is one row.
-fn links(failing: &[(u32, &LinkRow)]) -> Markup {
+fn links(failing: &[(u32, &LinkRow)]) -> Html {
     let groups = LinkGroup::of(failing);
     let rows = html! {
         @for LinkGroup { links, fault, ttl_ms } in &groups {

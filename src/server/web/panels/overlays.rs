@@ -1,12 +1,12 @@
 //! The panels of the overlays: a form that looks up a key in each of them, and the ring of the distributed hash table.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::super::html::post_form;
 use super::super::view::View;
 use super::tables::{row, table};
 
-pub(super) fn lookup(token: &str) -> Markup {
+pub(super) fn lookup(token: &str) -> Html {
     let fields = html! {
         div {
             label for="overlay" { "Overlay" }
@@ -24,7 +24,7 @@ pub(super) fn lookup(token: &str) -> Markup {
     post_form("propose", "/overlays", token, fields)
 }
 
-pub(super) fn ring(view: &View) -> Markup {
+pub(super) fn ring(view: &View) -> Html {
     let columns = ["Node", "State", "Copies of keys", "Positions", "Share of the ring"];
     let points = view.rings.values().flat_map(|ring| &ring.own).map(|own| own.position);
     let mut points: Vec<_> = points.collect();

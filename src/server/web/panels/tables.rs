@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_protocol::values::shown;
 
 use super::super::html::icon;
@@ -12,7 +12,7 @@ use crate::api::LockRow;
 
 const ROWS_SHOWN: usize = ROWS as usize;
 
-pub(super) fn locks(view: &View) -> Markup {
+pub(super) fn locks(view: &View) -> Html {
     let locks = &view.services.locks;
     let columns = ["Lock", "Mode", "Owner", "Token", "Held for", "Time left", "Waiting"];
     let rows = html! {
@@ -27,7 +27,7 @@ pub(super) fn locks(view: &View) -> Markup {
     replica(view, "Held locks", "No lock is held.", &columns, locks.len(), rows)
 }
 
-pub(super) fn sessions(view: &View) -> Markup {
+pub(super) fn sessions(view: &View) -> Html {
     let (sessions, has_more) = &view.services.sessions;
     let columns = ["Session", "Name", "TTL", "Keys", "Locks"];
     let count = sessions.len() + usize::from(*has_more);
@@ -41,7 +41,7 @@ pub(super) fn sessions(view: &View) -> Markup {
     replica(view, "Open sessions", "No session is open.", &columns, count, rows)
 }
 
-pub(super) fn files(view: &View) -> Markup {
+pub(super) fn files(view: &View) -> Html {
     let files = &view.services.files;
     let rows = html! {
         @for file in files.iter().take(ROWS_SHOWN) {
@@ -51,7 +51,7 @@ pub(super) fn files(view: &View) -> Markup {
     replica(view, "Text files", "There are no files.", &["File", "Lines", "Bytes", "Last change"], files.len(), rows)
 }
 
-pub(super) fn keys(view: &View) -> Markup {
+pub(super) fn keys(view: &View) -> Html {
     let keys = &view.services.keys;
     let count = keys.len() + usize::from(view.services.more_keys);
     let rows = html! {
@@ -62,7 +62,7 @@ pub(super) fn keys(view: &View) -> Markup {
     replica(view, "Keys and their values", "There are no keys.", &["Key", "Value", "Version"], count, rows)
 }
 
-pub(super) fn changes(view: &View) -> Markup {
+pub(super) fn changes(view: &View) -> Html {
     let changes = &view.services.changes;
     let columns = ["Revision", "Key", "Value", "Version"];
     let rows = html! {
@@ -79,7 +79,7 @@ pub(super) fn changes(view: &View) -> Markup {
 
 /// The table of elections. An election is implemented as the lock of the same name, so every lock with one holder is
 /// listed.
-pub(super) fn elections(view: &View) -> Markup {
+pub(super) fn elections(view: &View) -> Html {
     let is_exclusive =
         |lock: &&LockRow| lock.shared.is_none() && lock.holders.or(lock.together).or(lock.item).is_none();
     let locks: Vec<_> = view.services.locks.iter().filter(is_exclusive).collect();
@@ -92,14 +92,14 @@ pub(super) fn elections(view: &View) -> Markup {
     replica(view, "Elections and their leaders", "No election has a leader.", &columns, locks.len(), rows)
 }
 
-pub(super) fn queues(view: &View) -> Markup {
+pub(super) fn queues(view: &View) -> Html {
     let (queues, has_more) = &view.services.queues;
     let count = queues.len() + usize::from(*has_more);
     let rows = html! { @for queue in queues { (row(&queue.name, &queue.name, &[&queue.items])) } };
     replica(view, "Non-empty queues", "All queues are empty.", &["Queue", "Items"], count, rows)
 }
 
-pub(super) fn services(view: &View) -> Markup {
+pub(super) fn services(view: &View) -> Html {
     let (keys, has_more) = &view.services.endpoints;
     let count = keys.len() + usize::from(*has_more);
     let rows = html! {
@@ -113,14 +113,14 @@ pub(super) fn services(view: &View) -> Markup {
 }
 
 /// A table of this node's copy of replicated data.
-fn replica(view: &View, caption: &str, empty: &str, columns: &[&str], count: usize, rows: Markup) -> Markup {
+fn replica(view: &View, caption: &str, empty: &str, columns: &[&str], count: usize, rows: Html) -> Html {
     html! { (staleness(view)) (table(caption, empty, columns, count, rows)) }
 }
 
 /// Renders a warning if this node's copy of replicated data may be stale. The outer element is rendered even without a
 /// warning. Otherwise the page's script would replace the elements that follow it, and lose any text that the user has
 /// typed there.
-pub(super) fn staleness(view: &View) -> Markup {
+pub(super) fn staleness(view: &View) -> Html {
     html! {
         div {
             @if !has_working_leader(view) {
@@ -174,7 +174,7 @@ fn waiting(lock: &LockRow) -> String {
 }
 
 /// Renders a table row. The page's script uses `key` to match the row with its previous version when the table changes.
-pub(super) fn row(key: &dyn Display, name: &dyn Display, cells: &[&dyn Display]) -> Markup {
+pub(super) fn row(key: &dyn Display, name: &dyn Display, cells: &[&dyn Display]) -> Html {
     html! {
         tr data-key=(key) {
             th scope="row" { bdi { (name) } }
@@ -184,7 +184,7 @@ pub(super) fn row(key: &dyn Display, name: &dyn Display, cells: &[&dyn Display])
 }
 
 /// A table of `rows`, or the text `empty`. `count` includes the rows that were left out.
-pub(super) fn table(caption: &str, empty: &str, columns: &[&str], count: usize, rows: Markup) -> Markup {
+pub(super) fn table(caption: &str, empty: &str, columns: &[&str], count: usize, rows: Html) -> Html {
     html! {
         @if count == 0 {
             p class="empty" { (empty) }

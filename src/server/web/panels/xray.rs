@@ -1,13 +1,13 @@
 //! The quorum x-ray panel: which protocols can make progress on each side of a partition.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_lab::explain::list;
 
 use super::super::drawing::prose;
 use super::super::html::icon;
 use super::super::view::View;
 
-pub(super) fn draw(view: &View) -> Markup {
+pub(super) fn draw(view: &View) -> Html {
     let xray = view.xray_input().xray();
     let nodes: Vec<u32> = view.xray_input().nodes().collect();
     let findings = html! {

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_lab::diagram::{Delivery, Mark, Shape};
 use synod_lab::explain::list;
 use synod_lab::names::is_client;
@@ -29,7 +29,7 @@ const MAX_HEADLINE: usize = 40;
 pub(super) const DISAGREEMENT: &str = "Two values count as chosen.";
 
 /// The frame of the acceptors' live state.
-pub(in crate::web) fn now(view: &View) -> Markup {
+pub(in crate::web) fn now(view: &View) -> Html {
     let xray = view.xray_input().xray();
     let facts = html! {
         @for side in &xray.sides {
@@ -49,7 +49,7 @@ pub(in crate::web) fn now(view: &View) -> Markup {
 }
 
 /// The frame of another topic's live state, with its forms.
-pub(in crate::web) fn topic_now(view: &View, shown: topics::Topic, token: &str) -> Markup {
+pub(in crate::web) fn topic_now(view: &View, shown: topics::Topic, token: &str) -> Html {
     let now = topic::live_state(view);
     let fill = |card: &mut Card<'_>| {
         topic::fill(card, shown, &now, &now);
@@ -73,8 +73,8 @@ fn live_frame(
     view: &View,
     invitation: Option<&str>,
     fill: impl Fn(&mut Card<'_>),
-    caption: impl FnOnce(&[u32]) -> Markup,
-) -> Markup {
+    caption: impl FnOnce(&[u32]) -> Html,
+) -> Html {
     let cluster = view.xray_input();
     let (xray, unable) = (cluster.xray(), cluster.progress().unable);
     let nodes: Vec<u32> = cluster.nodes().collect();
@@ -147,7 +147,7 @@ pub(super) fn draw_step(
     nodes: &[u32],
     wanted: &BTreeMap<u32, &str>,
     topic: Topic,
-) -> Markup {
+) -> Html {
     let (Slide { step, heading: row, .. }, before) = (&slides[at], &slides[at.saturating_sub(1)].step);
     let moment = moments.get(at);
     let is_caption = moment.is_some_and(|moment| moment.caption.is_some());
@@ -226,7 +226,7 @@ pub(super) fn draw_step(
     }
 }
 
-fn caption(nodes: &[u32], title: &str, what: &str, why: &str, facts: Markup) -> Markup {
+fn caption(nodes: &[u32], title: &str, what: &str, why: &str, facts: Html) -> Html {
     html! {
         div class="caption" tabindex="0" {
             p class="title" { (title) }
@@ -238,7 +238,7 @@ fn caption(nodes: &[u32], title: &str, what: &str, why: &str, facts: Markup) -> 
 }
 
 /// The messages still in flight; those with the same receivers share a line.
-fn held(messages: &[Message], nodes: &[u32]) -> Markup {
+fn held(messages: &[Message], nodes: &[u32]) -> Html {
     let mut receivers: BTreeMap<&str, Vec<u32>> = BTreeMap::new();
     messages.iter().for_each(|message| receivers.entry(&message.label).or_default().push(message.to));
     let mut labels: BTreeMap<Vec<u32>, Vec<&str>> = BTreeMap::new();
@@ -250,7 +250,7 @@ fn held(messages: &[Message], nodes: &[u32]) -> Markup {
     }
 }
 
-fn quiz(Question { text, choices, right, explanation }: &Question, nodes: &[u32]) -> Markup {
+fn quiz(Question { text, choices, right, explanation }: &Question, nodes: &[u32]) -> Html {
     html! {
         div class="caption question" role="group" aria-labelledby="question" tabindex="-1" data-right=(right) hidden
         {

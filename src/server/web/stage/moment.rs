@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_lab::explain::list;
 use synod_lab::steps::{Cells, Step};
 
@@ -13,8 +13,8 @@ use super::run::Run;
 use super::tracer::Topic;
 
 /// The x-ray after the step with this index.
-pub(super) fn draw(run: &Run, at: usize) -> Markup {
-    let Some(step) = run.slides.get(at).map(|slide| &slide.step) else { return Markup::default() };
+pub(super) fn draw(run: &Run, at: usize) -> Html {
+    let Some(step) = run.slides.get(at).map(|slide| &slide.step) else { return Html::default() };
     let (all, up) = (step.nodes.len(), nodes(step, |cells| !cells.down).len());
     html! {
         h3 { "At step " (at + 1) }
@@ -27,7 +27,7 @@ fn nodes(step: &Step, is_meant: impl Fn(&Cells) -> bool) -> Vec<u32> {
     step.nodes.iter().filter(|cells| is_meant(cells)).map(|cells| cells.node).collect()
 }
 
-fn verdict(step: &Step, has_disagreed: bool) -> Markup {
+fn verdict(step: &Step, has_disagreed: bool) -> Html {
     html! {
         p class="about outcome spoiler" {
             @match &step.chosen {
@@ -40,7 +40,7 @@ fn verdict(step: &Step, has_disagreed: bool) -> Markup {
 }
 
 /// Shows, for each ballot, the nodes whose latest promise it is, and the nodes that accepted it last.
-fn votes(step: &Step) -> Markup {
+fn votes(step: &Step) -> Html {
     let ballots = step.nodes.iter().flat_map(|cells| [&cells.promised, &cells.accepted_ballot]).flatten();
     let ballots: BTreeSet<(usize, &String)> = ballots.map(|number| (number.len(), number)).collect();
     html! {

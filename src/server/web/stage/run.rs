@@ -5,7 +5,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_lab::diagram::Picture;
 use synod_lab::explain::history::{self, PendingProposals, context};
 use synod_lab::explain::operation::Operation;
@@ -49,11 +49,11 @@ pub(in crate::web) struct Run {
     calls: Option<usize>,
     origin: Origin,
     picture: Picture,
-    pub(super) frames: Vec<Markup>,
+    pub(super) frames: Vec<Html>,
     pub(super) slides: Vec<Slide>,
     pub(super) topic: Topic,
     /// The summary of the winning ballot and value.
-    pub(super) ending: Markup,
+    pub(super) ending: Html,
     /// The broken rules, and the gaps in the record.
     notes: Vec<String>,
 }
@@ -202,7 +202,7 @@ impl Run {
 
     /// Renders the diagram with one step marked, the same diagram as plain text, and the frames as templates for the
     /// page's script.
-    pub(in crate::web) fn draw(&self, marked: Option<usize>) -> Markup {
+    pub(in crate::web) fn draw(&self, marked: Option<usize>) -> Html {
         html! {
             div id="run" data-id=(self.id) data-version=(self.version) data-open=(self.is_open)
                 data-calls=[self.calls] data-own=(self.origin == Origin::Call) {
@@ -239,7 +239,7 @@ impl Run {
 }
 
 /// The summary of a run in which a client has broken a rule.
-fn violations(trace: &Trace, slides: &[Slide]) -> Option<Markup> {
+fn violations(trace: &Trace, slides: &[Slide]) -> Option<Html> {
     let (disagreement, mistakes): (Vec<_>, Vec<_>) =
         rules::check(trace).into_iter().partition(|it| *it.rule == AGREEMENT);
     let step = |it: &Violation| slides.iter().position(|slide| slide.step.events.contains(&it.at)).map(|at| at + 1);
@@ -255,7 +255,7 @@ fn violations(trace: &Trace, slides: &[Slide]) -> Option<Markup> {
 }
 
 /// Renders the summary of the outcome. In a race, the summary calls the proposers A and B, as the race's button does.
-fn ending(outcome: &Outcome, is_race: bool, lanes: &[u32]) -> Markup {
+fn ending(outcome: &Outcome, is_race: bool, lanes: &[u32]) -> Html {
     let name = |node: u32, ballot| match outcome.proposers.iter().position(|proposer| *proposer == node) {
         _ if node == CLIENT => Names::default().node(client_lane(lanes, ballot)),
         Some(at @ (0 | 1)) if is_race => ["A", "B"][at].to_owned(),

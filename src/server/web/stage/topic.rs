@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_lab::explain::list;
 use synod_lab::topics::{Line, Moment, NodeState, Role, Setting, Topic};
 use synod_lab::words::LEADER_RULE;
@@ -17,7 +17,7 @@ pub(in crate::web) fn path(topic: Topic) -> String {
     format!("/stage?show={}", topic.name())
 }
 
-pub(super) fn scenario_form(topic: Topic, token: &str) -> Markup {
+pub(super) fn scenario_form(topic: Topic, token: &str) -> Html {
     let buttons = html! {
         @for scenario in SCENARIOS.iter().filter(|scenario| scenario.topic == topic) {
             button name="scenario" value=(scenario.name) title={ "In the shell: scenario " (scenario.name) }
@@ -63,7 +63,7 @@ pub(super) fn fill(card: &mut Card<'_>, topic: Topic, now: &Moment, before: &Mom
     }
 }
 
-fn line(field: &str, Line { key, text, status }: &Line) -> Markup {
+fn line(field: &str, Line { key, text, status }: &Line) -> Html {
     html! {
         span class={ "line " @if !key.is_empty() { (field) " " (status) } } {
             @if !key.is_empty() { small { (key) } " " }
@@ -73,7 +73,7 @@ fn line(field: &str, Line { key, text, status }: &Line) -> Markup {
     }
 }
 
-fn quorum_sets(node: u32, setting: &Setting) -> Option<Markup> {
+fn quorum_sets(node: u32, setting: &Setting) -> Option<Html> {
     let (class, text) = match (setting.write_set.contains(&node), setting.read_set.contains(&node)) {
         (true, true) => ("purple", "overlap"),
         (true, false) => ("orange", "write set"),
@@ -84,7 +84,7 @@ fn quorum_sets(node: u32, setting: &Setting) -> Option<Markup> {
 }
 
 /// The notes on the scenario's setting that are shown under a caption.
-pub(super) fn facts(setting: &Setting) -> Markup {
+pub(super) fn facts(setting: &Setting) -> Html {
     let sets = [("Cut off", &setting.cut_off), ("Write set", &setting.write_set), ("Read set", &setting.read_set)];
     html! { @for (name, nodes) in sets { @if !nodes.is_empty() { li { (name) ": " (list(nodes)) "." } } } }
 }
@@ -141,7 +141,7 @@ pub(super) fn summary(topic: Topic, now: &Moment, view: &View, unable: &[u32]) -
 }
 
 /// The buttons that select the election, or start one.
-pub(super) fn election_form(now: &Moment, token: &str) -> Markup {
+pub(super) fn election_form(now: &Moment, token: &str) -> Html {
     let modes: BTreeSet<bool> = now.states.values().map(|state| state.textbook).collect();
     let buttons = html! {
         @for (is_textbook, mode, label) in [(true, "textbook", "Textbook election"), (false, "default", "Default election")] {
@@ -155,7 +155,7 @@ pub(super) fn election_form(now: &Moment, token: &str) -> Markup {
 /// The forms that post at one node, and modify or delete its last post.
 pub(super) fn board_forms(topic: Topic, node: u32, state: &NodeState, token: &str) -> Field {
     let path = format!("/{}", topic.name());
-    let fields = |label: &str, buttons: Markup| {
+    let fields = |label: &str, buttons: Html| {
         html! {
             input type="hidden" name="on" value=(node);
             input name="entry" aria-label={ (label) " at " (node) } autocomplete="off" maxlength="200";
