@@ -21,6 +21,7 @@ use crate::recovery::state::Part;
 use crate::register::state::{Timestamp, Timestamped};
 use crate::register::{self, Register};
 use crate::registry::Registered as _;
+use crate::service::decode::Undecodable;
 use crate::service::kv;
 use crate::service::limits::Limits;
 use crate::types::{Ballot, Instance, NodeId, Value};
@@ -81,7 +82,7 @@ pub struct Supplement {
 
 impl Supplement {
     /// Decodes a value and the supplement after it.
-    pub fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> postcard::Result<(T, Self)> {
+    pub fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<(T, Self), Undecodable> {
         let (value, rest) = postcard::take_from_bytes(bytes)?;
         Ok((value, if rest.is_empty() { Self::default() } else { postcard::from_bytes(rest)? }))
     }

@@ -55,6 +55,7 @@ pub mod acceptors;
 pub mod board;
 pub mod chunks;
 pub mod command;
+pub mod decode;
 pub mod dedup;
 pub mod files;
 mod instances;

@@ -58,8 +58,7 @@ impl EventBuffer {
             self.evicted = end;
         }
         self.scratch.clear();
-        // Appending to a vector cannot fail.
-        self.scratch = entry.encode(std::mem::take(&mut self.scratch)).unwrap_or_default();
+        entry.encode(&mut self.scratch);
         self.bytes.extend(&self.scratch);
         self.ends.push_back(self.evicted + self.bytes.len());
     }
@@ -131,7 +130,7 @@ impl Entry<'_> {
         Entry { us, clock: Cow::Owned(clock.into_owned()), kind, message, peer, about }
     }
 
-    pub(super) fn encode(&self, into: Vec<u8>) -> postcard::Result<Vec<u8>> {
+    pub(super) fn encode(&self, into: &mut Vec<u8>) {
         let Description { instance, value, name, note, counter, entries, committed, call, .. } = &self.about;
         let ballot = |ballot: &Option<Ballot>| ballot.map(|ballot| (ballot.round, ballot.node.number()));
         let stamp = |stamp: &Option<Stamp>| stamp.map(|stamp| (stamp.clock, stamp.server.number()));
@@ -158,7 +157,8 @@ impl Entry<'_> {
             peer: self.peer.map(NodeId::number),
             about,
         };
-        postcard::to_extend(&plain, into)
+        // Appending to a vector cannot fail.
+        _ = postcard::to_extend(&plain, into);
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Option<Entry<'static>> {

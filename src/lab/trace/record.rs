@@ -331,7 +331,9 @@ impl Writer {
     }
 
     fn write(&mut self, entry: &Entry<'_>) {
-        let (Some(file), Ok(mut frame)) = (&mut self.file, entry.encode(vec![0; 4])) else { return };
+        let Some(file) = &mut self.file else { return };
+        let mut frame = vec![0; 4];
+        entry.encode(&mut frame);
         let length = u32::try_from(frame.len() - 4).unwrap_or(u32::MAX);
         frame[..4].copy_from_slice(&length.to_le_bytes());
         if let Err(error) = file.write_all(&frame) {

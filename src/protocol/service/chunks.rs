@@ -3,6 +3,7 @@
 //! A chunk begins with its length (4 bytes) and this hash (8 bytes), both little-endian. A reader that knows the length
 //! of the file and its last hash therefore detects any changed byte.
 
+use std::convert::Infallible;
 use std::io::{self, ErrorKind, Read, Write};
 
 use serde::Serialize;
@@ -130,18 +131,20 @@ struct VecSink<'a>(&'a mut Vec<u8>);
 
 impl postcard::ser_flavors::Flavor for VecSink<'_> {
     type Output = ();
+    type PushError = Infallible;
+    type FinalizeError = Infallible;
 
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, byte: u8) -> Result<(), Infallible> {
         self.0.push(byte);
         Ok(())
     }
 
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
         self.0.extend_from_slice(bytes);
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<()> {
+    fn finalize(self) -> Result<(), Infallible> {
         Ok(())
     }
 }

@@ -22,6 +22,7 @@
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh64::xxh64;
 
+use super::decode::{self, Undecodable};
 use super::kv::history::HistoryChange;
 use super::kv::limits::KvLimitsChange;
 use super::limits::Limits;
@@ -435,7 +436,7 @@ pub enum Malformed {
     },
     /// The content does not match the version.
     #[error("cannot decode entry: {0}")]
-    Content(#[from] postcard::Error),
+    Content(#[from] Undecodable),
     /// This many bytes follow the command.
     #[error("entry has {0} trailing bytes")]
     Trailing(usize),
@@ -450,9 +451,10 @@ impl<'a> Command<'a> {
         bytes.extend_from_slice(&self.time_ms.to_le_bytes());
         // Appending to a vector cannot fail, and postcard can write all of these types. If that ever changes, every
         // node sees an entry that does nothing.
-        postcard::to_extend(&(self.author, self.request), bytes)
-            .and_then(|bytes| postcard::to_extend(&self.action, bytes))
-            .unwrap_or_default()
+        match postcard::to_extend(&(self.author, self.request, &self.action), &mut bytes) {
+            Ok(()) => bytes,
+            Err(_) => Vec::new(),
+        }
     }
 
     /// Decodes a command, which borrows its strings from the bytes.
@@ -467,9 +469,9 @@ impl<'a> Command<'a> {
     pub(super) fn decode_parts(bytes: &'a [u8]) -> Result<(Self, &'a [u8]), Malformed> {
         let other = || Malformed::Version { found: bytes.first().map_or_else(|| "none".into(), u8::to_string) };
         let (&version, rest) = bytes.split_first().filter(|(version, _)| **version <= VERSION).ok_or_else(other)?;
-        let (time, rest) = rest.split_first_chunk().ok_or(postcard::Error::DeserializeUnexpectedEnd)?;
-        let ((author, request), action_bytes) = postcard::take_from_bytes(rest)?;
-        let (action, trailing): (Action<'_>, _) = postcard::take_from_bytes(action_bytes)?;
+        let (time, rest) = rest.split_first_chunk().ok_or(Undecodable::Truncated)?;
+        let ((author, request), action_bytes) = decode::take(rest)?;
+        let (action, trailing): (Action<'_>, _) = decode::take(action_bytes)?;
         // The version must match the action, or nodes of different versions would disagree about the entry. The
         // exception is `KvLimit`, which some earlier releases wrote as version 1.
         let is_early = version == FIRST && matches!(action, Action::KvLimit { .. });

@@ -70,7 +70,7 @@ impl Command<'_> {
         };
         let is_repeated = |request: RequestKey<'_>| {
             let same = last(request.client).filter(|last| last.sequence == request.sequence);
-            same.is_some_and(|last| postcard::to_stdvec(&legacy).is_ok_and(|it| fingerprint(&it) == last.fingerprint))
+            same.is_some_and(|last| postcard::to_vec(&legacy).is_ok_and(|it| fingerprint(&it) == last.fingerprint))
         };
         let action = if for_legacy || request.is_some_and(is_repeated) { legacy } else { self.action };
         Self { request, action, ..self }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 pub use synod_api::calls::Wrote;
 
+use super::decode::Undecodable;
 use super::files::FileEvent;
 use super::kv::KvEntry;
 pub use crate::compat::in_service_reply::*;
@@ -201,17 +202,17 @@ impl Reply {
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         // Appending to a vector cannot fail; see `Command::encode`.
-        postcard::to_stdvec(self).unwrap_or_default()
+        postcard::to_vec(self).unwrap_or_default()
     }
 
     /// Decodes a reply from [`Reply::encode`].
     ///
     /// # Errors
     /// The bytes are not a valid reply.
-    pub fn decode(bytes: &[u8]) -> Result<Self, postcard::Error> {
+    pub fn decode(bytes: &[u8]) -> Result<Self, Undecodable> {
         match postcard::take_from_bytes(bytes)? {
             (reply, []) => Ok(reply),
-            _ => Err(postcard::Error::DeserializeBadEncoding),
+            _ => Err(Undecodable::Invalid),
         }
     }
 

@@ -18,7 +18,6 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::iter;
 use std::sync::Arc;
 
-use postcard::ser_flavors::Size;
 use serde::Serialize;
 use serde_bytes::Bytes;
 use xxhash_rust::xxh64::Xxh64;
@@ -26,6 +25,7 @@ use xxhash_rust::xxh64::Xxh64;
 use super::acceptors::Acceptors;
 use super::chunks::{self, ChunkWriter, FilePosition, encode};
 use super::command::{V6, V7, V9, VERSION};
+use super::decode::{self, Undecodable};
 use super::dedup::{ClientTable, EvictedRequests};
 use super::instances::InstancePolicy;
 use super::kv::Gap;
@@ -100,7 +100,7 @@ pub enum RestoreError {
     Version,
     /// The snapshot is truncated, or cannot be decoded.
     #[error("cannot decode snapshot: {0}")]
-    Content(#[from] postcard::Error),
+    Content(#[from] Undecodable),
     /// The snapshot can be decoded, but its state hash does not match.
     #[error("corrupt snapshot: expected state hash {expected:016x}, got {found:016x}")]
     Damaged {
@@ -318,14 +318,14 @@ impl Services {
         let head = [&MAGIC[..], &hash].concat();
         let state = (&self.state, self.state.trailer());
         let write = || {
-            let size = postcard::serialize_with_flavor(&state, Size::default())?;
+            let size = postcard::serialized_size(&state).ok()?;
             let mut bytes: Arc<[u8]> = iter::repeat_n(0, head.len() + size).collect();
             let buffer = Arc::get_mut(&mut bytes).and_then(|buffer| buffer.split_at_mut_checked(head.len()));
             if let Some((start, rest)) = buffer {
                 start.copy_from_slice(&head);
-                postcard::to_slice(&state, rest)?;
+                postcard::to_slice(&state, rest).ok()?;
             }
-            Ok::<_, postcard::Error>(bytes)
+            Some(bytes)
         };
         // Writing plain types into a large enough buffer cannot fail. `restore` would refuse an empty result.
         write().unwrap_or_default()
@@ -350,10 +350,10 @@ impl Services {
     /// Decodes a state whose encoding begins with its hash. If `rows` is given, the tables come from it, and the bytes
     /// hold only the data outside the tables.
     fn decode(bytes: &[u8], rows: Option<&State>, limits: Limits) -> Result<Self, RestoreError> {
-        let (expected, rest) = bytes.split_first_chunk().ok_or(postcard::Error::DeserializeUnexpectedEnd)?;
-        let (mut state, trailer): (State, _) = postcard::take_from_bytes(rest)?;
+        let (expected, rest) = bytes.split_first_chunk().ok_or(Undecodable::Truncated)?;
+        let (mut state, trailer): (State, _) = decode::take(rest)?;
         if !trailer.is_empty() {
-            let (limits, trailer) = postcard::take_from_bytes(trailer)?;
+            let (limits, trailer) = decode::take(trailer)?;
             state.kv.limits = limits;
             // The trailer's first byte after the limits is its version, which determines whether this release can
             // decode the rest.
@@ -363,26 +363,25 @@ impl Services {
             if let [version @ ..FIRST_EXTENDED] = trailer {
                 state.ext.version = *version;
             } else if !trailer.is_empty() {
-                let ((mut ext, lifetimes, history), mut rest) =
-                    postcard::take_from_bytes::<(Extensions, _, _)>(trailer)?;
+                let ((mut ext, lifetimes, history), mut rest) = decode::take::<(Extensions, _, _)>(trailer)?;
                 if ext.version >= FIRST_SHARED {
-                    (state.locks.shared, rest) = postcard::take_from_bytes(rest)?;
+                    (state.locks.shared, rest) = decode::take(rest)?;
                 }
                 if ext.version >= V6 {
-                    ((ext.sessions.idle, state.dedup.evicted, state.kv.gaps), rest) = postcard::take_from_bytes(rest)?;
+                    ((ext.sessions.idle, state.dedup.evicted, state.kv.gaps), rest) = decode::take(rest)?;
                 }
                 if ext.version >= V7 {
-                    (ext.acceptors, rest) = postcard::take_from_bytes(rest)?;
+                    (ext.acceptors, rest) = decode::take(rest)?;
                     if ext.version >= V9 {
-                        ((ext.instance_limit, ext.instances), rest) = postcard::take_from_bytes(rest)?;
+                        ((ext.instance_limit, ext.instances), rest) = decode::take(rest)?;
                     } else if !rest.is_empty() {
                         let limit;
-                        (limit, rest) = postcard::take_from_bytes(rest)?;
+                        (limit, rest) = decode::take(rest)?;
                         ext.instance_limit = Some(limit);
                     }
                 }
                 if !rest.is_empty() {
-                    return Err(postcard::Error::DeserializeBadEncoding.into());
+                    return Err(Undecodable::Invalid.into());
                 }
                 (state.ext, state.kv.lifetimes, state.kv.history) = (ext, lifetimes, history);
             }
@@ -424,13 +423,13 @@ impl Builder {
         while let Some((&tag, rest)) = rows.split_first() {
             rows = rest;
             if tag == HEAD {
-                let ((begin, part), rest): ((usize, &[u8]), _) = postcard::take_from_bytes(rows)?;
+                let ((begin, part), rest): ((usize, &[u8]), _) = decode::take(rows)?;
                 rows = rest;
                 if begin == 0 {
                     self.head.clear();
                 }
                 if begin != self.head.len() {
-                    return Err(postcard::Error::DeserializeBadEncoding.into());
+                    return Err(Undecodable::Invalid.into());
                 }
                 self.head.extend_from_slice(part);
                 continue;
@@ -548,7 +547,7 @@ pub(crate) mod tests {
     fn snapshot_has_trailer_only_after_limits_change() {
         let mut services = state("text");
         let usual = services.kv_usage().limits;
-        let without = |services: &Services| MAGIC.len() + 8 + postcard::to_stdvec(&services.state).unwrap().len();
+        let without = |services: &Services| MAGIC.len() + 8 + postcard::to_vec(&services.state).unwrap().len();
         assert_eq!(services.snapshot().len(), without(&services));
         let mut limit = |keys| {
             let change = KvLimitsChange { keys: Some(keys), ..KvLimitsChange::default() };

@@ -8,6 +8,7 @@
 
 use std::any::Any;
 use std::borrow::Borrow;
+use std::convert::Infallible;
 use std::fmt;
 use std::io;
 use std::mem;
@@ -20,6 +21,7 @@ use serde::ser::{Serialize, SerializeSeq, Serializer};
 use xxhash_rust::xxh64::{Xxh64, xxh64};
 
 use super::chunks::{ChunkWriter, encode};
+use super::decode::Undecodable;
 
 /// The map.
 #[derive(Debug, Clone)]
@@ -131,18 +133,20 @@ struct HashSink(Xxh64);
 
 impl postcard::ser_flavors::Flavor for HashSink {
     type Output = u64;
+    type PushError = Infallible;
+    type FinalizeError = Infallible;
 
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, byte: u8) -> Result<(), Infallible> {
         self.0.update(&[byte]);
         Ok(())
     }
 
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
         self.0.update(bytes);
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<u64> {
+    fn finalize(self) -> Result<u64, Infallible> {
         Ok(self.0.digest())
     }
 }
@@ -196,14 +200,14 @@ impl<'de, T: Default, R: Deserialize<'de>> Visitor<'de> for RowsVisitor<T, R> {
 /// A type-erased table, through which snapshots read and write rows.
 pub(super) trait Rows: Any {
     /// Decodes a row from the front of the bytes, and inserts it.
-    fn insert_row(&mut self, bytes: &mut &[u8]) -> postcard::Result<()>;
+    fn insert_row(&mut self, bytes: &mut &[u8]) -> Result<(), Undecodable>;
 
     /// Decodes a key from the front of the bytes, and removes its row.
-    fn remove_row(&mut self, bytes: &mut &[u8]) -> postcard::Result<()>;
+    fn remove_row(&mut self, bytes: &mut &[u8]) -> Result<(), Undecodable>;
 
     /// Encodes the rows after the key `after` (all rows if it is empty), until `out` has `most` bytes. If more rows
     /// remain, returns the key of the last encoded row.
-    fn page(&self, after: &[u8], tag: u8, most: usize, out: &mut Vec<u8>) -> postcard::Result<Option<Vec<u8>>>;
+    fn page(&self, after: &[u8], tag: u8, most: usize, out: &mut Vec<u8>) -> Result<Option<Vec<u8>>, Undecodable>;
 
     /// Encodes the rows that differ from an earlier copy, skipping shared nodes.
     fn changes(&self, earlier: &dyn Rows, tag: u8, out: &mut ChunkWriter<'_>) -> io::Result<()>;
@@ -229,21 +233,21 @@ where
     K: Ord + Clone + Serialize + DeserializeOwned + 'static,
     V: Clone + Serialize + DeserializeOwned + 'static,
 {
-    fn insert_row(&mut self, bytes: &mut &[u8]) -> postcard::Result<()> {
+    fn insert_row(&mut self, bytes: &mut &[u8]) -> Result<(), Undecodable> {
         let ((key, value), rest) = postcard::take_from_bytes(bytes)?;
         *bytes = rest;
         self.insert(key, value);
         Ok(())
     }
 
-    fn remove_row(&mut self, bytes: &mut &[u8]) -> postcard::Result<()> {
+    fn remove_row(&mut self, bytes: &mut &[u8]) -> Result<(), Undecodable> {
         let (key, rest) = postcard::take_from_bytes::<K>(bytes)?;
         *bytes = rest;
         self.remove(&key);
         Ok(())
     }
 
-    fn page(&self, after: &[u8], tag: u8, most: usize, out: &mut Vec<u8>) -> postcard::Result<Option<Vec<u8>>> {
+    fn page(&self, after: &[u8], tag: u8, most: usize, out: &mut Vec<u8>) -> Result<Option<Vec<u8>>, Undecodable> {
         let from = if after.is_empty() { Bound::Unbounded } else { Bound::Excluded(postcard::from_bytes::<K>(after)?) };
         let mut rows = self.range::<K>((from, Bound::Unbounded)).peekable();
         while let Some((key, value)) = rows.next() {

@@ -13,7 +13,6 @@
 //! The puts of a transaction may name only one session. The command names it, too, so that the leader can renew the
 //! session without decoding the transaction.
 
-use postcard::ser_flavors::Size;
 use serde::{Deserialize, Serialize};
 pub use synod_api::txn as methods;
 
@@ -94,7 +93,7 @@ impl<'a> Txn<'a> {
     /// Encodes the transaction for its [`Action`].
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        let bytes = postcard::serialize_with_flavor(self, Size::default()).unwrap_or_default();
+        let bytes = postcard::serialized_size(self).unwrap_or_default();
         let mut body = Vec::with_capacity(bytes);
         encode(self, &mut body);
         body

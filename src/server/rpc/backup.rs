@@ -195,7 +195,7 @@ fn decode_cursor(from: Option<Bytes>) -> Result<Cursor, Fault> {
 
 fn encode(value: &impl Serialize) -> Bytes {
     // Encoding these plain data types cannot fail.
-    Bytes(postcard::to_stdvec(value).unwrap_or_default())
+    Bytes(postcard::to_vec(value).unwrap_or_default())
 }
 
 fn decode<T: DeserializeOwned>(bytes: &Bytes) -> Option<T> {

@@ -52,7 +52,7 @@ pub fn from_directory(dir: &Path, seal_dir: Option<&Path>, path: &Path) -> Resul
     loop {
         let chunk: Vec<Row> = rows.by_ref().take(CHUNK_ROWS).collect();
         let supplement = Supplement { times: store.archive().times_of(&chunk), retired: retired.by_ref().collect() };
-        writer.add_leaderless(&postcard::to_stdvec(&(&chunk, supplement)).unwrap_or_default())?;
+        writer.add_leaderless(&postcard::to_vec(&(&chunk, supplement)).unwrap_or_default())?;
         if chunk.len() < CHUNK_ROWS {
             return writer.finish(durable.generation, state.applied());
         }

@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use synod_protocol::leaderless::{Row, Supplement};
 use synod_protocol::service::Services;
 use synod_protocol::service::chunks::{self, FilePosition};
+use synod_protocol::service::decode;
 use synod_protocol::service::reply::Position;
 use synod_protocol::service::snapshot::{Builder, RestoreError};
 use xxhash_rust::xxh3::xxh3_64;
@@ -109,7 +110,7 @@ fn scan_chunks(mut position: FilePosition, source: &mut impl Read, visit: &mut V
         position = chunks::read_chunk(source, position, &mut chunk).map_err(located)?;
         match chunk.split_first() {
             Some((&kind @ (STATE | LEADERLESS), rows)) => visit(kind, rows).map_err(located)?,
-            Some((&HEAD, stored)) => return head(postcard::from_bytes(stored).map_err(bad_data)?, position.end),
+            Some((&HEAD, stored)) => return head(decode::take(stored).map_err(bad_data)?.0, position.end),
             _ => return Err(located(bad_data("unknown content"))),
         }
     }

@@ -123,7 +123,7 @@ pub fn restore_with(
     let (Contents { head, state, leaderless }, mut supplement) = read_all(path)?;
     supplement.retired.extend(state.retired().iter().cloned());
     let is_partial = ids != *members;
-    let shared = postcard::to_stdvec(&(
+    let shared = postcard::to_vec(&(
         head.time.as_second(),
         head.generation,
         head.at,

@@ -77,7 +77,7 @@ impl Writer {
     pub fn finish(mut self, generation: u64, at: Position) -> Result<Head, BackupError> {
         let Self { time, has_leaderless, may_be_stale, .. } = self;
         let head: StoredHead = (generation, at, time.as_second(), has_leaderless, may_be_stale);
-        self.write_chunk(HEAD, &postcard::to_stdvec(&head).unwrap_or_default())?;
+        self.write_chunk(HEAD, &postcard::to_vec(&head).unwrap_or_default())?;
         let failed = io_error(&self.path);
         self.gzip.map(GzEncoder::finish).transpose().map_err(&failed)?;
         if self.file.metadata().map_err(&failed)?.is_file() {

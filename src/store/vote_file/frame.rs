@@ -49,7 +49,7 @@ impl Frame<'_> {
     pub(super) fn encode(&self, key: u64, start: usize, limit: usize, bytes: &mut Vec<u8>) -> Option<()> {
         let records: Vec<Raw<'_>> = self.records.iter().map(Raw::of).collect::<Option<_>>()?;
         let payload = (self.synced_before, self.is_synced, &*self.at, records);
-        let length = postcard::experimental::serialized_size(&payload).ok()?;
+        let length = postcard::serialized_size(&payload).ok()?;
         let (begin, end) = (bytes.len(), bytes.len() + HEAD_BYTES + length);
         if end + CHECKSUM_BYTES > limit {
             return None;

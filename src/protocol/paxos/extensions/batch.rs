@@ -271,7 +271,7 @@ impl Encoded for Batch {
     fn to_bytes(&self) -> Vec<u8> {
         let rows: Vec<(&str, Raw<'_>)> = self.0.iter().filter_map(Raw::of).collect();
         // Writing to a Vec cannot fail.
-        postcard::to_allocvec(&rows).unwrap_or_default()
+        postcard::to_vec(&rows).unwrap_or_default()
     }
 
     fn from_bytes(bytes: &[u8]) -> Option<Self> {

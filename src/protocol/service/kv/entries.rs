@@ -18,6 +18,7 @@ pub(in crate::service) use self::block::Row;
 use self::tree::{Side, Tree};
 use super::KvEntry;
 use crate::service::chunks::{ChunkWriter, encode};
+use crate::service::decode::Undecodable;
 use crate::service::table::{REMOVED, Rows, digest, read_rows, take_rows};
 
 mod block;
@@ -114,21 +115,21 @@ impl<'de> Deserialize<'de> for Entries {
 }
 
 impl Rows for Entries {
-    fn insert_row(&mut self, bytes: &mut &[u8]) -> postcard::Result<()> {
+    fn insert_row(&mut self, bytes: &mut &[u8]) -> Result<(), Undecodable> {
         let ((key, entry), rest) = postcard::take_from_bytes(bytes)?;
         *bytes = rest;
         self.insert(key, entry);
         Ok(())
     }
 
-    fn remove_row(&mut self, bytes: &mut &[u8]) -> postcard::Result<()> {
+    fn remove_row(&mut self, bytes: &mut &[u8]) -> Result<(), Undecodable> {
         let (key, rest) = postcard::take_from_bytes(bytes)?;
         *bytes = rest;
         self.remove(key);
         Ok(())
     }
 
-    fn page(&self, after: &[u8], tag: u8, most: usize, out: &mut Vec<u8>) -> postcard::Result<Option<Vec<u8>>> {
+    fn page(&self, after: &[u8], tag: u8, most: usize, out: &mut Vec<u8>) -> Result<Option<Vec<u8>>, Undecodable> {
         let from = if after.is_empty() { Bound::Unbounded } else { Bound::Excluded(postcard::from_bytes(after)?) };
         let mut rows = self.rows_from(from).peekable();
         while let Some(row) = rows.next() {

@@ -79,14 +79,14 @@ proptest! {
         copies.push(both);
         for Differential { entries, table } in &copies {
             prop_assert_eq!((entries.len(), entries.sum()), (table.len(), table.sum()));
-            let bytes = postcard::to_stdvec(table).unwrap();
-            prop_assert_eq!(&postcard::to_stdvec(entries).unwrap(), &bytes);
+            let bytes = postcard::to_vec(table).unwrap();
+            prop_assert_eq!(&postcard::to_vec(entries).unwrap(), &bytes);
             let read = Differential { entries: postcard::from_bytes(&bytes).unwrap(), table: table.clone() };
             for begin in [Bound::Included(from.as_str()), Bound::Excluded(&from)] {
                 let keys = table.range::<str>((begin, Bound::Unbounded)).map(|(key, _)| key.as_str().into());
                 prop_assert!(entries.rows_from(begin).map(|row| row.key()).eq(keys.collect::<Vec<smol_str::SmolStr>>()));
             }
-            let after = postcard::to_stdvec(&from).unwrap();
+            let after = postcard::to_vec(&from).unwrap();
             prop_assert_eq!(page(entries, &after, most), page(table, &after, most));
             for other in copies.iter().chain([&read]) {
                 prop_assert_eq!(encode_diff(entries, &other.entries), encode_diff(table, &other.table));
