@@ -1847,16 +1847,18 @@ def _pairs(entries: Mapping[str, Any] | Iterable[tuple[str, Any]], argument: str
 
 
 def _read_text(path: str | os.PathLike[str]) -> str:
-    """Reads a UTF-8 or UTF-16 file, without its byte order mark."""
+    """Reads a UTF-8 file, or a UTF-16 file with a byte order mark, and drops the mark."""
     with open(path, "rb") as file:
         data = file.read()
-    encoding = "utf-8"
-    if data.startswith(b"\xff\xfe") or data[1:2] == b"\0":
-        encoding = "utf-16-le"
-    elif data.startswith((b"\xfe\xff", b"\0")):
-        encoding = "utf-16-be"
+    encoding = "utf-16" if data.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8"
     try:
-        return data.decode(encoding).removeprefix("\ufeff")
+        text = data.decode(encoding).removeprefix("\ufeff")
+        if "\0" not in text:
+            return text
+        line = text.count("\n", 0, text.index("\0")) + 1
+        raise ValueError(
+            f"{path}:{line}: contains NUL, as UTF-32 and UTF-16 without a byte order mark do; save the file as UTF-8"
+        )
     except UnicodeDecodeError as error:
         line = data[: error.start].decode(encoding).count("\n") + 1
     # Raised outside the handler, because the decoder's exception holds the contents, which may be secret.

@@ -1,11 +1,15 @@
 //! The reader for all text that users supply: scripts, TOML, JSON lines, secrets and PEM.
 //!
-//! It accepts UTF-8 and UTF-16, with or without a byte order mark, and LF, CRLF or CR line ends. It yields UTF-8 with LF,
-//! and keeps the line numbers. Text is either streamed, or read whole up to a size limit.
+//! It accepts UTF-8, and UTF-16 with a byte order mark, and LF, CRLF or CR line ends. It yields UTF-8 with LF, and keeps
+//! the line numbers. Text is either streamed, or read whole up to a size limit.
+//!
+//! A NUL character is an error. Otherwise UTF-32, and UTF-16 without a mark, would pass for text that is full of NULs.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read};
 use std::path::Path;
+
+use encoding_rs::{Decoder, DecoderResult, UTF_8};
 
 /// The size limit of configuration files, cluster lists, secrets and PEM files.
 pub const MAX_BYTES: u64 = 16 << 20;
@@ -41,26 +45,37 @@ pub fn read_from(source: impl Read) -> io::Result<String> {
 /// # Errors
 /// As for [`read`].
 pub fn read_from_up_to(source: impl Read, max_bytes: u64) -> io::Result<String> {
-    String::from_utf8(read_bytes(source, max_bytes)?).map_err(|error| {
+    let mut bytes = Vec::new();
+    read_bytes(source, max_bytes, &mut bytes)?;
+    String::from_utf8(bytes).map_err(|error| {
         let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
-        encoding_error(count_line_feeds(valid) + 1, "UTF-8")
+        encoding_error(count_line_feeds(valid) + 1, "is not valid UTF-8")
     })
 }
 
 /// Like [`read`], but tolerates bytes that are not UTF-8: PEM ignores its comments, and its reader recognizes DER.
 ///
 /// # Errors
-/// The file cannot be read, or is too large.
+/// The file cannot be read, is too large, or is in an unsupported encoding.
 pub fn read_lossy(path: impl AsRef<Path>) -> io::Result<String> {
-    Ok(String::from_utf8_lossy(&read_bytes(open(path.as_ref(), MAX_BYTES)?, MAX_BYTES)?).into_owned())
+    let mut bytes = Vec::new();
+    match read_bytes(open(path.as_ref(), MAX_BYTES)?, MAX_BYTES, &mut bytes) {
+        // DER contains NULs, but its start is enough to recognize it.
+        Err(error) if error.kind() == ErrorKind::InvalidData && bytes.first() == Some(&DER_SEQUENCE) => {}
+        read => read?,
+    }
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// Decodes a stream lazily, so that a line is available as soon as it has arrived. The caller validates UTF-8.
+/// Decodes a stream lazily, so that a line is available as soon as it has arrived.
+///
+/// Invalid UTF-8 stays invalid, so that the caller can reject that line and continue. A NUL or invalid UTF-16 ends the
+/// stream with [`ErrorKind::InvalidData`].
 pub fn stream<R: BufRead>(source: R) -> impl BufRead {
-    Decoder {
+    Stream {
         source,
-        encoding: None,
-        raw: Vec::new(),
+        // It switches to the encoding of a byte order mark.
+        decoder: UTF_8.new_decoder(),
         text: Vec::new(),
         consumed: 0,
         line: 1,
@@ -76,10 +91,14 @@ fn open(path: &Path, max_bytes: u64) -> io::Result<File> {
     if file.metadata().is_ok_and(|metadata| metadata.len() > max_bytes) { Err(too_large(max_bytes)) } else { Ok(file) }
 }
 
-fn read_bytes(source: impl Read, max_bytes: u64) -> io::Result<Vec<u8>> {
-    let (mut source, mut bytes) = (source.take(max_bytes.saturating_add(1)), Vec::new());
-    let read = stream(BufReader::new(&mut source)).read_to_end(&mut bytes);
+/// Appends the decoded input to `bytes`, up to the first error.
+fn read_bytes(source: impl Read, max_bytes: u64, bytes: &mut Vec<u8>) -> io::Result<()> {
+    let mut source = source.take(max_bytes.saturating_add(1));
+    let read = stream(BufReader::new(&mut source)).read_to_end(bytes);
     // The size is checked before the encoding, because the limit may have cut a character in two.
+    if read.as_ref().is_err_and(|error| error.kind() == ErrorKind::InvalidData) {
+        io::copy(&mut source, &mut io::sink())?;
+    }
     if source.limit() == 0 {
         return Err(too_large(max_bytes));
     }
@@ -95,45 +114,39 @@ fn read_bytes(source: impl Read, max_bytes: u64) -> io::Result<Vec<u8>> {
         to += from - start;
     }
     bytes.truncate(to);
-    Ok(bytes)
+    Ok(())
 }
 
 const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";
+/// The first byte of a certificate or key in DER.
+const DER_SEQUENCE: u8 = 0x30;
+/// A byte that no UTF-8 contains. It stands for an invalid sequence.
+const NOT_UTF8: u8 = 0xff;
 /// The most bytes that are decoded at a time.
 const CHUNK_BYTES: usize = 8 << 10;
 
-struct Decoder<R> {
+struct Stream<R> {
     source: R,
-    /// Unknown until the first bytes have arrived.
-    encoding: Option<Encoding>,
-    /// Bytes that were read but not decoded yet.
-    raw: Vec<u8>,
+    decoder: Decoder,
     /// The last decoded chunk.
     text: Vec<u8>,
     /// How much of `text` the caller has taken.
     consumed: usize,
-    /// The line number at the end of `text`. It is needed only for UTF-16 error messages.
+    /// The line number at the end of `text`.
     line: usize,
     is_after_cr: bool,
     state: State,
 }
 
-#[derive(Clone, Copy)]
-enum Encoding {
-    Utf8,
-    /// UTF-16, with the decoder of a code unit in its byte order.
-    Utf16(fn([u8; 2]) -> u16),
-}
-
 /// The state of the input after the decoded text.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy)]
 enum State {
     Open,
     Ended,
-    InvalidUtf16,
+    Invalid(&'static str),
 }
 
-impl<R: BufRead> Read for Decoder<R> {
+impl<R: BufRead> Read for Stream<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.fill_buf()?.read(buffer)?;
         self.consume(count);
@@ -141,13 +154,13 @@ impl<R: BufRead> Read for Decoder<R> {
     }
 }
 
-impl<R: BufRead> BufRead for Decoder<R> {
+impl<R: BufRead> BufRead for Stream<R> {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
         while self.consumed == self.text.len() {
             match self.state {
                 State::Open => self.decode_chunk()?,
                 State::Ended => break,
-                State::InvalidUtf16 => return Err(encoding_error(self.line, "UTF-16")),
+                State::Invalid(problem) => return Err(encoding_error(self.line, problem)),
             }
         }
         Ok(&self.text[self.consumed..])
@@ -158,31 +171,33 @@ impl<R: BufRead> BufRead for Decoder<R> {
     }
 }
 
-impl<R: BufRead> Decoder<R> {
+impl<R: BufRead> Stream<R> {
     fn decode_chunk(&mut self) -> io::Result<()> {
-        let chunk = self.source.fill_buf()?;
-        let count = chunk.len().min(CHUNK_BYTES);
-        self.raw.extend_from_slice(&chunk[..count]);
-        self.source.consume(count);
-        if count == 0 {
+        let input = self.source.fill_buf()?;
+        let is_last = input.is_empty();
+        self.text.resize(CHUNK_BYTES, 0);
+        let (result, read, written) = self.decoder.decode_to_utf8_without_replacement(input, &mut self.text, is_last);
+        self.source.consume(read);
+        self.text.truncate(written);
+        self.consumed = 0;
+        if is_last {
             self.state = State::Ended;
         }
-        if self.encoding.is_none() {
-            self.detect_encoding();
+        if let DecoderResult::Malformed(..) = result {
+            if self.decoder.encoding() == UTF_8 {
+                self.text.push(NOT_UTF8);
+            } else {
+                self.state = State::Invalid("is not valid UTF-16");
+            }
         }
-        self.text.clear();
-        self.consumed = 0;
-        match self.encoding {
-            None => {}
-            Some(Encoding::Utf8) => self.text.append(&mut self.raw),
-            Some(Encoding::Utf16(unit)) => self.decode_utf16(unit),
+        if let Some(nul) = memchr::memchr(0, &self.text) {
+            self.text.truncate(nul);
+            self.state = State::Invalid("contains NUL, as UTF-32 and UTF-16 without a byte order mark do");
         }
         if self.is_after_cr || self.text.contains(&b'\r') {
             self.normalize_line_ends();
         }
-        if let Some(Encoding::Utf16(_)) = self.encoding {
-            self.line += count_line_feeds(&self.text);
-        }
+        self.line += count_line_feeds(&self.text);
         Ok(())
     }
 
@@ -196,53 +211,14 @@ impl<R: BufRead> Decoder<R> {
             is_kept
         });
     }
-
-    /// Detects the encoding, and drops the byte order mark. UTF-16 without a mark is recognized if its first character
-    /// is ASCII.
-    fn detect_encoding(&mut self) {
-        let (little, big) = (Encoding::Utf16(u16::from_le_bytes), Encoding::Utf16(u16::from_be_bytes));
-        let (encoding, mark_bytes) = match self.raw[..] {
-            [_] | [0xef, 0xbb] if self.state == State::Open => return,
-            [0xef, 0xbb, 0xbf, ..] => (Encoding::Utf8, UTF8_MARK.len()),
-            [0xff, 0xfe, ..] => (little, 2),
-            [0xfe, 0xff, ..] => (big, 2),
-            [1..=0x7f, 0, ..] => (little, 0),
-            [0, 1..=0x7f, ..] => (big, 0),
-            _ => (Encoding::Utf8, 0),
-        };
-        self.raw.drain(..mark_bytes);
-        self.encoding = Some(encoding);
-    }
-
-    /// Decodes the complete characters in `raw`, up to the first invalid one.
-    fn decode_utf16(&mut self, unit: fn([u8; 2]) -> u16) {
-        let units = match self.raw.as_chunks::<2>().0 {
-            // Keep a trailing high surrogate for later, because the second half of its pair is in the next chunk.
-            [complete @ .., last] if (0xd800..0xdc00).contains(&unit(*last)) => complete,
-            units => units,
-        };
-        let decoded_bytes = units.len() * 2;
-        for decoded in char::decode_utf16(units.iter().copied().map(unit)) {
-            // Reject NUL too. It indicates UTF-32, which decodes as UTF-16 with a NUL after each ASCII character.
-            let Some(character) = decoded.ok().filter(|character| *character != '\0') else {
-                self.state = State::InvalidUtf16;
-                return;
-            };
-            self.text.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes());
-        }
-        self.raw.drain(..decoded_bytes);
-        if self.state == State::Ended && !self.raw.is_empty() {
-            self.state = State::InvalidUtf16;
-        }
-    }
 }
 
 fn count_line_feeds(text: &[u8]) -> usize {
-    text.split(|byte| *byte == b'\n').count() - 1
+    memchr::memchr_iter(b'\n', text).count()
 }
 
-fn encoding_error(line: usize, encoding: &str) -> io::Error {
-    io::Error::new(ErrorKind::InvalidData, format!("line {line} is not valid {encoding}; save the file as UTF-8"))
+fn encoding_error(line: usize, problem: &str) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, format!("line {line} {problem}; save the file as UTF-8"))
 }
 
 fn too_large(max_bytes: u64) -> io::Error {
@@ -263,7 +239,11 @@ mod tests {
         for (mark, end) in ["", "\u{feff}"].into_iter().flat_map(|mark| ["\n", "\r\n", "\r"].map(|end| (mark, end))) {
             let text = format!("{mark}{}", plain.replace('\n', end));
             let utf16 = |bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
-            for bytes in [text.clone().into_bytes(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
+            let mut encodings = vec![text.clone().into_bytes()];
+            if !mark.is_empty() {
+                encodings.extend([utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)]);
+            }
+            for bytes in encodings {
                 for at in 0..bytes.len() {
                     assert_eq!(read_from(bytes[..at].chain(&bytes[at..])).unwrap(), plain, "{bytes:?} at {at}");
                 }
@@ -274,15 +254,56 @@ mod tests {
 
     #[test]
     fn encoding_error_reports_the_line_number() {
-        for bytes in [&b"a\r\ncaf\xe9"[..], b"a\0\n\0\x00\xd8a\0", b"a\0\n\0b"] {
+        for bytes in [&b"a\r\ncaf\xe9"[..], b"\xff\xfea\0\n\0\x00\xd8a\0", b"\xff\xfea\0\n\0b"] {
             assert!(read_from(bytes).unwrap_err().to_string().starts_with("line 2 is not valid"), "{bytes:?}");
+        }
+    }
+
+    #[test]
+    fn utf32_and_utf16_without_a_mark_yield_no_line() {
+        let text = "put a 1\nput b 2\n";
+        let mut inputs: Vec<Vec<u8>> = Vec::new();
+        for unit in [u16::to_le_bytes, u16::to_be_bytes] {
+            inputs.push(text.encode_utf16().flat_map(unit).collect());
+        }
+        for unit in [u32::to_le_bytes, u32::to_be_bytes] {
+            for mark in ["", "\u{feff}"] {
+                inputs.push(format!("{mark}{text}").chars().map(u32::from).flat_map(unit).collect());
+            }
+        }
+        let expected = "line 1 contains NUL, as UTF-32 and UTF-16 without a byte order mark do; save the file as UTF-8";
+        for bytes in inputs {
+            assert_eq!(read_from(&bytes[..]).unwrap_err().to_string(), expected, "{bytes:?}");
+            assert_eq!(stream(&bytes[..]).lines().next().unwrap().unwrap_err().to_string(), expected, "{bytes:?}");
+        }
+    }
+
+    #[test]
+    fn invalid_utf8_spoils_only_its_line() {
+        for bytes in [&b"\xe4\nb\n\xf0\x9d"[..], b"\xef\xbb\nb\n\xff", b"\xff\nb\n\xef", b"\xef\nb\n\xc3"] {
+            for capacity in 1..=bytes.len() {
+                let lines = stream(BufReader::with_capacity(capacity, bytes)).lines();
+                assert_eq!(Vec::from_iter(lines.map(Result::ok)), [None, Some("b".to_owned()), None], "{bytes:?}");
+            }
+        }
+        for bytes in [&b"\xef"[..], b"\xef\xbb", b"\xfe", b"\xff"] {
+            assert!(read_from(bytes).is_err(), "{bytes:?}");
+        }
+    }
+
+    #[test]
+    fn characters_may_span_chunks() {
+        let text = "é𝄞a\n".repeat(CHUNK_BYTES) + "𝄞";
+        let utf16: Vec<u8> = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [text.as_bytes(), &utf16] {
+            assert_eq!(io::read_to_string(stream(bytes)).unwrap(), text);
         }
     }
 
     #[test]
     fn input_beyond_the_limit_is_refused() {
         assert_eq!(read_from_up_to(&b"abcd"[..], 4).unwrap(), "abcd");
-        for bytes in [&b"abcde"[..], b"a\0b\0c\0"] {
+        for bytes in [&b"abcde"[..], b"\xff\xfea\0b\0"] {
             let error = read_from_up_to(bytes, 4).unwrap_err();
             assert_eq!(error.to_string(), "the file is larger than the limit of 4 bytes");
         }
@@ -293,7 +314,7 @@ mod tests {
 
     #[test]
     fn a_line_is_available_before_the_stream_ends() {
-        for start in [&b"a\n"[..], b"a\0\n\0", b"\xfe\xff\0a\0\r"] {
+        for start in [&b"a\n"[..], b"\xff\xfea\0\n\0", b"\xfe\xff\0a\0\r"] {
             let endless = BufReader::new(start.chain(io::repeat(b'b')));
             assert_eq!(stream(endless).lines().next().unwrap().unwrap(), "a");
         }

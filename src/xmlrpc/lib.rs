@@ -32,7 +32,7 @@
 //! | struct | name, then value | also value, then name; duplicate names are rejected |
 //! | nil | where it is allowed | `nil` `ex:nil`, for an `Option` and for a [`Value`] |
 //! | calls | `<params>` always | also without |
-//! | encoding | UTF-8 | UTF-8, US-ASCII, ISO-8859-1, windows-1252; UTF-16 with a byte order mark; any encoding that contains ASCII, if the body is all ASCII |
+//! | encoding | UTF-8 | UTF-8; UTF-16 with a byte order mark; if declared, US-ASCII, ISO-8859-1 and the encodings of the WHATWG Encoding Standard |
 //!
 //! White space around a number, a boolean, a date and a method's name is ignored. Any prefix is accepted instead of
 //! `ex:`, and `i1`, `i2`, `i8` and `biginteger` may have one too. Other vendor types (`ex:bigdecimal`, `ex:dom`,

@@ -3,6 +3,7 @@
 
 use std::borrow::Cow;
 
+use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252, mem};
 use quick_xml::events::{BytesDecl, BytesStart};
 
 use super::Limits;
@@ -11,8 +12,8 @@ use super::escape::illegal_char;
 
 /// The text of a body, borrowed if its bytes are already UTF-8.
 ///
-/// The encoding is that of the byte order mark (UTF-8, UTF-16), else the one in the XML declaration (UTF-8, US-ASCII,
-/// ISO-8859-1, windows-1252; for a body of only ASCII, any encoding that contains ASCII), else UTF-8. The mark is not part of the text.
+/// The encoding is that of the byte order mark (UTF-8, UTF-16), else the one in the XML declaration (any of the WHATWG
+/// Encoding Standard), else UTF-8. The mark is not part of the text.
 ///
 /// # Errors
 ///
@@ -26,14 +27,10 @@ pub fn text<'a>(body: &'a [u8], limits: &Limits) -> Result<Cow<'a, str>, DecodeE
             limits.body_bytes
         )));
     }
-    let text = match body {
-        [0xef, 0xbb, 0xbf, rest @ ..] => utf8(rest)?,
-        [0xff, 0xfe, rest @ ..] => Cow::Owned(utf16(rest, u16::from_le_bytes)?),
-        [0xfe, 0xff, rest @ ..] => Cow::Owned(utf16(rest, u16::from_be_bytes)?),
-        [0, b'<', ..] | [b'<', 0, ..] => {
-            return Err(encoding_error("UTF-16 needs a byte order mark"));
-        }
-        _ => decode_as_declared(body)?,
+    let text = match Encoding::for_bom(body) {
+        Some((encoding, mark_bytes)) => decode(encoding, &body[mark_bytes..])?,
+        None if matches!(body, [0, b'<', ..] | [b'<', 0, ..]) => return Err(missing_mark()),
+        None => decode_as_declared(body)?,
     };
     match illegal_char(&text) {
         None => Ok(text),
@@ -47,21 +44,33 @@ fn encoding_error(message: impl Into<String>) -> DecodeError {
     DecodeError::new(DecodeErrorKind::Encoding, message)
 }
 
+fn missing_mark() -> DecodeError {
+    encoding_error("UTF-16 needs a byte order mark")
+}
+
 fn decode_as_declared(body: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
-    let Some(name) = declared_name(body) else { return utf8(body) };
-    match name.to_ascii_lowercase().as_str() {
-        "utf-8" | "utf8" => utf8(body),
-        "us-ascii" | "ascii" => match body.iter().find(|byte| !byte.is_ascii()) {
-            None => utf8(body),
-            Some(byte) => Err(DecodeError::character(format!("byte 0x{byte:02X} is not US-ASCII"))),
-        },
-        "iso-8859-1" | "iso8859-1" | "iso_8859-1" | "latin1" | "latin-1" => Ok(latin1(body)),
-        "windows-1252" | "cp1252" => windows_1252(body),
-        // The declaration was readable as single bytes, so the document cannot really be UTF-16.
-        "utf-16" | "utf-16le" | "utf-16be" => Err(encoding_error("UTF-16 needs a byte order mark")),
-        name if body.is_ascii() && contains_ascii(name) => utf8(body),
-        _ => Err(encoding_error("unsupported encoding; use UTF-8")),
+    let Some(mut name) = declared_name(body) else { return decode(UTF_8, body) };
+    name.make_ascii_lowercase();
+    let encoding = match name.as_str() {
+        "utf-8" => UTF_8,
+        // Python's name for ISO-8859-1, which the standard lacks.
+        "latin-1" => WINDOWS_1252,
+        name => Encoding::for_label_no_replacement(name.as_bytes())
+            .ok_or_else(|| encoding_error("unsupported encoding; use UTF-8"))?,
+    };
+    // The declaration was readable as single bytes, so the document cannot really be UTF-16.
+    if encoding == UTF_16LE || encoding == UTF_16BE {
+        return Err(missing_mark());
     }
+    if encoding != WINDOWS_1252 || name.ends_with("1252") {
+        return decode(encoding, body);
+    }
+    // The standard reads US-ASCII and ISO-8859-1 as windows-1252. A client would get back another string than it stored.
+    let is_ascii = matches!(name.as_str(), "us-ascii" | "ascii" | "ansi_x3.4-1968");
+    if is_ascii && let Some(byte) = body.iter().find(|byte| !byte.is_ascii()) {
+        return Err(DecodeError::character(format!("byte 0x{byte:02X} is not US-ASCII")));
+    }
+    Ok(mem::decode_latin1(body))
 }
 
 /// The encoding in the XML declaration, if it names one. Malformed declarations are ignored here; the reader reports
@@ -77,50 +86,19 @@ fn declared_name(body: &[u8]) -> Option<String> {
     Some(declaration.encoding()?.ok()?.into_owned())
 }
 
-fn utf8(bytes: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
-    str::from_utf8(bytes)
-        .map(Cow::Borrowed)
-        .map_err(|error| DecodeError::character(format!("invalid UTF-8 at byte {}", error.valid_up_to())))
-}
-
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, DecodeError> {
-    let (pairs, rest) = bytes.as_chunks::<2>();
-    if !rest.is_empty() {
-        return Err(DecodeError::character("UTF-16 with an odd number of bytes"));
+fn decode<'a>(encoding: &'static Encoding, bytes: &'a [u8]) -> Result<Cow<'a, str>, DecodeError> {
+    if encoding == UTF_8 {
+        // Unlike encoding_rs, this reports the offset of an error.
+        return str::from_utf8(bytes)
+            .map(Cow::Borrowed)
+            .map_err(|error| DecodeError::character(format!("invalid UTF-8 at byte {}", error.valid_up_to())));
     }
-    char::decode_utf16(pairs.iter().map(|&pair| unit(pair)))
-        .collect::<Result<_, _>>()
-        .map_err(|_| DecodeError::character("UTF-16 with an unpaired surrogate"))
-}
-
-fn latin1(bytes: &[u8]) -> Cow<'_, str> {
-    match str::from_utf8(bytes) {
-        Ok(text) if text.is_ascii() => Cow::Borrowed(text),
-        _ => Cow::Owned(bytes.iter().map(|&byte| char::from(byte)).collect()),
-    }
+    let text = encoding.decode_without_bom_handling_and_without_replacement(bytes);
+    text.ok_or_else(|| DecodeError::character(format!("the body is not valid {}", encoding.name())))
 }
 
 /// Whether this is a valid method name: one or more of `A-Za-z0-9_.:/`.
 pub(super) fn is_method_name(name: &str) -> bool {
     !name.is_empty()
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'.' | b':' | b'/'))
-}
-
-/// Windows-1252 differs from ISO-8859-1 only in the bytes 0x80 to 0x9F. It leaves five of them undefined.
-fn windows_1252(bytes: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
-    const FROM_0X80: &str = "€\0‚ƒ„…†‡ˆ‰Š‹Œ\0Ž\0\0‘’“”•–—˜™š›œ\0žŸ";
-    let decode = |&byte: &u8| match byte {
-        0x80..=0x9f => FROM_0X80.chars().nth(usize::from(byte - 0x80)).filter(|c| *c != '\0').ok_or(byte),
-        _ => Ok(char::from(byte)),
-    };
-    let text: Result<String, u8> = bytes.iter().map(decode).collect();
-    text.map(Cow::Owned).map_err(|byte| DecodeError::character(format!("byte 0x{byte:02X} is not windows-1252")))
-}
-
-/// Whether the bytes below 0x80 are ASCII in the encoding with this lower-case name.
-fn contains_ascii(name: &str) -> bool {
-    const FAMILIES: &str = "iso8859 latin windows125 windows874 cp125 cp437 cp85 cp866 cp874 cp932 cp936 cp949 cp950 ibm437 \
-                            ibm85 ibm866 koi8 mac tis620 euc gb big5 shiftjis sjis windows31j ansix3.4 iso646us";
-    let name = name.replace(['-', '_'], "");
-    FAMILIES.split(' ').any(|family| name.starts_with(family))
 }

@@ -173,7 +173,7 @@ fn one_long_value_does_not_pad_a_list() {
 fn a_script_of_3_gb_is_streamed() {
     let dir = TempDir::new().unwrap();
     let script = dir.path().join("script");
-    let utf16: Vec<u8> = "help exit\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let utf16: Vec<u8> = "\u{feff}help exit\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
     for start in [&b"help exit\n"[..], &utf16] {
         // Make the file sparse, so that it needs almost no disk space.
         let mut file = File::create(&script).unwrap();

@@ -36,11 +36,20 @@ class SecuredCluster(unittest.TestCase):
 
     def test_encodings_and_line_ends(self):
         secret, ca = self.directory / "secret", self.directory / "encoded"
-        for encoding, mark, end in product(["utf-8", "utf-16-le", "utf-16-be"], ["", "\ufeff"], ["\n", "\r\n", "\r"]):
+        forms = [("utf-8", ""), ("utf-8", "\ufeff"), ("utf-16-le", "\ufeff"), ("utf-16-be", "\ufeff")]
+        for (encoding, mark), end in product(forms, ["\n", "\r\n", "\r"]):
             for path, text in [(secret, self.secret), (ca, self.ca.read_text())]:
                 path.write_bytes(f"{mark}{text}\n\n".replace("\n", end).encode(encoding))
             with self.subTest(form=(encoding, mark, end)), self.connect(ca, SYNOD_SECRET_FILE=str(secret)) as cluster:
                 self.assertIsNone(cluster.kv.get("app/none"))
+
+    def test_utf32_and_utf16_without_a_mark_are_refused(self):
+        path, message = self.directory / "wide", "wide:1: .*save the file as UTF-8"
+        for encoding in ["utf-16-le", "utf-16-be", "utf-32", "utf-32-le", "utf-32-be"]:
+            path.write_bytes(self.secret.encode(encoding))
+            self.assertRaisesRegex(ValueError, message, self.connect, SYNOD_SECRET_FILE=str(path))
+            path.write_bytes(self.ca.read_text().encode(encoding))
+            self.assertRaisesRegex(ssl.SSLError, message, self.connect, path, SYNOD_SECRET=self.secret)
 
     def test_the_variable_overrides_the_file(self):
         with self.connect(SYNOD_SECRET=self.secret, SYNOD_SECRET_FILE=str(self.directory / "none")) as cluster:

@@ -111,16 +111,19 @@ fn non_utf8_and_overlong_lines_are_usage_errors() {
     let mut longest = b"crash 1".to_vec();
     longest.resize(MAX_LINE, b' ');
     check(longest, Status::Unavailable, &["crash 1"]);
-    check("\0", Status::Usage, &["script:1: unknown command '\\u{0}'"]);
+    check("\u{1}", Status::Usage, &["script:1: unknown command '\\u{1}'"]);
 }
 
 #[test]
-fn a_script_in_utf16_runs() {
+fn a_script_in_utf16_runs_only_with_a_byte_order_mark() {
     let text = "\u{feff}status\r\nstatus\r\n";
     let little: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
     let big: Vec<u8> = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
-    for script in [&little[..], &little[2..], &big, &big[2..]] {
+    for script in [&little[..], &big] {
         check_keep_going(script, Status::Done, &["status", "status"]);
+        let error = "script:1: cannot read the script: line 1 contains NUL, as UTF-32 and UTF-16 without a byte order \
+                     mark do; save the file as UTF-8";
+        check_keep_going(&script[2..], Status::Usage, &[error]);
     }
 }
 

@@ -106,7 +106,7 @@ fn read_errors_name_their_line() {
         (r#"{"type":"history","version":2}"#.to_owned(), "line 1: unsupported history version 2"),
         (format!("{FIRST}{get}\n{{"), "line 3: not an event: EOF"),
         (format!("{FIRST}{get}\n[1]"), "line 3: not an event"),
-        (format!("{FIRST}\u{0}"), "line 2: not an event"),
+        (format!("{FIRST}\u{1}"), "line 2: not an event"),
         (format!("{FIRST}{}", get.replace("kv.get", "kv.burn")), "unknown variant `kv.burn`"),
         (format!("{FIRST}{}", get.replace("\"key\"", "\"name\"")), "missing field `key`"),
         (format!("{FIRST}{}", get.replace("5", "-5")), "line 2: not an event"),

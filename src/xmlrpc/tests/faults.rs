@@ -287,16 +287,23 @@ fn skipping_parameters_still_validates_the_document() {
 }
 
 #[test]
-fn windows_1252_is_read_and_so_is_ascii_in_any_encoding_that_contains_it() {
+fn a_declared_encoding_is_decoded_exactly() {
     let read = |encoding: &str, content: &[u8]| {
         let body = [format!("<?xml version='1.0' encoding='{encoding}'?>").as_bytes(), content].concat();
         let text = text(&body, &Limits::default()).map_err(|error| error.kind().code())?;
         Ok::<_, i32>(text.split_once("?>").unwrap().1.to_owned())
     };
     assert_eq!(read("Windows-1252", b"\x80 \x93a\x94 \x9f \xe9").unwrap(), "€ “a” Ÿ é");
-    assert_eq!(read("windows-1252", b"\x81"), Err(-32702));
-    for encoding in ["ISO-8859-15", "windows-1251", "KOI8-R", "Shift_JIS", "EUC-KR", "GBK", "IBM437", "macintosh"] {
-        assert_eq!((read(encoding, b"plain").unwrap().as_str(), read(encoding, b"\xe9")), ("plain", Err(-32701)));
+    for latin1 in ["ISO-8859-1", "latin1", "latin-1"] {
+        assert_eq!(read(latin1, b"\x80\xe9").unwrap(), "\u{80}é");
+    }
+    assert_eq!(read("ISO-8859-15", b"\xa4").unwrap(), "€");
+    assert_eq!(read("Shift_JIS", b"\x82\xa0").unwrap(), "あ");
+    for encoding in ["US-ASCII", "Shift_JIS", "EUC-KR", "utf8"] {
+        assert_eq!((read(encoding, b"plain").unwrap().as_str(), read(encoding, b"\xe9")), ("plain", Err(-32702)));
+    }
+    for unsupported in ["IBM437", "ISO-2022-KR", "UTF-32"] {
+        assert_eq!(read(unsupported, b"plain"), Err(-32701));
     }
 }
 

@@ -14,7 +14,7 @@ const FORMS: [(&str, Encode); 7] = [
     ("UTF-16LE", |text| {
         format!("\u{feff}{text}").replace('\n', "\r\n").encode_utf16().flat_map(u16::to_le_bytes).collect()
     }),
-    ("UTF-16BE", |text| text.encode_utf16().flat_map(u16::to_be_bytes).collect()),
+    ("UTF-16BE", |text| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_be_bytes).collect()),
     ("blank lines", |text| format!("\n{}", text.replace('\n', "\n\n")).into()),
     ("no final newline", |text| text.trim_end().into()),
 ];
@@ -72,5 +72,16 @@ fn an_encoding_error_reports_the_file_and_line() {
         let ran = work.run(&format!("synod {command} latin"));
         assert_ne!(ran.code, Some(0));
         ran.assert_stderr(&["latin", "line 2 is not valid UTF-8"]);
+    }
+}
+
+#[test]
+fn utf16_without_a_byte_order_mark_is_refused() {
+    let work = Workdir::new();
+    work.write("wide", Vec::from_iter("{\"post\": \"p\"}\n".encode_utf16().flat_map(u16::to_le_bytes)));
+    for command in ["serve --id 1 --cluster", "credentials list --file", "diagram --from", "check", "import"] {
+        let ran = work.run(&format!("synod {command} wide"));
+        assert_ne!(ran.code, Some(0));
+        ran.assert_stderr(&["wide", "line 1 contains NUL", "save the file as UTF-8"]);
     }
 }
