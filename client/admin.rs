@@ -10,5 +10,6 @@ pub(crate) mod export;
 pub(crate) mod import;
 pub(crate) mod manual;
 pub(crate) mod recover;
+mod release;
 pub(crate) mod report;
 pub(crate) mod verify;

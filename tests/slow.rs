@@ -89,6 +89,7 @@ mod admin {
     mod operators;
     mod packaging;
     mod production;
+    mod releases;
 }
 
 /// Traces, diagrams, lessons, the simulator and the history checker.

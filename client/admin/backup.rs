@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use clap::Subcommand;
 use jiff::tz::TimeZone;
-use log::{error, warn};
+use log::error;
 use synod::api::{BackupChunk, LeaderlessChunk};
-use synod::protocol::faults::{NOT_NOW, UNAVAILABLE};
+use synod::protocol::faults::UNAVAILABLE;
 use synod::protocol::leaderless::Name;
 use synod::protocol::service::reply::Position;
 use synod::protocol::types::NodeId;
@@ -19,9 +19,9 @@ use synod::store::backup::{self, BackupError, Contents, Head, RestoreOptions, Re
 use synod::xmlrpc::Bytes;
 
 use super::doctor::{probe::query_all, rules::lacks_database};
+use super::release;
 use crate::cluster::ClusterError;
 use crate::cluster::diagnosis::why;
-use crate::cluster::failed::NO_METHOD;
 use crate::cluster::routes;
 use crate::connection::{ConnectArgs, Connection};
 use crate::data_dir;
@@ -109,6 +109,8 @@ enum Failure {
     #[error("cannot fetch the state from {node}: {source}; no backup was written")]
     Call { node: String, source: CallError },
     #[error("{0}")]
+    Release(String),
+    #[error("{0}")]
     Usage(&'static str),
     #[error("cannot generate a random number: {0}")]
     Random(getrandom::Error),
@@ -187,7 +189,7 @@ fn print_result(done: Result<String, Failure>) -> Status {
             match failure {
                 Failure::Call { .. } | Failure::Cluster(_) => Status::Unavailable,
                 Failure::Usage(_) => Status::Usage,
-                Failure::File(_) | Failure::Random(_) => Status::Refused,
+                Failure::File(_) | Failure::Release(_) | Failure::Random(_) => Status::Refused,
             }
         }
     }
@@ -254,6 +256,8 @@ fn fetch(args: &BackupArgs, file: &Path) -> Result<Head, Failure> {
         })
     })?;
     let failed = |source| Failure::Call { node: address.clone(), source };
+    let version = client.call("synod.version", &()).map_err(failed)?;
+    release::check(&version, "no backup was written").map_err(Failure::Release)?;
     writer.add(&chunk.rows.0)?;
     while let Some(next) = &chunk.next {
         chunk = client.call(method, &(next,)).map_err(failed)?;
@@ -302,13 +306,7 @@ fn fetch_leaderless(
     writer: &mut Writer,
     failed: impl Fn(CallError) -> Failure,
 ) -> Result<(), Failure> {
-    let mut chunk = match leaderless_chunk(client, &[]) {
-        Err(CallError::Fault(fault)) if [NO_METHOD, NOT_NOW.code].contains(&fault.code) => {
-            warn!("this node or a majority runs an earlier version, which can back up only the replicated state");
-            return Ok(());
-        }
-        first => first.map_err(&failed)?,
-    };
+    let mut chunk = leaderless_chunk(client, &[]).map_err(&failed)?;
     loop {
         writer.add_leaderless(&chunk.rows.0)?;
         let Some(next) = chunk.next else { return Ok(()) };

@@ -8,13 +8,14 @@ pub(super) mod line;
 use std::io::{self, BufWriter, ErrorKind, Write};
 
 use line::Line;
-use log::{error, warn};
+use log::error;
 use synod::api::{FileAnswer, FileRow, KeyRow, Listed, ListedItems, ListedQueues, PostRow, ReadOptions};
 use synod::protocol::faults::{FORBIDDEN, NOT_FOUND};
 use synod::protocol::types::Value;
 
+use super::release;
 use crate::cluster::caller::Caller;
-use crate::cluster::failed::{Failed, NO_METHOD};
+use crate::cluster::failed::Failed;
 use crate::connection::{ConnectArgs, Connection};
 use crate::output;
 use crate::status::Status;
@@ -38,7 +39,10 @@ pub(crate) struct ExportArgs {
 }
 
 pub(crate) fn run(args: &ExportArgs) -> Status {
-    conclude(connect(&args.connection).and_then(|mut caller| export(&mut caller, args.prefix.as_deref())))
+    conclude(
+        connect(&args.connection, "nothing was exported")
+            .and_then(|mut caller| export(&mut caller, args.prefix.as_deref())),
+    )
 }
 
 pub(super) fn conclude(done: Result<(), Failed>) -> Status {
@@ -55,8 +59,12 @@ pub(super) fn stdout_error(error: &io::Error) -> Failed {
     Failed::new(status, format!("cannot write to stdout: {error}"))
 }
 
-pub(super) fn connect(args: &ConnectArgs) -> Result<Caller, Failed> {
-    Ok(Caller::new(&Connection::open(args)?)?)
+/// Connects to a cluster of a supported release. The error for another release names the `outcome`.
+pub(super) fn connect(args: &ConnectArgs, outcome: &str) -> Result<Caller, Failed> {
+    let mut caller = Caller::new(&Connection::open(args)?)?;
+    let version = caller.ask("synod.version", &())?.answer;
+    release::check(&version, outcome).map_err(Failed::refused)?;
+    Ok(caller)
 }
 
 /// Reports data that is not copied.
@@ -109,12 +117,6 @@ fn export_keys(caller: &mut Caller, prefix: &str, write: &mut Sink<'_>) -> Resul
             break;
         }
     }
-    // Key listings include TTLs since the release that added `kv.delete_prefix`. Without that method, the export lacks
-    // TTLs.
-    let methods: Vec<String> = caller.ask("system.listMethods", &())?.answer;
-    if !methods.iter().any(|method| method == "kv.delete_prefix") {
-        report_left_out("the TTLs and sessions of keys, because the node runs an earlier version");
-    }
     if of_sessions > 0 {
         report_left_out(&format!("keys that end with a session ({of_sessions})"));
     }
@@ -135,11 +137,7 @@ pub(super) fn export_queues(caller: &mut Caller, prefix: &str, write: &mut Sink<
     let mut after = None;
     loop {
         let page: ListedQueues =
-            match caller.read("queue.names", |options| (ReadOptions { after: after.clone(), ..options },)) {
-                // The first release has no queues.
-                Err(failed) if failed.code == Some(NO_METHOD) => return Ok(()),
-                page => page?.answer,
-            };
+            caller.read("queue.names", |options| (ReadOptions { after: after.clone(), ..options },))?.answer;
         for queue in page.entries.iter().filter(|queue| queue.name.starts_with(prefix)) {
             items(caller, &queue.name, |value| write(Line::Item { queue: queue.name.clone(), value }))?;
         }
@@ -162,12 +160,6 @@ pub(super) fn lines_of(caller: &mut Caller, file: &str) -> Result<Option<Vec<Str
     }
     match caller.read("files.lines", |options| (file, options)) {
         Err(failed) if failed.is(NOT_FOUND) => Ok(None),
-        Err(failed) if failed.code == Some(NO_METHOD) => {
-            warn!(
-                "the node runs an earlier version, so the lines of file '{file}' are read as split at their line feeds"
-            );
-            Ok(Some(split))
-        }
         read => Ok(Some(read?.answer)),
     }
 }

@@ -26,7 +26,7 @@ use synod_base::text;
 
 use super::export::{conclude, connect, stdout_error};
 use crate::cluster::caller::Caller;
-use crate::cluster::failed::{Failed, NO_METHOD};
+use crate::cluster::failed::Failed;
 use crate::connection::ConnectArgs;
 use crate::output;
 use crate::status::Status;
@@ -72,7 +72,7 @@ fn import(ImportArgs { connection, replace, format, max_mib, max_entries, file }
     let untouched = stopped("nothing was imported");
     let text = source::read(file, *max_mib).map_err(Failed::usage);
     let input = text.and_then(|text| Input::parse(&text, *format, *replace, *max_entries)).map_err(untouched)?;
-    let (mut caller, unit) = (connect(connection)?, input.unit);
+    let (mut caller, unit) = (connect(connection, "nothing was imported")?, input.unit);
     let plan = Planner { caller: &mut caller, replaces: *replace, unit }.plan(&input).map_err(untouched)?;
     limits::check(&mut caller, &plan, unit).map_err(untouched)?;
     let mut writer = Writer { caller, replaces: *replace, unit };
@@ -159,22 +159,8 @@ impl Writer {
         };
         let none: &[OperationRow] = &[];
         for batch in batches(operations, txn::MOST, bytes) {
-            match self.caller.write::<_, TxnAnswer>("kv.txn", |options| (none, &batch, none, options)) {
-                // The first release has no transactions.
-                Err(failed) if failed.code == Some(NO_METHOD) => {
-                    batch.iter().try_for_each(|row| self.write_one(row))?
-                }
-                written => _ = written?,
-            }
+            self.caller.write::<_, TxnAnswer>("kv.txn", |options| (none, &batch, none, options))?;
         }
-        Ok(())
-    }
-
-    fn write_one(&mut self, OperationRow { append, line, post, .. }: &OperationRow) -> Result<(), Failed> {
-        let _: Wrote = match post {
-            Some(post) => self.caller.write("board.strong.post", |options| (post, options))?.answer,
-            None => self.caller.write("files.append", |options| (append, line, options))?.answer,
-        };
         Ok(())
     }
 }

@@ -88,11 +88,7 @@ fn cluster_parts(observation: &Observation, findings: &[Finding]) -> Vec<Part> {
     let mut parts = vec![text_file("findings.txt", lines), text_file("members.json", format!("{members:#}\n"))];
     for node in &observation.nodes {
         let Ok(report) = &node.report else { continue };
-        let mut status = json!(redact::status(report.status.clone()));
-        // The field's default value would wrongly suggest that the node has lost its state.
-        if let Some(members) = status.as_object_mut().filter(|_| !report.status.memory.is_reported()) {
-            members.remove("memory");
-        }
+        let status = json!(redact::status(report.status.clone()));
         parts.push(text_file(&format!("status-{}.json", node.id), format!("{status:#}\n")));
         parts.push(text_file(&format!("metrics-{}.txt", node.id), report.metrics.0.clone()));
     }

@@ -9,9 +9,6 @@ use crate::cluster::ClusterError;
 use crate::port::{Port, listed};
 use crate::status::Status;
 
-/// The fault code of a node of an earlier release that lacks a method.
-pub(crate) const NO_METHOD: i32 = -32601;
-
 /// The result of a command.
 pub(crate) type Ended = Result<Status, Failed>;
 

@@ -38,7 +38,7 @@ pub(crate) const METHODS: [&str; 10] = [
     "queue.put",
     "queue.ack",
 ];
-/// The member that lets a node run the calls of a multicall in any order. Earlier releases ignore it.
+/// The member that lets a node run the calls of a multicall in any order.
 const INDEPENDENT: &str = "<member><name>independent</name><value><boolean>1</boolean></value></member>";
 /// XML-RPC's code for an internal error. The call may have been executed, as when a multicall omits its result.
 pub(crate) const INTERNAL_ERROR: i32 = -32603;

@@ -1,8 +1,7 @@
 //! The client's side of the header `Synod-Node`, which names the only node that may execute a request.
 //!
 //! Behind a load balancer each connection leads to an arbitrary node. Any other than the named one responds with
-//! [`MISDIRECTED`] and does nothing, so the request can be sent again on a new connection. Earlier releases ignore the
-//! header.
+//! [`MISDIRECTED`] and does nothing, so the request can be sent again on a new connection.
 
 use std::io;
 use std::time::{Duration, Instant};

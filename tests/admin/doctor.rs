@@ -137,7 +137,6 @@ fn doctor_reports_a_first_release_node_as_old_and_not_as_corrupt() {
     let parts = unpack(&file);
     let part = |name: &str| &parts.iter().find(|part| part.0.ends_with(name)).unwrap().1;
     assert!(part("findings.txt").starts_with("warning: node 7001 runs version 0.1.0, which is older"), "{parts:?}");
-    assert!(!part("status-7001.json").contains("whole"), "{parts:?}");
 }
 
 #[test]

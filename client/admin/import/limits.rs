@@ -9,7 +9,7 @@ use super::plan::{FileWrite, Plan, Put, Size};
 use crate::admin::export::export_queues;
 use crate::admin::export::line::Line;
 use crate::cluster::caller::Caller;
-use crate::cluster::failed::{Failed, NO_METHOD};
+use crate::cluster::failed::Failed;
 
 /// Refuses a plan that would exceed a limit. `unit` is the unit of input positions in messages.
 pub(super) fn check(caller: &mut Caller, plan: &Plan<'_>, unit: &str) -> Result<(), Failed> {
@@ -37,13 +37,7 @@ pub(super) fn check(caller: &mut Caller, plan: &Plan<'_>, unit: &str) -> Result<
 }
 
 fn check_keys(caller: &mut Caller, puts: &[Put<'_>], unit: &str) -> Result<(), Failed> {
-    let LimitsAnswer { limits, used, .. } = match caller.read("kv.limits", |options| (options,)) {
-        Err(failed) if failed.code == Some(NO_METHOD) => {
-            warn!("cannot check the limits on keys in advance, because the node runs an earlier version");
-            return Ok(());
-        }
-        read => read?.answer,
-    };
+    let LimitsAnswer { limits, used, .. } = caller.read("kv.limits", |options| (options,))?.answer;
     let raise = |name: &str, needed: u64| format!("an administrator can raise it with 'synod limits {name} {needed}'");
     if let Some(key) = puts.iter().map(|put| put.key).max_by_key(|key| key.value.as_str().len())
         && let bytes = key.value.as_str().len() as u64

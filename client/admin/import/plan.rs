@@ -204,7 +204,7 @@ fn file_bytes(lines: &[String]) -> u64 {
 }
 
 /// Returns how many leading `lines` together have the same text as `old`; `None` if no prefix matches. Line boundaries
-/// may differ, because earlier versions split lines at line feeds in their exports and responses.
+/// may differ, because exports of earlier releases split lines at line feeds.
 fn lines_with_text_of(old: &[String], lines: &[String]) -> Option<usize> {
     let text = old.join("\n") + "\n";
     let mut rest = text.as_str();

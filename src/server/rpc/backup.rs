@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use synod_api::method::{Definition as _, method, methods};
-use synod_protocol::faults::{BAD_OPTION, NOT_FOUND, NOT_NOW, START_NODES, UNAVAILABLE};
+use synod_protocol::faults::{BAD_OPTION, NOT_FOUND, START_NODES, UNAVAILABLE};
 use synod_protocol::host::Host;
 use synod_protocol::leaderless::{Name, Page, Supplement};
 use synod_protocol::quorum::Tally;
@@ -25,7 +25,6 @@ use crate::methods::{Caller, Method, Plan};
 /// How long to wait for the remaining nodes once a majority has responded. The wait is worthwhile because a slow node
 /// may hold the only copy of its newest posts on the eventual board.
 const STRAGGLER_WAIT: Duration = Duration::from_millis(400);
-const NO_METHOD: i32 = -32601;
 
 methods! {
     /// The methods that back up the state outside the log, and the log without a majority.
@@ -134,7 +133,7 @@ fn collect(handle: &Handle, cursor: Cursor) -> Result<LeaderlessChunk, Fault> {
         pages.push(page);
         responded.add(me);
     }
-    let (mut deadline, mut outdated) = (Instant::now() + PEER_TIMEOUT, Vec::new());
+    let mut deadline = Instant::now() + PEER_TIMEOUT;
     loop {
         if responded.is_quorum(&acceptors) {
             let awaits_more = responded.missing(&nodes).iter().any(|node| !late.contains(&node.number()));
@@ -146,7 +145,6 @@ fn collect(handle: &Handle, cursor: Cursor) -> Result<LeaderlessChunk, Fault> {
                 pages.push(page);
                 responded.add(node);
             }
-            Ok((node, Err(CallError::Fault(fault)))) if fault.code == NO_METHOD => outdated.push(node),
             Ok(_) => {}
             Err(_) => break,
         }
@@ -154,15 +152,10 @@ fn collect(handle: &Handle, cursor: Cursor) -> Result<LeaderlessChunk, Fault> {
     let late: Vec<u32> = responded.missing(&nodes).iter().map(|node| node.number()).collect();
     let may_be_last_copy = handle.is_database_missing() && !pages.is_empty();
     if !responded.is_quorum(&acceptors) && !may_be_last_copy {
-        let mut upgraded = Tally::default();
-        nodes.iter().filter(|node| !outdated.contains(node)).for_each(|node| upgraded.add(node));
-        return Err(match outdated.first().filter(|_| !upgraded.is_quorum(&acceptors)) {
-            Some(node) => NOT_NOW.fault(format!("{node} runs an earlier version; nothing was read; upgrade it")),
-            None => UNAVAILABLE.fault(format!(
-                "unavailable: {me} reached no majority, because nodes {late:?} are unreachable, recovering or in a membership \
-                 change; nothing was read; {START_NODES}, or retry"
-            )),
-        });
+        return Err(UNAVAILABLE.fault(format!(
+            "unavailable: {me} reached no majority, because nodes {late:?} are unreachable, recovering or in a membership \
+             change; nothing was read; {START_NODES}, or retry"
+        )));
     }
     let Page { rows, next, .. } = Page::merge(&pages);
     supplement.times = handle.archive.times_of(&rows);

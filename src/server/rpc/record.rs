@@ -69,7 +69,7 @@ pub(crate) enum Storage {
 
 impl RecordPage {
     /// Converts the events in a node's memory, which were requested from the number `since` on.
-    pub(crate) fn of_memory(page: TracePage, process: u64, since: u64) -> Self {
+    fn of_memory(page: TracePage, process: u64, since: u64) -> Self {
         let started_us = page.started_us.unwrap_or_else(|| unix_us().saturating_sub(page.now_us));
         let events = page.events.into_iter().map(|row| Row { us: started_us.saturating_add(row.us), ..row }).collect();
         let (first, now_us) =

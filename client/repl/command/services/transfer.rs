@@ -106,11 +106,7 @@ fn transfer(lab: &mut Lab, (amount, from, to, by): &(u64, Side, Side, Option<Por
 fn accounts(lab: &mut Lab, (): &()) -> Ended {
     let answers = lab.ask_all(|member| {
         let accounts = member.quick.call::<_, BTreeMap<String, i64>>("tpc.accounts", &())?;
-        let lost = match member.quick.call::<_, Lost>("tpc.lost", &()) {
-            // Earlier releases lack the method.
-            Err(CallError::Fault(_)) => Lost::default(),
-            lost => lost?,
-        };
+        let lost = member.quick.call::<_, Lost>("tpc.lost", &())?;
         Ok::<_, CallError>((accounts, member.quick.call::<_, Vec<Pending>>("tpc.status", &())?, lost))
     });
     let (mut worst, mut rows, mut notes, mut nodes) = (Status::Done, Vec::new(), Vec::new(), Vec::new());

@@ -1,8 +1,8 @@
 //! Reads the lab's record, for the shell, the page and `lab.check`.
 //!
 //! A [`Reader`] follows each node's files ([`synod_lab::trace::record`]), and forgets what they have discarded. So all
-//! readers of a lab have the same events, whenever they began. Production nodes and earlier releases keep their events
-//! only in memory; of those nodes, a reader also keeps what it has read before a crash.
+//! readers of a lab have the same events, whenever they began. Production nodes keep their events only in memory;
+//! of those nodes, a reader also keeps what it has read before a crash.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::thread;
@@ -18,8 +18,7 @@ use synod_protocol::types::NodeId;
 
 use super::{RecordPage, Storage};
 use crate::rpc::client::CallError;
-use crate::rpc::lab::{MAX_EVENTS, TracePage};
-use crate::rpc::system::Version;
+use crate::rpc::lab::MAX_EVENTS;
 
 /// The most events that a reader fetches from a node's memory at once, and the most that it keeps of any node.
 const MAX_FETCHED: u64 = FILE_EVENTS as u64;
@@ -47,15 +46,7 @@ pub trait Source: Sync {
     /// # Errors
     /// Those of any client.
     fn page(&self, via: NodeId, node: NodeId, since: u64, limit: u32) -> Result<RecordPage, CallError> {
-        match self.call(via, "lab.record", &(node, since, limit), limit > 0) {
-            // Releases before 0.6.0 lack the method.
-            Err(CallError::Fault(_)) if via == node => {
-                let Version { process, .. } = self.call(node, "synod.version", &(), false)?;
-                let page: TracePage = self.call(node, "lab.trace", &(since, limit), limit > 0)?;
-                Ok(RecordPage::of_memory(page, process.into(), since))
-            }
-            result => result,
-        }
+        self.call(via, "lab.record", &(node, since, limit), limit > 0)
     }
 }
 
