@@ -1,11 +1,11 @@
 # Container image for nodes and simulations:
 #   docker build -f packaging/Dockerfile -t synod .
-FROM rust:1.100-slim-bookworm AS build
+FROM rust:1.100-slim-trixie AS build
 WORKDIR /synod
 COPY . .
 RUN cargo build --locked --profile dist --no-default-features --bin synod && cp target/dist/synod /usr/local/bin/
 
-FROM debian:bookworm-slim
+FROM debian:trixie-slim
 # curl is for the health check.
 RUN apt-get update && apt-get install -y --no-install-recommends curl && rm -rf /var/lib/apt/lists/*
 COPY --from=build /usr/local/bin/synod /usr/local/bin/
