@@ -828,7 +828,10 @@ class _Connection:
         return self._response()
 
     def _response(self) -> bytes:
-        response = HTTPResponse(self, method="POST")  # type: ignore[arg-type]
+        with HTTPResponse(self, method="POST") as response:  # type: ignore[arg-type]
+            return self._read(response)
+
+    def _read(self, response: HTTPResponse) -> bytes:
         try:
             response.begin()
         except BadStatusLine as error:
@@ -1004,7 +1007,7 @@ class _Identity:
             return
         if self.id is None:
             self.id = id
-        elif address not in self._reported:
+        elif id != self.id and address not in self._reported:
             self._reported.add(address)
             text = "the node at %s belongs to cluster %s, not to cluster %s; skipping it"
             logging.getLogger("synod").warning(text, address, id, self.id)
