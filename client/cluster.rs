@@ -580,7 +580,7 @@ impl Cluster {
         if status.log.is_none() {
             return Vec::new();
         }
-        // Earlier releases report only `founders`, which are their initial members, and none on a node that joined.
+        // A directory of 0.1.0 may lack the initial members. Until the handoff, they are the acceptors.
         let initial = if status.initial_members.is_empty() { &status.founders } else { &status.initial_members };
         for (known, reported) in [(&mut self.initial, initial), (&mut self.acceptors, &status.founders)] {
             if !reported.is_empty() {
@@ -595,7 +595,7 @@ impl Cluster {
         }
         self.present = ports(status.members.iter().map(|member| member.node)).collect();
         self.joining.retain(|port| !self.present.contains(port));
-        // Without an ID the cluster has members of an earlier release, and its acceptors do not change.
+        // A cluster with old directories has no ID until its version is raised, and its acceptors do not change.
         self.is_in_handoff = status.cluster_id.is_some() && (status.handoff || self.acceptors != self.present);
         if self.is_in_handoff {
             return Vec::new();

@@ -16,6 +16,7 @@ mod museum;
 mod picture;
 pub(crate) mod tour;
 
+use std::fmt;
 use std::time::Duration;
 
 pub(crate) use explorer::Explorer;
@@ -40,6 +41,12 @@ pub(crate) struct Pages {
     site: Site,
     /// Shared by all visitors, and created on first use.
     explorer: Mutex<Option<Explorer>>,
+}
+
+impl fmt::Debug for Pages {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Pages").finish_non_exhaustive()
+    }
 }
 
 impl Pages {

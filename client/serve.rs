@@ -3,7 +3,6 @@
 mod allocator;
 pub(crate) mod args;
 mod cluster_file;
-mod notify;
 pub(crate) mod reload;
 mod running;
 
@@ -33,7 +32,7 @@ use synod::protocol::{paxos, strong};
 use synod::rpc::access::{Access, Secret};
 use synod::rpc::client::{Calling, PEER_TIMEOUT};
 use synod::rpc::http::ServerCertificate;
-use synod::server::{DecidedFormat, LocalSocket, Node, Settings};
+use synod::server::{LocalSocket, Node, Settings};
 use synod::store::{StoreError, check_seal_location};
 
 use crate::cluster::args::LocalArgs;
@@ -114,6 +113,9 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
         parent,
         trace,
         decided_files: !args.no_decided_files,
+        decided_format: args.decided_format.filter(|_| !lab).map(Into::into).unwrap_or_default(),
+        lessons: lab.then(crate::lessons::Pages::for_lab),
+        zero,
         access,
         open_metrics: args.open_metrics,
         tls,
@@ -124,9 +126,7 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
         paxos,
         strong,
     };
-    let format = if lab { DecidedFormat::Unchanged } else { args.decided_format.map(Into::into).unwrap_or_default() };
-    let lessons = lab.then(crate::lessons::Pages::for_lab);
-    let node = Node::launch(settings, listener, format, lessons, zero).map_err(|error| failure(&error))?;
+    let node = Node::start(settings, listener).map_err(|error| failure(&error))?;
     running::run(args, &node, reloadable.as_ref(), &requests, reloads.as_ref()).map_err(|error| failure(&error))
 }
 

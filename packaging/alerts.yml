@@ -43,7 +43,7 @@ groups:
           summary: "{{ $labels.instance }} has had no leader for a minute and rejects writes."
           description: "Its /readyz shows how many nodes it can reach. Start the stopped nodes, or repair the network."
       - alert: SynodNotReady
-        # Covers every cause, known or not. Releases up to 0.5.0 do not have this metric.
+        # Covers every cause, known or not.
         expr: synod_server_ready == 0
         for: 2m
         labels: {severity: critical}
@@ -164,8 +164,7 @@ groups:
           summary: "The Paxos instances of {{ $labels.job }} still depend on former members."
           description: "Start a majority of the former members; see 'synod help reconfiguration'."
       - alert: SynodMemoryIncomplete
-        # Releases up to 0.3.0 have only the second metric.
-        expr: (synod_memory_has_state or synod_memory_whole) == 0
+        expr: synod_memory_has_state == 0
         for: 10m
         labels: {severity: critical}
         annotations:

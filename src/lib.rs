@@ -1,24 +1,20 @@
 //! Synod: Paxos servers that speak XML-RPC, and a replicated coordination store on a Multi-Paxos log.
 //!
-//! This crate is the Rust API. The manual is in [`guide`]; [`guide::architecture`] describes the crates and threads, and
-//! [`guide::code`] follows requests through the source.
+//! The manual is in [`guide`]; [`guide::architecture`] describes the crates and threads, and [`guide::code`] follows
+//! requests through the source.
 //!
-//! # Entry points
+//! # The public API
 //!
 //! | to | use |
 //! |---|---|
 //! | call a cluster | [`client`], which is also the small crate `synod-client` |
-//! | call any method of one node | [`rpc::client::Client`], with the parameter and result types in [`api`] |
-//! | embed a node | [`server::Node`] and [`server::Settings`] |
-//! | encode and decode XML-RPC | [`xmlrpc`], a serde data format |
-//! | check a history for linearizability | [`history`] |
-//! | run a simulation | [`sim`] |
-//! | port a program from an earlier release | [`compat`] |
-//! | study the protocols | [`protocol::paxos`], then [`protocol::log`] and [`node::driver`] |
+//! | call any method of one node | [`rpc::client::Client`], as in the first example |
+//! | embed a node | [`server::Node`] and [`server::Settings::new`], as in the second example |
+//! | encode and decode XML-RPC | [`xmlrpc`], as in the third example |
 //!
-//! The storage engine, the lab and the race controller are parts of the program, and are documented in their own crates.
-//! Their paths here (`store`, `lab`, `control`, `formats`, `mutants`) remain valid. Items that are hidden in their own crate
-//! are public only for a sibling crate, and may change.
+//! The public API is [`client`], and the names that the three examples use. **Everything else is internal**: it is
+//! public only for the program and its tests, and may change in any release. To study the protocols, read
+//! [`protocol::paxos`], then [`protocol::log`] and [`node::driver`].
 //!
 //! # Calling one node
 //!
@@ -100,8 +96,6 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
-pub mod compat;
-
 #[doc(inline)]
 pub use synod_server::{api, guide, node, rpc, startup as server};
 #[doc(inline)]
@@ -110,12 +104,10 @@ pub use {
     synod_xmlrpc as xmlrpc,
 };
 // The program's own parts. Their crates document them.
-#[doc(hidden)]
+#[doc(no_inline)]
 pub use {
     synod_lab as lab,
     synod_protocol::mutants,
     synod_server::{control, formats},
     synod_store as store,
 };
-
-pub use crate::compat::in_root::*;

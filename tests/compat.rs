@@ -13,6 +13,7 @@
 //! HTML, pictures and text output are checked for status and media type only. Methods between nodes are not recorded;
 //! `tests/upgrade/run` tests mixed clusters. Most options are checked as `--help` declares them.
 
+mod client_api;
 mod driver;
 mod pattern;
 mod recorder;

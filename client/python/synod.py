@@ -62,7 +62,7 @@ from xmlrpc.client import ExpatParser, Fault, Marshaller, Unmarshaller
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
 
-__version__ = "0.6.0"
+__version__ = "0.7.0"
 __all__ = ["Cluster", "Lock", "Session", "Watch", "Election", "Entry", "Event", "Post", "Decision", "Transaction", "Options"]
 __all__ += ["Barrier", "Queue", "Item", "Service", "Level", "Keys", "KeyOptions", "Files", "Board"]
 __all__ += ["SynodError", "DefiniteError", "IndefiniteError", "Unavailable", "Forbidden", "Conflict", "NotFound"]

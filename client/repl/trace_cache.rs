@@ -91,7 +91,7 @@ impl Lab {
         let ports = if self.cluster.is_own() { Vec::new() } else { self.cluster.ports() };
         let times = self.ask_each(&ports, |member| {
             let page = member.quick.call::<_, TracePage>("lab.trace", &(0, 0)).ok()?;
-            page.started_us?.checked_add(page.now_us)
+            page.started_us.checked_add(page.now_us)
         });
         Mark { nodes: times.into_iter().filter_map(|(port, us)| Some((port.number(), us?))).collect(), own_us }
     }

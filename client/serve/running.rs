@@ -5,6 +5,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use log::{error, info, warn};
+use sd_notify::NotifyState;
 use synod::node::rate_limiter::RateLimiter;
 use synod::node::{FreeSpace, NodeError};
 use synod::rpc::client::Authorities;
@@ -13,7 +14,7 @@ use synod::server::Node;
 
 use super::args::ServeArgs;
 use super::reload::{FileResults, ReloadSocket};
-use super::{POLL_INTERVAL, Request, notify};
+use super::{POLL_INTERVAL, Request};
 use crate::logging;
 use crate::tls::{DAY_SECONDS, expiry};
 
@@ -73,7 +74,7 @@ pub(super) fn run(
         error!("{early}");
     }
     // Readiness does not wait for a leader, which would depend on other nodes starting.
-    notify::send_state("READY=1");
+    notify(NotifyState::Ready);
     let (data, mut disk, mut expiries) = (super::data_of(args), DiskWatch::new(), RateLimiter::new(DAY));
     while !node.has_ended() {
         if let Some(seconds) = certified.map(ServerCertificate::expires_in)
@@ -105,7 +106,7 @@ pub(super) fn run(
             Err(RecvTimeoutError::Disconnected) => break,
         }
     }
-    notify::send_state("STOPPING=1");
+    notify(NotifyState::Stopping);
     node.stop()?;
     info!("node {id} has stopped");
     Ok(())
@@ -163,6 +164,14 @@ fn reload(args: &ServeArgs, node: &Node, tls: Option<&Tls>) -> FileResults {
         }
     }
     outcome
+}
+
+/// Reports a state to the service manager, if one waits for it.
+fn notify(state: NotifyState<'_>) {
+    let message = state.to_string();
+    if let Err(error) = sd_notify::notify(&[state]) {
+        warn!("cannot send {message} to the service manager at NOTIFY_SOCKET: {error}");
+    }
 }
 
 #[cfg(test)]

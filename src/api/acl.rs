@@ -101,13 +101,12 @@ pub struct Object<'a> {
 }
 
 impl Object<'_> {
-    #[doc(hidden)]
+    /// The same object, with a name of its own.
     pub fn into_owned(self) -> Object<'static> {
         Object { space: self.space, name: Cow::Owned(self.name.into_owned()), usage: self.usage }
     }
 
     /// Appends `suffix` to the object's name.
-    #[doc(hidden)]
     pub fn with_suffix(mut self, suffix: &str) -> Self {
         self.name.to_mut().push_str(suffix);
         self
@@ -140,7 +139,6 @@ fn shorten(name: &str) -> impl Display + '_ {
 
 /// A parameter type that determines which names (keys, locks and so on) a call accesses, for access control. If a
 /// method accesses several names, its parameter type has its own implementation of this trait.
-#[doc(hidden)]
 pub trait Concerns {
     /// The names that the call accesses through this parameter, each with its kind of access.
     fn objects(&self, space: Space, usage: Use) -> Vec<Object<'_>>;
@@ -254,13 +252,11 @@ impl From<Rule> for String {
 }
 
 /// Whether a caller with these rules may use the object.
-#[doc(hidden)]
 pub fn allows(rules: &Rules, object: &Object<'_>) -> bool {
     rules.as_ref().is_none_or(|rules| rules.iter().any(|rule| rule.allows(object)))
 }
 
 /// Whether a caller with these rules may read the lock `name`. Used for locks that a call reveals without naming them.
-#[doc(hidden)]
 pub fn may_read_lock(rules: &Rules, name: &str) -> bool {
     allows(rules, &Object { space: Space::Lock, name: Cow::Borrowed(name), usage: Use::Read })
 }
@@ -270,7 +266,6 @@ pub fn may_read_lock(rules: &Rules, name: &str) -> bool {
 ///
 /// # Errors
 /// A message that names the missing permission, and the command that grants it.
-#[doc(hidden)]
 pub fn check(rules: &[Rule], caller: &str, method: &str, objects: Option<&[Object<'_>]>) -> Result<(), String> {
     let Some(objects) = objects else {
         return Err(format!("{method} is only for users without access rules, and '{caller}' has access rules"));

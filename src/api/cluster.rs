@@ -174,10 +174,10 @@ pub struct StrongStatus {
     /// The limits of the key-value store, and their usage on this node.
     #[serde(default)]
     pub kv: KvUsage,
-    /// The limit on Paxos instances. Absent before version 0.2.0.
+    /// The limit on Paxos instances.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instance_limit: Option<u64>,
-    /// Whether there is any key, file, post, lock, session or queue. Absent before version 0.2.0.
+    /// Whether there is any key, file, post, lock, session or queue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub has_data: Option<bool>,
     /// True if the node runs the textbook election; otherwise absent.

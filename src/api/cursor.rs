@@ -14,9 +14,6 @@
 //!
 //! The hash of a position that was compacted into a snapshot is not available. For such a position the node compares
 //! only the generation and the cluster ID.
-//!
-//! Release 0.2.0 cannot parse a cluster ID in a position. Positions omit it while a member runs that release, so that a
-//! watch can move between nodes during a rolling upgrade.
 
 use std::fmt;
 

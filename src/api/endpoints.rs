@@ -21,7 +21,6 @@ methods! {
 
 /// A service's name, stored as the prefix of its keys.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct ServiceName(pub String);
 
 impl Typed for ServiceName {

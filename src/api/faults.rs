@@ -20,13 +20,11 @@ pub struct FaultKind {
 
 /// The default advice in the message of an [`UNAVAILABLE`] fault. A protocol cannot distinguish a crash from a
 /// partition, so the server replaces this text if it knows the cause.
-#[doc(hidden)]
 pub const START_NODES: &str = "start the nodes that are down";
 
 /// The start of the message of a [`BAD_OPTION`] fault that means a conflict: `kv.incr` found no integer, or the sum
-/// overflows. Released clients expect that code, and a fault has only a code and a string. So only this prefix
+/// overflows. Clients expect that code, and a fault has only a code and a string. So only this prefix
 /// identifies the conflict, and it is part of the wire format.
-#[doc(hidden)]
 pub const NO_SUM: &str = "cannot add ";
 
 /// No majority responded before the deadline, and no Accept with the value was sent.

@@ -241,24 +241,11 @@ pub struct LimitsChange {
     pub history_bytes: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub instances: Option<u64>,
-}
-
-/// The argument of `kv.set_limits`. It is a separate type because adding a field to the public [`LimitsChange`] would
-/// break callers that construct it.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields, rename = "LimitsChange")]
-#[doc(hidden)]
-pub struct NewLimits {
-    pub keys: Option<u64>,
-    pub bytes: Option<u64>,
-    pub value_bytes: Option<u64>,
-    pub history_ms: Option<u64>,
-    pub history_bytes: Option<u64>,
-    pub instances: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub instance_bytes: Option<u64>,
 }
 
-typed! { "struct" => LimitsChange; "struct" => NewLimits; }
+typed! { "struct" => LimitsChange; }
 
 method! {
     /// Sets the storage limits on all nodes. The struct may contain keys (1 to 1000000000), bytes (1 to 1099511627776)
@@ -268,5 +255,5 @@ method! {
     /// and instance_bytes (1 to 1099511627776) limit the Paxos instances; each node checks its own usage, so concurrent
     /// proposals can exceed them.
     /// Returns epoch and `counter`.
-    admin "kv.set_limits" as SetLimits(limits: NewLimits; options: WriteOptions) -> Wrote
+    admin "kv.set_limits" as SetLimits(limits: LimitsChange; options: WriteOptions) -> Wrote
 }

@@ -4,13 +4,12 @@
 //! [`method`] explains the form of a definition. Each service has a module with its methods, and [`calls`] has what
 //! they share. [`types`] are the identifiers and values that the protocols use too.
 //!
-//! Programs get these types from `synod::api`. Hidden items are public only for a sibling crate, and may change.
+//! This crate is internal to Synod. Only the items that `synod-client` or an example of `synod` shows are a public API.
 
 pub mod acl;
 pub mod board;
 pub mod calls;
 pub mod cluster;
-#[doc(hidden)]
 pub mod cursor;
 pub mod elections;
 pub mod endpoints;
@@ -26,6 +25,7 @@ pub mod overlay;
 pub mod paxos;
 pub mod queues;
 pub mod register;
+pub mod release;
 pub mod ring;
 pub mod sessions;
 pub mod text;

@@ -70,7 +70,6 @@ pub enum Role {
 }
 
 /// The definition of a method. `method!` implements it.
-#[doc(hidden)]
 pub trait Definition: Sized + Send + 'static {
     /// The method's name.
     const NAME: &'static str;
@@ -135,7 +134,6 @@ pub struct Parameter {
 
 impl Parameter {
     /// The parameter of this name and type.
-    #[doc(hidden)]
     pub const fn of<T: Typed>(name: &'static str) -> Self {
         Self { name, places: 1, types: T::TYPES, is_optional: T::IS_OPTIONAL }
     }
@@ -147,7 +145,6 @@ impl Parameter {
 }
 
 /// The type of a parameter.
-#[doc(hidden)]
 pub trait Typed {
     /// See [`Parameter::types`].
     const TYPES: &'static [&'static str];
@@ -195,7 +192,6 @@ impl Typed for Bytes {
 }
 
 /// Defines the names of types in signatures.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! __typed {
     ($($($name:expr),+ => $type:ty;)*) => {$(
@@ -204,7 +200,6 @@ macro_rules! __typed {
         }
     )*};
 }
-#[doc(hidden)]
 pub use __typed as typed;
 
 typed! {
@@ -223,7 +218,6 @@ typed! {
 }
 
 /// The last argument of a method: a struct of options.
-#[doc(hidden)]
 pub trait Options: Default {
     /// Checks the strings and arrays among the options.
     fn check(&self, _checker: Checker) -> Result<(), Fault> {
@@ -257,7 +251,6 @@ impl Options for AnswerOptions {
 }
 
 /// Defines a method; see the module's documentation. The struct of its options follows a semicolon.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! __method {
     ($(#[doc = $help:literal])+ $($flag:ident $(($($of:tt)*))?)* $name:literal as $Type:ident
@@ -286,7 +279,8 @@ macro_rules! __method {
     ) => {
         $(#[doc = $help])+
         #[derive(Debug)]
-        #[doc(hidden)] pub struct $Type {
+        #[allow(missing_docs, reason = "the method's help describes its parameters")]
+        pub struct $Type {
             $(pub $field: $kind,)*
             $(pub $options: $Options,)?
         }
@@ -395,45 +389,33 @@ macro_rules! __method {
         Concerns::objects($of, Space::$space, Use::$usage)
     }};
 }
-#[doc(hidden)]
 pub use __method as method;
 
 /// The definition of a method as a value.
 #[derive(Debug, Clone, Copy)]
-#[doc(hidden)]
+#[allow(missing_docs, reason = "the fields are the items of `Definition`")]
 pub struct Entry {
-    #[doc(hidden)]
     pub name: &'static str,
-    #[doc(hidden)]
     pub help: &'static str,
-    #[doc(hidden)]
     pub role: Role,
-    #[doc(hidden)]
     pub lab: bool,
-    #[doc(hidden)]
     pub is_audited: bool,
-    #[doc(hidden)]
     pub parameters: &'static [Parameter],
-    #[doc(hidden)]
     pub returns: &'static str,
-    #[doc(hidden)]
     pub shapes: fn() -> Shapes,
 }
 
 /// The structure of a method's parameters and result.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct Shapes {
     /// The shape of the parameters: an array with one element for each positional argument.
-    #[doc(hidden)]
     pub parameters: Shape,
-    #[doc(hidden)]
+    /// The shape of the result.
     pub answer: Shape,
 }
 
 impl Shapes {
     /// Shapes that match any value.
-    #[doc(hidden)]
     pub const fn unknown() -> Self {
         Self { parameters: Shape::Any, answer: Shape::Any }
     }
@@ -444,7 +426,7 @@ impl Shapes {
 }
 
 impl Entry {
-    #[doc(hidden)]
+    /// The entry of the method `D`.
     pub const fn of<D: Definition>() -> Self {
         Self {
             name: D::NAME,
@@ -460,7 +442,6 @@ impl Entry {
 }
 
 /// An enum of all RPC methods of a service. A value is a call to one method, with its parameters.
-#[doc(hidden)]
 pub trait Methods: Sized + Send + 'static {
     /// The definitions of all these methods.
     fn all() -> Vec<&'static Entry>;
@@ -479,25 +460,25 @@ pub trait Methods: Sized + Send + 'static {
 }
 
 /// Passes a call to a handler that implements every method of the list.
-#[doc(hidden)]
 pub trait Dispatch<H, Output>: Methods {
+    /// Calls the handler's implementation of this call's method.
     fn dispatch(self, handler: H) -> Output;
 }
 
 /// Implements the method `D`.
-#[doc(hidden)]
 pub trait Handler<D, Output> {
+    /// Executes the call.
     fn handle(self, call: D) -> Output;
 }
 
 /// Defines the enum of a service's RPC methods.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! __methods {
     ($(#[$about:meta])* $Name:ident: $($Method:ident),+ $(,)?) => {
         $(#[$about])*
         #[derive(Debug)]
-        #[doc(hidden)] pub enum $Name {
+        #[allow(missing_docs, reason = "each variant is a documented method")]
+        pub enum $Name {
             $($Method($Method),)+
         }
 
@@ -550,5 +531,4 @@ macro_rules! __methods {
         }
     };
 }
-#[doc(hidden)]
 pub use __methods as methods;

@@ -66,7 +66,6 @@ pub struct Proposed {
 impl Proposed {
     /// Whether `node` adopted another proposer's value, and got it accepted in a ballot of its own. The value need not
     /// have been chosen before: a proposer must adopt it even if only one promise reports it.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_adopted_by(&self, node: NodeId) -> bool {
         self.outcome == Whose::Anothers && self.attempts > 0 && self.ballot.node == node && self.ballot.round > 0

@@ -67,8 +67,8 @@ pub struct Written {
 /// both must be at least a majority; a lab node accepts any size. Returns read, write, nodes and intersect (boolean: no
 /// read misses a write, if all nodes use these sizes).
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct SetQuorum {
+    /// The new read and write quorum sizes, if any.
     pub sizes: Option<(u32, u32)>,
 }
 

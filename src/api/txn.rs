@@ -122,7 +122,6 @@ impl Typed for OperationRow {
 
 impl Transact {
     /// Whether the result may contain stored values.
-    #[doc(hidden)]
     pub fn has_gets(&self) -> bool {
         self.then.iter().chain(self.otherwise.iter().flatten()).any(|row| row.get.is_some())
     }

@@ -1,6 +1,5 @@
 //! The types that all protocols share: nodes, ballots, instances and values.
 
-#[doc(hidden)]
 pub mod encoding;
 
 use std::borrow::Borrow;
@@ -171,14 +170,12 @@ pub struct Malformed(String);
 
 impl Malformed {
     /// Creates the error from the text and what is expected: `a node id: a number above 0`.
-    #[doc(hidden)]
     pub fn new(text: &str, should: &str) -> Self {
         Self(format!("'{}' is not {should}", shorten(text).escape_debug()))
     }
 }
 
 /// Parses decimal digits only; `u64::from_str` would also accept a sign.
-#[doc(hidden)]
 pub fn digits(text: &str) -> Option<u64> {
     text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok()).flatten()
 }

@@ -15,9 +15,8 @@ pub const MAX_VALUE_BYTES: usize = 1 << 20;
 /// Refuses a value whose XML-RPC form is too long. The fault's message includes the text `nothing`, such as "nothing
 /// was written".
 ///
-/// The limit applies to the encoded form, because all nodes store and send that form. Earlier versions and the HTTP
-/// body limit also refuse a longer one. The fault therefore reports both the plain and the encoded length.
-#[doc(hidden)]
+/// The limit applies to the encoded form, because all nodes store and send that form. The HTTP body limit also
+/// refuses a longer one. The fault therefore reports both the plain and the encoded length.
 pub fn check_size(value: &types::Value, nothing: &str) -> Result<(), Fault> {
     let bytes = value.as_str().len();
     if bytes <= MAX_VALUE_BYTES {
@@ -38,13 +37,11 @@ pub fn check_size(value: &types::Value, nothing: &str) -> Result<(), Fault> {
 }
 
 /// Whether a value from a peer is a well-formed fragment within the size limit.
-#[doc(hidden)]
 pub fn is_valid(value: &types::Value) -> bool {
     value.as_str().len() <= MAX_VALUE_BYTES && from_fragment(value.as_str()).is_ok()
 }
 
 /// Whether a value is or contains nil. The codec limits the depth of values, so the recursion is bounded.
-#[doc(hidden)]
 pub fn holds_nil(value: &Value) -> bool {
     match value {
         Value::Nil => true,
@@ -55,7 +52,6 @@ pub fn holds_nil(value: &Value) -> bool {
 }
 
 /// An integer as a value.
-#[doc(hidden)]
 pub fn integer(number: i64) -> types::Value {
     // Every integer can be sent.
     types::Value::new(&to_fragment(&Value::Int(number)).unwrap_or_default())
@@ -86,7 +82,6 @@ pub fn shown_value(value: &Value) -> String {
 
 /// Like [`shown`], but a string cannot be mistaken for a value of another type; for traces and streams. Bytes and dates
 /// are tagged, and an ambiguous string is in double quotes: `5`, `"5"`, `red`, `base64(aGk=)`.
-#[doc(hidden)]
 #[must_use]
 pub fn unambiguous(value: &types::Value) -> String {
     // The simulator's values are bare words without a type.
@@ -102,7 +97,6 @@ pub fn unambiguous(value: &types::Value) -> String {
 
 /// Like [`shown`], but different values never have the same result; for programs. Unlike [`unambiguous`], it also marks
 /// nested values, and does not quote a string for its white space.
-#[doc(hidden)]
 #[must_use]
 pub fn exact(value: &types::Value) -> String {
     match &from_fragment(value.as_str()) {
@@ -118,14 +112,12 @@ pub fn exact(value: &types::Value) -> String {
 }
 
 /// Puts a result of [`unambiguous`] in single quotes for use in a sentence, unless it is already quoted.
-#[doc(hidden)]
 #[must_use]
 pub fn quoted(text: &str) -> String {
     if unquoted(text).is_some() { text.to_owned() } else { format!("'{text}'") }
 }
 
 /// Converts a result of [`unambiguous`] to that of [`shown`]; `None` if they are equal.
-#[doc(hidden)]
 pub fn unmarked(text: &str) -> Option<&str> {
     unquoted(text).or_else(|| strip_type_tag(text))
 }

@@ -1,7 +1,8 @@
-//! Small utilities that the crates of Synod share. Not a public interface: depend on `synod`.
+//! Small utilities that the crates of Synod share.
+//!
+//! This crate is internal to Synod. Its items may change in any release.
 
 pub mod clock;
-pub mod logging;
 pub mod measure;
 pub mod pem;
 pub mod shrink;

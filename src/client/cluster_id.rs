@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::OnceLock;
 
+use log::warn;
 use parking_lot::Mutex;
-use synod_base::warn;
 
 /// The name of the header.
 pub const HEADER: &str = "Synod-Cluster";

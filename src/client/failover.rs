@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use log::debug;
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use synod_api::calls::{ReadOptions, WriteOptions};
@@ -19,7 +20,6 @@ use synod_api::faults::{
     RESTARTED, RESULT_EVICTED, REUSED, STOPPED, TOO_LARGE, UNAVAILABLE, UNKNOWN,
 };
 use synod_api::types::NodeId;
-use synod_base::debug;
 use synod_xmlrpc::{EncodeError, Limits, to_call};
 use ureq::{Error, Timeout};
 

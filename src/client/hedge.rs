@@ -7,9 +7,9 @@ use std::sync::mpsc::channel;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use log::{debug, info};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use synod_base::{debug, info};
 
 use crate::endpoints::{Endpoints, Node};
 use crate::failover::PAUSE;

@@ -583,7 +583,7 @@ impl Resolver for NoAddress {
 impl Resolver for AddressCache {
     fn resolve(&self, _: &Uri, _: &Config, _: NextTimeout) -> Result<ResolvedSocketAddrs, Error> {
         let known = self.addresses().map_err(|error| {
-            synod_base::debug!("{}: {error}", self.name());
+            log::debug!("{}: {error}", self.name());
             if error.kind() == io::ErrorKind::NotFound { Error::HostNotFound } else { error.into() }
         })?;
         let mut addresses = self.empty();

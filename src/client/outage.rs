@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::{Duration, Instant};
 
-use synod_base::warn;
+use log::warn;
 
 /// Attempts must keep failing for this long, so that an ordinary failover is not reported.
 const THRESHOLD: Duration = Duration::from_secs(1);

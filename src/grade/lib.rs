@@ -1,5 +1,7 @@
 //! `synod grade` and `synod lab`: black-box grading of servers written in any language.
 //!
+//! This crate is internal to Synod. Its items may change in any release.
+//!
 //! The grader starts a submission's servers, puts a proxy on every link between them, and runs cases by holding,
 //! dropping and delivering their messages. Verdicts depend on requests, responses and files, never on a server's output.
 //!

@@ -1,5 +1,7 @@
 //! Records what clients observe, and checks whether the results are linearizable.
 //!
+//! This crate is internal to Synod. Its items may change in any release.
+//!
 //! A [`Recorder`] records on the client side when each operation began, when it ended, and its result. The checker,
 //! [`check()`], decides for each object (a key, a file, a lock ...) whether the history is *linearizable*: whether
 //! there is an order in which each operation takes effect at a moment between its beginning and its end, and every
@@ -63,7 +65,6 @@
 mod answer;
 mod changes;
 mod check;
-mod compat;
 mod display;
 mod event;
 mod file;
@@ -82,15 +83,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 pub use answer::{Answer, Change, Post, Row};
-#[doc(hidden)]
 pub use check::check_alone;
 pub use check::{ObjectReport, Options, Report, Verdict, check};
 pub use event::{Element, Event, Held, Kind, Object, Op};
 pub use file::{ReadError, VERSION};
 pub use recorder::{Pending, Process, Recorder};
 pub use witness::Witness;
-
-pub use crate::compat::in_root::*;
 
 /// The time of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

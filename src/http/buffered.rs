@@ -261,7 +261,7 @@ impl BufferedSocket {
             && !self.has_unsent()
             && let Err(error) = send_now(&self.socket.stream, &session.close())
         {
-            synod_base::debug!("http: cannot send the TLS close_notify: {error}");
+            log::debug!("http: cannot send the TLS close_notify: {error}");
         }
     }
 }

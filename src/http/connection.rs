@@ -425,7 +425,7 @@ impl Connection {
                 Ok(count) => self.io_bytes += count as u64,
                 Err(SocketError::WouldBlock) => return Err(self.wait()),
                 Err(error) => {
-                    synod_base::debug!("http: cannot send the response to {}: {error}", self.peer);
+                    log::debug!("http: cannot send the response to {}: {error}", self.peer);
                     return Err(Halt::Gone);
                 }
             }
@@ -456,7 +456,7 @@ impl Connection {
             Err(error) => {
                 // A common cause is a client that does not speak TLS. The server sends only a TLS alert, and no HTTP
                 // error response.
-                synod_base::debug!("http: TLS handshake with {} failed: {error}", self.peer);
+                log::debug!("http: TLS handshake with {} failed: {error}", self.peer);
                 Err(Halt::Close)
             }
         }
@@ -563,7 +563,7 @@ impl Connection {
             Ok(reply) => (reply, true),
             Err(cause) => {
                 let id = format!("{}-{}", self.slot.id(), self.calls);
-                synod_base::error!(
+                log::error!(
                     "http: the service panicked [{id}], {} {}: {}",
                     head.method,
                     head.path,
@@ -645,13 +645,13 @@ impl Connection {
         while !self.reply_options.head_only && !self.slot.shutdown_signal().is_raised() {
             // Unwind safe: nothing uses the stream after a panic.
             let Ok(chunk) = panic::catch_unwind(AssertUnwindSafe(|| stream.next())) else {
-                synod_base::error!("http: the stream to {} panicked; closing it", self.peer);
+                log::error!("http: the stream to {} panicked; closing it", self.peer);
                 break;
             };
             let Some(chunk) = chunk else { break };
             self.socket.queue(|out| out.extend_from_slice(&chunk));
             if let Err(error) = self.socket.flush_within(timeout) {
-                synod_base::debug!("http: cannot write to the stream to {}: {error}", self.peer);
+                log::debug!("http: cannot write to the stream to {}: {error}", self.peer);
                 return Halt::Gone;
             }
             match self.slot.shutdown_signal().wait(self.socket.stream().as_fd(), STREAM_POLL_INTERVAL) {
@@ -666,7 +666,7 @@ impl Connection {
 
     /// Queues a refusal, after which the connection is closed.
     pub(super) fn refuse(&mut self, refusal: Refusal) {
-        synod_base::debug!("http: rejected a request from {}: {} {}", self.peer, refusal.status, refusal.why);
+        log::debug!("http: rejected a request from {}: {} {}", self.peer, refusal.status, refusal.why);
         self.reply_options = ReplyOptions { head_only: self.reply_options.head_only, ..REFUSAL };
         self.reply(refusal.reply(self.refusal_form));
     }

@@ -30,7 +30,6 @@ pub(super) fn end() -> bool {
 
 /// Whether the client of this thread's current call has disconnected, so that it will not read the reply. A half-close
 /// counts too, as with a [`Stream`](super::Stream).
-#[doc(hidden)]
 pub fn caller_is_gone() -> bool {
     CURRENT_CALL.with_borrow(|served| {
         let Some(CurrentCall { reply_sender, .. }) = served else { return false };
@@ -42,25 +41,21 @@ pub fn caller_is_gone() -> bool {
 }
 
 /// Marks the client of this thread's current call as another node of the cluster. Its connection is never evicted.
-#[doc(hidden)]
 pub fn caller_is_a_node() {
     CURRENT_CALL.with_borrow_mut(|served| served.iter_mut().for_each(|served| served.is_node = true));
 }
 
 /// Whether [`caller_is_a_node`] has been called for the connection that this thread serves.
-#[doc(hidden)]
 pub fn is_peer_connection() -> bool {
     CURRENT_CALL.with_borrow(|served| served.as_ref().is_some_and(|served| served.is_node))
 }
 
 /// Whether the service may block this thread. It must not block the poller's thread, on which all connections depend.
-#[doc(hidden)]
 pub fn may_block() -> bool {
     CURRENT_CALL.with_borrow(|served| served.as_ref().is_none_or(|served| served.may_block))
 }
 
 /// Runs a blocking operation. If this thread belongs to the pool, another one serves further calls meanwhile.
-#[doc(hidden)]
 pub fn while_blocked<T>(run: impl FnOnce() -> T) -> T {
     let reply_sender =
         CURRENT_CALL.with_borrow(|served| served.as_ref().map(|served| Arc::clone(&served.reply_sender)));

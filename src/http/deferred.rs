@@ -270,7 +270,7 @@ impl ReplySender {
     }
 
     fn fail(&self, error: &io::Error) {
-        synod_base::debug!("http: cannot send a deferred response: {error}");
+        log::debug!("http: cannot send a deferred response: {error}");
         self.finish(ReplyState::Failed);
     }
 }
@@ -291,7 +291,6 @@ impl DeferredReply {
     }
 
     /// Like [`Self::send`], but rewrites and compresses the reply in this thread.
-    #[doc(hidden)]
     pub fn send_from_worker(mut self, mut reply: Reply) {
         let Some(reply_sender) = self.reply_sender.take() else { return };
         if let Some(rewrite) = self.rewrite {
@@ -301,14 +300,12 @@ impl DeferredReply {
     }
 
     /// Sets a function that rewrites the reply before it is sent.
-    #[doc(hidden)]
     pub fn rewritten_by(mut self, rewrite: fn(Reply) -> Reply) -> Self {
         self.rewrite = Some(rewrite);
         self
     }
 
     /// Calls `if_gone` if the client disconnects before the reply is sent. The reply is then discarded.
-    #[doc(hidden)]
     pub fn if_gone(&self, if_gone: IfGone) {
         let Some(reply_sender) = &self.reply_sender else { return };
         let mut state = reply_sender.state.lock();
@@ -322,7 +319,6 @@ impl DeferredReply {
     }
 
     /// Sets a callback that the server runs when it evicts the connection; the reply must then follow soon.
-    #[doc(hidden)]
     pub fn if_hurried(&self, hurry: Hurry) {
         let Some(reply_sender) = &self.reply_sender else { return };
         if let ReplyState::Deferred(deferral) = &mut *reply_sender.state.lock() {
@@ -336,7 +332,7 @@ impl DeferredReply {
 impl Drop for DeferredReply {
     fn drop(&mut self) {
         if let Some(reply_sender) = self.reply_sender.take() {
-            synod_base::error!("http: a request was dropped without a response; this is a bug");
+            log::error!("http: a request was dropped without a response; this is a bug");
             reply_sender.reply(Reply::text(500_u16, "internal error: no response was produced\n"));
         }
     }

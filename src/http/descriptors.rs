@@ -20,14 +20,14 @@ pub fn raise_limit() -> usize {
     let raised = match setrlimit(Resource::Nofile, Rlimit { current: wanted, maximum }) {
         Ok(()) => wanted,
         Err(error) => {
-            synod_base::warn!("http: cannot raise the file descriptor limit: {error}");
+            log::warn!("http: cannot raise the file descriptor limit: {error}");
             current
         }
     };
     let limit = raised.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
     let connections = connections_within(limit);
     let shown = raised.map_or_else(|| "unlimited".to_owned(), |limit| limit.to_string());
-    synod_base::debug!("http: up to {connections} connections; the file descriptor limit is {shown}");
+    log::debug!("http: up to {connections} connections; the file descriptor limit is {shown}");
     connections
 }
 

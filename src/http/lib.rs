@@ -1,5 +1,7 @@
 //! A synchronous HTTP/1.0 and HTTP/1.1 server.
 //!
+//! This crate is internal to Synod. Its items may change in any release.
+//!
 //! A waiting connection uses no thread: the poller holds it while it is idle, while a slow client sends a request or
 //! reads a response, and while a deferred response is pending. When the connection is ready, a thread reads the request
 //! head, derives the body's framing from the head alone, reads the body, calls the [`Service`] and writes the [`Reply`].
@@ -93,7 +95,6 @@
 
 mod body;
 mod buffered;
-mod compat;
 mod connection;
 mod connection_table;
 mod current_call;
@@ -132,7 +133,6 @@ use tiny_http::{HTTPVersion, Method};
 
 use self::connection::Connection;
 use self::connection_table::{ConnectionSlot, ConnectionTable, Full, SlotKind};
-#[doc(hidden)]
 pub use self::current_call::{caller_is_a_node, caller_is_gone, is_peer_connection, may_block, while_blocked};
 pub use self::deferred::DeferredReply;
 use self::deferred::{Deferral, ReplySender};
@@ -142,13 +142,10 @@ pub use self::listener::Listener;
 use self::poller::Poller;
 use self::reply::Refusal;
 pub use self::reply::Reply;
-#[doc(hidden)]
 pub use self::session::Session;
-#[doc(hidden)]
 pub use self::socket::{configure as configure_socket, receive_within, send_now, send_within};
 pub use self::tls::{OF_SERVER, ServerCertificate, TlsError};
 pub use self::unsent::unsent_bytes;
-pub use crate::compat::in_root::*;
 
 /// How long the accept thread pauses after a transient error, such as too many open descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
@@ -260,7 +257,6 @@ pub trait Service: Send + Sync + 'static {
 
     /// Whether the service can handle this small request in a few microseconds, without waiting for a disk, another
     /// thread or a costly hash. The poller's thread may then call [`Service::answer`], in which [`may_block`] is false.
-    #[doc(hidden)]
     fn is_quick(&self, _request: &Request<'_>) -> bool {
         false
     }
@@ -272,7 +268,6 @@ pub trait Service: Send + Sync + 'static {
 
     /// Whether a path is a health probe. The server treats an OPTIONS request for it as a GET, because HAProxy checks
     /// with OPTIONS by default.
-    #[doc(hidden)]
     fn is_probe(&self, _path: &str) -> bool {
         false
     }
@@ -398,7 +393,7 @@ impl Server {
         if !self.connections.wait_until_empty(end) {
             self.connections.shut_all();
             if !self.connections.wait_until_empty(buffered::deadline(FORCED_CLOSE_TIMEOUT)) {
-                synod_base::warn!("http: closed {} with calls still running", self.local_addr);
+                log::warn!("http: closed {} with calls still running", self.local_addr);
             }
         }
     }
@@ -450,7 +445,7 @@ impl Acceptor {
             if let Err(error) = paused {
                 // Logged once for a series of errors, since the thread tries again twenty times a second.
                 if !failing {
-                    synod_base::warn!("http: cannot accept a connection, retrying: {error}");
+                    log::warn!("http: cannot accept a connection, retrying: {error}");
                 }
                 failing = true;
                 thread::sleep(ACCEPT_PAUSE);
@@ -462,7 +457,7 @@ impl Acceptor {
     fn admit(&self, stream: TcpStream, peer: SocketAddr) {
         if let Err(error) = self.listener.configure(&stream) {
             // Some systems refuse to set options of a connection that its client has already reset.
-            synod_base::debug!("http: cannot set up the connection from {peer}: {error}");
+            log::debug!("http: cannot set up the connection from {peer}: {error}");
             return;
         }
         let stream = Arc::new(stream);
@@ -485,7 +480,7 @@ impl Acceptor {
                 self.poller.serve(connection);
             }
             Ok(connection) => self.poller.park(connection),
-            Err(error) => synod_base::debug!("http: cannot set up the connection from {peer}: {error}"),
+            Err(error) => log::debug!("http: cannot set up the connection from {peer}: {error}"),
         }
     }
 
@@ -524,6 +519,6 @@ fn refuse(mut stream: &TcpStream) {
     let mut out = Vec::new();
     FULL.reply(Reply::line).print(HTTPVersion(1, 1), Some("close"), true, &mut out);
     if let Err(error) = stream.write(&out).and_then(|_| stream.shutdown(Shutdown::Write)) {
-        synod_base::debug!("http: too many connections, and cannot send the 503: {error}");
+        log::debug!("http: too many connections, and cannot send the 503: {error}");
     }
 }

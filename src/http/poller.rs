@@ -149,7 +149,7 @@ impl Poller {
         let id = connection.id();
         // Unwind safe: a panic drops the connection, and all shared data is protected by locks.
         let served = panic::catch_unwind(AssertUnwindSafe(|| connection.serve(is_poller)));
-        match served.inspect_err(|_| synod_base::error!("http: a connection handler panicked; this is a bug")) {
+        match served.inspect_err(|_| log::error!("http: a connection handler panicked; this is a bug")) {
             Ok(Served::Waits(connection)) => self.park(connection),
             Ok(Served::NeedsPool(connection)) => _ = self.submit_to_pool(connection),
             Ok(Served::Closed) | Err(_) => _ = self.state.lock().watched.remove(&id),
@@ -181,7 +181,7 @@ impl Poller {
         if !state.watched.contains_key(&id) {
             if let Err(error) = self.watcher.watch(id, connection.descriptor()) {
                 drop(state);
-                synod_base::warn!("http: closing a connection that cannot be polled: {error}");
+                log::warn!("http: closing a connection that cannot be polled: {error}");
                 return;
             }
             state.watched.insert(id, Readiness::default());
@@ -228,7 +228,7 @@ impl Poller {
             let mut state = self.state.lock();
             let Some(id) = state.parked.eviction_candidate(only) else { return has_closed };
             let Some(mut connection) = state.parked.remove(id) else { return has_closed };
-            synod_base::debug!("http: evicting the connection from {}", connection.peer());
+            log::debug!("http: evicting the connection from {}", connection.peer());
             if connection.is_deferred() {
                 let (leaves, reply_sender) = (connection.release_slot(), Arc::clone(connection.reply_sender()));
                 state.insert(connection);
@@ -264,7 +264,7 @@ impl Poller {
             match readiness {
                 Ok(readiness) => readiness.for_each(|event| self.on_event(&event)),
                 Err(error) => {
-                    synod_base::error!("http: cannot poll the connections: {error}");
+                    log::error!("http: cannot poll the connections: {error}");
                     thread::sleep(TICK_AT_CLOSING);
                 }
             }

@@ -135,7 +135,7 @@ impl Pool {
                 state.threads += 1;
             }
             Err(error) => {
-                synod_base::warn!("http: cannot start a thread: {error}");
+                log::warn!("http: cannot start a thread: {error}");
                 if state.threads == 0 {
                     // No thread will ever take these jobs; dropping them closes their connections.
                     state.jobs.clear();
@@ -153,7 +153,7 @@ impl Pool {
                 MutexGuard::unlocked(&mut state, || {
                     // Unwind safe: any data that a job changes is either owned by the job or protected by a lock.
                     if panic::catch_unwind(AssertUnwindSafe(run)).is_err() {
-                        synod_base::error!("http: a connection handler panicked; this is a bug");
+                        log::error!("http: a connection handler panicked; this is a bug");
                     }
                 });
                 state.blocking -= usize::from(is_blocking);

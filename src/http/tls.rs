@@ -216,7 +216,6 @@ impl ServerCertificate {
     }
 
     /// Sets the CA certificates (DER) that peers trust, for [`ServerCertificate::expires_in`].
-    #[doc(hidden)]
     pub fn set_authorities(&self, authorities: &[&[u8]]) {
         self.0.loaded.write().set_authorities(authorities.iter().map(|der| der.to_vec().into()).collect());
     }

@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 static BYTES: AtomicUsize = AtomicUsize::new(0);
 
 /// The bytes of all replies that are encoded, but that their clients have not read yet.
-#[doc(hidden)]
 pub fn unsent_bytes() -> usize {
     BYTES.load(Ordering::Relaxed)
 }

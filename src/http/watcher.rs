@@ -60,14 +60,14 @@ impl Watcher {
     /// Deregisters an open socket.
     pub(super) fn deregister(&self, descriptor: RawFd) {
         if let Err(error) = self.registry.deregister(&mut SourceFd(&descriptor)) {
-            synod_base::debug!("http: cannot deregister a socket: {error}");
+            log::debug!("http: cannot deregister a socket: {error}");
         }
     }
 
     /// Ends the poller's current or next wait.
     pub(super) fn wake(&self) {
         if let Err(error) = self.waker.wake() {
-            synod_base::warn!("http: cannot wake the poller: {error}");
+            log::warn!("http: cannot wake the poller: {error}");
         }
     }
 }

@@ -27,7 +27,6 @@ use serde::Serialize;
 use super::names::{Names, client_lanes, is_client};
 use super::rules::{self, Violation};
 use super::trace::Trace;
-pub use crate::compat::in_diagram::*;
 
 /// Precedes the words in a row's label that name a broken rule.
 const BROKEN: char = '⚠';
@@ -195,7 +194,6 @@ impl Picture {
 
     /// Like [`Picture::named`] and [`Picture::until_answered`], with late messages in the row of their broadcast, and only
     /// the main candidates of an election.
-    #[doc(hidden)]
     #[must_use]
     pub fn brief(trace: &Trace, max_rows: usize, names: Names) -> Self {
         Self::laid_out(trace, Scope::Fitting, max_rows, names, true).until_answered()

@@ -9,16 +9,13 @@
 //! random runs.
 
 pub mod board;
-#[doc(hidden)]
 pub mod call;
 pub mod counterfactual;
 pub mod entry;
-#[doc(hidden)]
 pub mod history;
 pub mod leader;
 mod learning;
 pub(crate) mod manual;
-#[doc(hidden)]
 pub mod operation;
 pub mod outcome;
 pub mod questions;
@@ -51,7 +48,7 @@ pub fn tell(trace: &Trace) -> Option<Vec<String>> {
 
 /// Explains a scenario, or the last operation in a trace of lab nodes. Returns `None` if there is nothing to explain.
 ///
-/// Simulations, production nodes and earlier releases record no operations. For their traces, this explains the last
+/// Simulations, production nodes and old saved traces have no operations. For such traces, this explains the last
 /// register request, transfer, decision, eventual board entry or leader change.
 #[must_use]
 pub fn paragraphs(trace: &Trace) -> Option<Vec<String>> {
@@ -121,7 +118,6 @@ pub(super) fn join_wrapped(items: &[&str], separator: &str, width: usize) -> Vec
 }
 
 /// Formats a list of nodes: `8000`, `8000 and 8001`, `8000, 8001 and 8002`; `no node`.
-#[doc(hidden)]
 pub fn list(nodes: &[u32]) -> String {
     Names::default().list(nodes)
 }

@@ -12,8 +12,6 @@ use parking_lot::{Condvar, Mutex};
 use synod_protocol::delivery::{Kind, Outgoing};
 use synod_protocol::types::NodeId;
 
-pub use crate::compat::in_gates::*;
-
 /// The most messages a gate holds; it drops further ones, as a network would.
 const MAX_HELD: usize = 1024;
 

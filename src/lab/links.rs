@@ -14,16 +14,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 use std::{fs, io};
 
+use log::warn;
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use serde::{Deserialize, Serialize};
 use synod_base::text::read_up_to;
-use synod_base::warn;
 use synod_protocol::delivery::{Arrival, Outgoing};
 use synod_protocol::types::NodeId;
-
-pub use crate::compat::in_links::*;
 
 /// The longest delay.
 pub const MAX_DELAY: Duration = Duration::from_secs(60);
@@ -32,7 +30,6 @@ const MAX_DELAYED: usize = 4096;
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
 /// The file of the faulty links from a node. `data` is the data directory of any node of the lab.
-#[doc(hidden)]
 #[must_use]
 pub fn file_of(data: &Path, from: NodeId) -> PathBuf {
     data.with_file_name(format!("lab-{from}.links"))
@@ -66,7 +63,6 @@ struct Link {
 
 /// A delayed message.
 #[derive(Debug)]
-#[doc(hidden)]
 pub enum Late {
     /// A message that this node sends.
     Leaves(Outgoing),
@@ -110,7 +106,6 @@ impl Links {
     }
 
     /// Loads the faults from a file, and saves all later changes there. A missing or malformed file has no faults.
-    #[doc(hidden)]
     pub fn keep_in(&self, file: PathBuf) {
         let text = read_up_to(&file, MAX_FILE_BYTES).unwrap_or_default();
         let links: Vec<(NodeId, Link)> = serde_json::from_str(&text).unwrap_or_default();
@@ -187,7 +182,6 @@ impl Links {
     }
 
     /// The current delay of the link to a node.
-    #[doc(hidden)]
     pub fn delay_to(&self, to: NodeId) -> Duration {
         let delay = || self.state.lock().links.get(&to)?.delay.filter(|(_, until)| *until > SystemTime::now());
         self.any.load(Ordering::Acquire).then(delay).flatten().map_or(Duration::ZERO, |(delay, _)| delay)
@@ -195,7 +189,6 @@ impl Links {
 
     /// Stores a message until its delay has passed. Returns `false` and drops the message if too many are already
     /// delayed.
-    #[doc(hidden)]
     pub fn postpone(&self, late: Late, delay: Duration) -> bool {
         let mut state = self.state.lock();
         if state.late.len() >= MAX_DELAYED {
@@ -210,7 +203,6 @@ impl Links {
 
     /// Returns the messages that are due, ordered by due time.
     #[must_use]
-    #[doc(hidden)]
     pub fn due(&self) -> Vec<Late> {
         if !self.any.load(Ordering::Acquire) {
             return Vec::new();
@@ -226,7 +218,6 @@ impl Links {
 
     /// Whether no link is faulty and no message is delayed.
     #[must_use]
-    #[doc(hidden)]
     pub fn is_clear(&self) -> bool {
         !self.any.load(Ordering::Acquire)
     }

@@ -13,7 +13,6 @@ const PROPOSER: u32 = 1 << 31;
 const MAX_PROPOSERS: usize = 6;
 
 /// Whether a lane belongs to a client that acts as a proposer.
-#[doc(hidden)]
 #[must_use]
 pub const fn is_client(lane: u32) -> bool {
     lane == CLIENT || lane & PROPOSER != 0
@@ -33,7 +32,6 @@ pub(crate) fn client_lanes(events: &[Event]) -> Vec<u32> {
 }
 
 /// The lane, among `lanes`, of the client that sends this ballot.
-#[doc(hidden)]
 #[must_use]
 pub fn client_lane(lanes: &[u32], ballot: Number) -> u32 {
     Some(own_lane(ballot)).filter(|lane| lanes.contains(lane)).unwrap_or(CLIENT)

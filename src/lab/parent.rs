@@ -33,7 +33,6 @@ impl Parent {
     }
 
     /// Sends a request, and waits for the parent's result. The outer error means that the parent has exited.
-    #[doc(hidden)]
     pub fn ask(&self, request: Request) -> io::Result<Result<(), String>> {
         let mut socket = self.0.lock();
         write(socket.get_ref(), &request)?;

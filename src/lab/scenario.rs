@@ -59,7 +59,6 @@ impl Protocol {
     }
 
     #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
-    #[doc(hidden)]
     pub fn is_default(&self) -> bool {
         *self == Self::default()
     }
@@ -160,7 +159,7 @@ pub enum Fault {
     /// A disk is full. Either the node runs on its reserved space for a while, or it fails to save a batch, reverts to
     /// its durable state, and is unavailable for a while. May affect any batch that has records to save.
     Full,
-    /// Nodes omit their incarnation from messages, as an earlier version did, so no node notices a disk that was rolled
+    /// Nodes omit their incarnation from messages, so no node notices a disk that was rolled
     /// back. Applies to the whole run. **Disabled unless requested by name**, because Paxos does not survive it.
     Unsaid,
 }

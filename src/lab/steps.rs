@@ -5,7 +5,6 @@
 
 mod quiz;
 mod sentences;
-#[doc(hidden)]
 pub mod slides;
 
 use std::collections::{BTreeMap, BTreeSet};

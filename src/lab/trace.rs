@@ -22,17 +22,12 @@
 //! is higher. Events of a message in transit (`lose`, `double`, `hold`, `release`) do not belong to a node; they have
 //! the clock of the send.
 
-#[doc(hidden)]
 mod bookkeeping;
 mod buffer;
 pub(crate) mod call;
-#[doc(hidden)]
 mod decode;
-pub mod description;
 pub mod merge;
-#[doc(hidden)]
 mod name;
-#[doc(hidden)]
 pub mod record;
 pub mod ring;
 
@@ -45,13 +40,11 @@ pub use synod_protocol::description::Facts;
 use synod_protocol::types::NodeId;
 
 pub(crate) use self::decode::is_reset;
-#[doc(hidden)]
 pub use self::{
     bookkeeping::{Era, Gap, ends_of_runs, since_restart},
     decode::{Detail, Stance, Update},
     name::{Family, Name},
 };
-pub use crate::compat::in_trace::*;
 
 /// Identifies a message by its sender and the sender's event count at the send.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -80,7 +73,6 @@ impl fmt::Display for MessageId {
 pub const VERSION: u32 = 2;
 
 /// The peer in the messages of a client that acts as the proposer. Only the nodes record these messages.
-#[doc(hidden)]
 pub const CLIENT: u32 = NodeId::GUEST.number();
 
 /// The kind of an event.

@@ -19,7 +19,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 pub use self::instance::{Acceptor, Outcome, Verdict};
-#[doc(hidden)]
 pub use self::progress::Progress;
 use super::explain::list;
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde::ser::{SerializeStruct as _, Serializer};
 use serde::{Deserialize, Serialize};
+use synod_api::release::Release;
 use synod_xmlrpc::{self as xmlrpc};
 
 use super::clock::Stamp;
@@ -26,7 +27,6 @@ pub(crate) fn has_valid_values(message: &Message) -> bool {
 
 /// Builds the message of the RPC method `method` from its fields, which were already decoded as an untyped XML-RPC
 /// value.
-#[doc(hidden)]
 pub fn message(method: &str, members: xmlrpc::Value) -> Result<Message, String> {
     let message =
         Message::read(method, members).map_err(|error| format!("{method} has a missing or invalid member: {error}"))?;
@@ -38,7 +38,6 @@ pub fn message(method: &str, members: xmlrpc::Value) -> Result<Message, String> 
 }
 
 /// Deserializes the fields of an RPC method directly into that method's message, without an intermediate untyped value.
-#[doc(hidden)]
 pub struct MessageOf<'a>(pub &'a str);
 
 impl<'de> DeserializeSeed<'de> for MessageOf<'_> {
@@ -69,45 +68,35 @@ pub struct Answer {
     pub accepted_value: Option<Value>,
     /// For clients: the two ballots as round and proposer, which compare correctly in any language.
     #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
-    #[doc(hidden)]
     pub promised_pair: Option<[u64; 2]>,
     #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
-    #[doc(hidden)]
     pub accepted_pair: Option<[u64; 2]>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub learned: Option<learner::Answer>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub instance: Option<Instance>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub batch: Option<Batch>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub said: Option<ResponseMessage>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub generation: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub clock: Option<Stamp>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub life: Option<Arc<Identity>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub cluster: Option<Cluster>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub from: Option<NodeId>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub progress: Option<u64>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    #[doc(hidden)]
     pub lab: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub pre_vote: Option<PreVote>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub release: Option<Release>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ignored: Option<String>,
     /// In a lab: the delay after which the response takes effect.
@@ -118,7 +107,6 @@ pub struct Answer {
 /// A response message, encoded as a struct with a method name and the message's fields. It is `None` if this version
 /// does not know the method.
 #[derive(Debug, Clone, PartialEq)]
-#[doc(hidden)]
 pub struct ResponseMessage(Option<Message>);
 
 impl Serialize for ResponseMessage {
@@ -167,7 +155,6 @@ impl<'de> Deserialize<'de> for ResponseMessage {
 
 impl Answer {
     /// Wraps a protocol's response message.
-    #[doc(hidden)]
     pub fn of(message: &Message) -> Self {
         match message {
             Message::Paxos(message) => message.answer(),
@@ -177,7 +164,6 @@ impl Answer {
 
     /// Converts this response into a protocol message. `asked` is the request that it responds to. Returns `None` if
     /// the receiver ignored the request.
-    #[doc(hidden)]
     pub fn understood(self, asked: &Message) -> Option<Message> {
         match (self, asked) {
             (Self { said: Some(ResponseMessage(message)), .. }, _) => message,
@@ -188,12 +174,10 @@ impl Answer {
 }
 
 /// A function that marks a response as the acceptor's refusal.
-#[doc(hidden)]
 pub type Refusal = fn(&mut Answer);
 
 /// Returns the function that marks the response to the request `asked` as refused. Only Paxos requests have one that
 /// does anything.
-#[doc(hidden)]
 pub const fn refusal(asked: &Message) -> Refusal {
     match asked {
         Message::Paxos(asked) => asked.refusal(),

@@ -11,14 +11,12 @@ use super::registry;
 use super::registry::Registered;
 use super::strong::message::Failure;
 use super::types::{Instance, NodeId};
-pub use crate::compat::in_ask::*;
 use crate::service::reply::Reply;
 use crate::service::sessions::SessionIds;
 
 /// Identifies requests that a client has sent together, and that must take effect in the order of their request
 /// numbers. The requests of one run are either all commands or all linearizable reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-#[doc(hidden)]
 pub struct Run(pub u64);
 
 /// A client request.
@@ -52,11 +50,9 @@ pub enum ClientRequest {
     /// A request to a protocol of the [`registry`]. Ends in [`ClientResult::Registered`].
     Registered(registry::Ask),
     /// Reads a Paxos instance linearizably. Ends in [`ClientResult::Chosen`].
-    #[doc(hidden)]
     ReadInstance(Instance),
     /// Notifies the acceptors that the log has committed the retirement of the instances with this prefix. Ends in
     /// [`ClientResult::Chosen`].
-    #[doc(hidden)]
     AnnounceRetirement(Instance),
 }
 
@@ -100,25 +96,21 @@ impl ClientRequest {
 
 impl ClientResult {
     /// The result of a request to the registered protocol `P`; `None` for any other request.
-    #[doc(hidden)]
     pub fn of<P: Registered>(self) -> Option<P::Done> {
         if let Self::Registered(done) = self { P::done(done) } else { None }
     }
 
     /// The result of a [`ClientRequest::Propose`]. Any other variant cannot occur, and is treated as an unknown outcome.
-    #[doc(hidden)]
     pub fn chosen(self) -> Outcome {
         if let Self::Chosen(outcome) = self { outcome } else { Outcome::Restarted }
     }
 
     /// The result of a [`ClientRequest::Command`] or a [`ClientRequest::Change`].
-    #[doc(hidden)]
     pub fn applied(self) -> Result<Reply, Failure> {
         if let Self::Applied { result, .. } = self { result } else { Err(Failure::Restarted) }
     }
 
     /// The result of a [`ClientRequest::Read`] or a [`ClientRequest::ReadWithin`].
-    #[doc(hidden)]
     pub fn readable(self) -> Result<(), Failure> {
         if let Self::Readable(result) = self { result } else { Err(Failure::Restarted) }
     }

@@ -98,15 +98,14 @@ mod quiet;
 mod rules;
 mod textbook;
 mod trace;
-#[doc(hidden)]
 mod transition;
 mod unreachable;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use hold::Hold;
+use log::debug;
 pub use message::{Announcement, Answer, Election, Heartbeat, LogTime, Message, MessageCounts, Rank};
-#[doc(hidden)]
 pub use message::{TextbookKind, TextbookMessage};
 use peer::Peer;
 use phase::Phase;
@@ -114,9 +113,7 @@ pub use phase::{State, Status};
 use quiet::Quiet;
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
-use synod_base::debug;
 use textbook::{Role, Textbook};
-#[doc(hidden)]
 pub use transition::{Cause, Change, Transition};
 use transition::{Reports, report};
 
@@ -512,14 +509,12 @@ impl Bully {
     // Textbook mode.
 
     /// Whether this node runs the textbook election.
-    #[doc(hidden)]
     #[must_use]
     pub const fn is_textbook(&self) -> bool {
         self.textbook.is_on()
     }
 
     /// The election's winner as this node sees it, even without an epoch. `None` during an election.
-    #[doc(hidden)]
     #[must_use]
     pub fn elected(&self) -> Option<NodeId> {
         match self.textbook.role {
@@ -971,7 +966,7 @@ impl Bully {
             asks,
             version: self.version,
             time: self.time,
-            quiet: Some(self.is_quiet()),
+            quiet: self.is_quiet(),
         }
     }
 
@@ -979,11 +974,6 @@ impl Bully {
     /// counts as not supporting it.
     pub(crate) fn member_older_than(&self, version: u8) -> Option<NodeId> {
         self.members.iter().find(|node| self.peers.get(node).map_or(self.version, |peer| peer.version) < version)
-    }
-
-    /// The newest command version that a peer supports; `None` before its first heartbeat.
-    pub(crate) fn version_of(&self, node: NodeId) -> Option<u8> {
-        self.peers.get(&node).filter(|peer| peer.rank.is_some()).map(|peer| peer.version)
     }
 
     /// Whether a peer has reported an older command version than this node's.

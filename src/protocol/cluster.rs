@@ -121,7 +121,6 @@ pub struct Stored {
 
 impl Stored {
     /// Enters a lab's new generation: the cluster keeps its ID, and the initial members are the acceptors again.
-    #[doc(hidden)]
     pub fn enter(&mut self, generation: u64) {
         if self.generation != generation {
             self.cluster.view = None;

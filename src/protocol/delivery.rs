@@ -82,7 +82,6 @@ impl Outgoing {
 
 /// A message that was sent to this node.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct Arrival {
     pub sender: Sender,
     pub message: Message,

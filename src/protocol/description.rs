@@ -17,7 +17,6 @@ use super::values;
 const MAX_VALUE_BYTES: usize = 200;
 
 /// The parts of a note that the lab decodes. They belong to the trace format, so they cannot change.
-#[doc(hidden)]
 pub mod notes {
     /// Begins a response: `client 7: yours`.
     pub const CLIENT: &str = "client ";

@@ -16,7 +16,6 @@ use super::registry::DurableStates;
 use super::restart_count::RestartCount;
 use super::types::{Instance, NodeId};
 use super::{Record, recovery};
-pub use crate::compat::in_durable::*;
 
 /// A node's persistent state.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

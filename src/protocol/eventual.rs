@@ -119,7 +119,6 @@ use super::recovery::state::Part;
 use super::registry::state::Persistent as _;
 use super::registry::{Protocol, Recoverable, Registered, Start, Steps};
 use super::types::{NodeId, RequestId};
-pub use crate::compat::in_eventual::*;
 
 /// The maximum increase of a node's clock per message.
 pub const MAX_LEAP: u64 = 1 << 20;

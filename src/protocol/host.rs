@@ -73,7 +73,6 @@ use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 
 pub use self::problems::Problem;
-#[doc(hidden)]
 pub use self::restarts::{Era, Extent};
 use self::state::State;
 pub use self::survivor::Survivor;
@@ -95,7 +94,7 @@ pub struct Sender {
     pub from: NodeId,
     /// The sender's generation. A guest has none, and its messages count in any generation.
     pub generation: Option<u64>,
-    /// The sender's boot ID and cluster; `None` for a guest or a node of an earlier version.
+    /// The sender's boot ID and cluster; `None` for a guest, and in a hand-made message to a lab node.
     pub identity: Option<Arc<Identity>>,
 }
 
@@ -197,6 +196,7 @@ impl Host {
         let registered = Protocols::new(start, &options.registry, saved, || fork_rng(&mut rng));
         let mut recovery = Recovery::new(id, recovery, fork_rng(&mut rng));
         recovery.set_restart_count(restart_count);
+        recovery.set_lab(options.lab);
         recovery.set_lacks_contacts(contacts.members().others(id).next().is_none());
         let mut host = Self {
             id,
@@ -303,7 +303,6 @@ impl Host {
 
     /// The number of ticks until the next one that must be on time, in a node without calls or unanswered messages. The
     /// earlier ticks only run periodic maintenance, so the driver may postpone them until its next turn.
-    #[doc(hidden)]
     #[must_use]
     pub fn idle_ticks(&self) -> u64 {
         let is_idle = self.state() == State::Voting && self.pre_vote().is_none() && self.paxos.running() == 0;
@@ -318,7 +317,6 @@ impl Host {
     }
 
     /// Like [`Host::ask`], for a call that may belong to a run.
-    #[doc(hidden)]
     pub fn ask_in(
         &mut self,
         run: Option<Run>,
@@ -405,7 +403,6 @@ impl Host {
     /// Sets how many batches of log entries may be in flight, and returns that number. `of` gives the number of requests
     /// that may be in flight to a peer, if the peer responds. Only the nearest majority counts, because a more distant
     /// member delays no call.
-    #[doc(hidden)]
     pub fn set_windows(&mut self, of: impl Fn(NodeId) -> Option<u32>) -> u32 {
         let members = self.current_members();
         let mut windows = Vec::from_iter(members.others(self.id).filter_map(of));
@@ -416,7 +413,6 @@ impl Host {
     }
 
     /// Refines [`Host::set_latency`] by the latency of each peer that responds.
-    #[doc(hidden)]
     pub fn set_peer_latencies(&mut self, of: impl Fn(NodeId) -> Option<u64>) {
         self.paxos.set_latencies(|peer| Some(of(peer)?.min(self.clock.latency_ticks)));
     }
@@ -426,7 +422,6 @@ impl Host {
     /// **A transfer that makes progress does not time out.** Other messages to such a peer wait behind the transfer, so
     /// every timeout that waits for the peer stands still for this tick. Heartbeats have their own connection, so the
     /// failure detector is not affected.
-    #[doc(hidden)]
     pub fn on_transfers(&mut self, peers: &[NodeId]) {
         let peers = awaited_peers(peers);
         self.paxos.postpone_timeouts(peers);
@@ -436,21 +431,18 @@ impl Host {
     /// Like [`Host::on_transfers`], for the transfers that carry an overlay's values. An overlay can route around a
     /// slow peer. So its timeouts do not stand still for the transfers of other protocols, and a client's call waits
     /// for a transfer for at most half of its deadline.
-    #[doc(hidden)]
     pub fn on_overlay_transfers(&mut self, peers: &[NodeId]) {
         self.registered.overlay.iter_mut().for_each(|overlay| overlay.postpone_timeouts(peers));
     }
 
-    /// Sets the number of write batches that this node has synced to disk so far. Call it after each sync.
-    pub const fn set_progress(&mut self, batches: u64) {
-        self.recovery.set_progress(batches);
+    /// Called after each sync of this node's disk.
+    pub const fn on_sync(&mut self) {
         if let Some(strong) = &mut self.strong {
             strong.on_sync();
         }
     }
 
     /// Names the node that stands for server 0 of a server list, because the ID 0 is reserved. Elections rank it lowest.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_zero(mut self, zero: Option<NodeId>) -> Self {
         self.strong.iter_mut().for_each(|strong| strong.set_zero(zero));
@@ -459,7 +451,6 @@ impl Host {
 
     /// Switches a lab node between the textbook election and the default one; its peers follow. A production node ignores
     /// this.
-    #[doc(hidden)]
     pub fn set_textbook(&mut self, on: bool, out: &mut Out) {
         self.strong.iter_mut().filter(|_| self.options.lab).for_each(|strong| strong.set_textbook(on, out));
     }
@@ -482,7 +473,6 @@ impl Host {
     }
 
     /// Whether this is a lab node.
-    #[doc(hidden)]
     #[must_use]
     pub const fn is_lab(&self) -> bool {
         self.options.lab
@@ -506,7 +496,6 @@ impl Host {
     }
 
     /// Whether this node is an acceptor, or may soon become one. If so, a client's call should wait instead of failing.
-    #[doc(hidden)]
     pub fn may_decide(&self) -> bool {
         let is_designated = |strong: &Replica| strong.is_member() && strong.acceptors_track_members();
         self.decides()
@@ -547,13 +536,11 @@ impl Host {
     }
 
     /// A protocol of the registry; absent if the node does not run it.
-    #[doc(hidden)]
     pub fn protocol<P: Registered>(&self) -> Option<&P> {
         P::of(&self.registered)
     }
 
     /// As [`Host::protocol`], for clients' calls.
-    #[doc(hidden)]
     pub fn protocol_mut<P: Registered>(&mut self) -> Option<&mut P> {
         P::of_mut(&mut self.registered)
     }

@@ -70,9 +70,8 @@ impl Row {
     }
 }
 
-/// Extra data after the rows of a page or chunk. Release 0.2.0 omits and ignores it.
+/// Extra data after the rows of a page or chunk. A backup of format 2 lacks it.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Supplement {
     /// The local time at which each instance was learned, where known.
     pub times: BTreeMap<String, String>,

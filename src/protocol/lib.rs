@@ -1,6 +1,8 @@
 //! The protocols as deterministic state machines: no clock, threads, sockets or files, and no randomness except a
 //! seeded generator supplied by the caller.
 //!
+//! This crate is internal to Synod. Only the items that an example of the crate `synod` shows are a public API.
+//!
 //! # The contract
 //!
 //! A protocol is a plain struct. It receives inputs (`on_message`, `on_tick`, a client request) and appends [`Effect`]s
@@ -33,20 +35,17 @@
 #[macro_use]
 pub mod mutants;
 
-#[doc(hidden)]
 pub mod answer;
 pub mod ask;
 pub mod bully;
 pub mod clock;
 pub mod cluster;
-mod compat;
 mod config;
 pub mod delivery;
 pub mod description;
 pub mod durable;
 pub mod eventual;
 pub mod host;
-#[doc(hidden)]
 pub mod leaderless;
 pub mod log;
 pub mod method;
@@ -56,12 +55,10 @@ pub mod quorum;
 pub mod recovery;
 pub mod register;
 pub mod registry;
-#[doc(hidden)]
 pub mod restart_count;
 pub mod service;
 pub mod strong;
 #[cfg(any(test, feature = "testing"))]
-#[doc(hidden)]
 pub mod testing;
 pub mod tpc;
 mod trace;
@@ -70,14 +67,12 @@ pub(crate) mod wire;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ::log::debug;
 use ask::ClientResult;
 use serde::de::Deserializer;
 use serde::ser::{Error as _, Serialize, Serializer};
 pub use synod_api::{acl, faults, text, types, values};
-use synod_base::debug;
 use types::{Ballot, Instance, NodeId, RequestId, Value};
-
-pub use crate::compat::in_root::*;
 
 /// An output of a step. The driver executes effects in order.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -123,14 +118,14 @@ macro_rules! methods {
     ($($Protocol:ident($message:ty)),+) => {
         impl Message {
             /// The method names of all messages, except those of single-decree Paxos.
-            #[doc(hidden)] pub fn methods() -> impl Iterator<Item = &'static str> {
+            pub fn methods() -> impl Iterator<Item = &'static str> {
                 let own = [$(wire::names::<$message>()),+];
                 own.into_iter().flatten().copied().chain(registry::Message::methods())
             }
 
             /// The RPC method that carries this message; `None` for a message that is only ever sent as the result of a
             /// call.
-            #[doc(hidden)] pub fn method(&self) -> Option<&'static str> {
+            pub fn method(&self) -> Option<&'static str> {
                 match self {
                     $(Self::$Protocol(message) => Some(wire::name(message)),)+
                     Self::Registered(message) => Some(message.method()),
@@ -170,7 +165,6 @@ methods! {
 
 impl Message {
     /// The approximate size in bytes of a message that can be large.
-    #[doc(hidden)]
     pub fn weight(&self) -> usize {
         match self {
             Self::Paxos(message) => message.weight(),
@@ -184,7 +178,6 @@ impl Message {
 
     /// Whether this message carries or requests the same bulk data as `earlier`. A transport drops such a message while
     /// the earlier one is pending, because duplicates would congest a slow link.
-    #[doc(hidden)]
     pub fn repeats(&self, earlier: &Self) -> bool {
         match (self, earlier) {
             (Self::Paxos(message), Self::Paxos(earlier)) => message.repeats(earlier),
@@ -195,7 +188,6 @@ impl Message {
     }
 
     /// Whether idle nodes exchange such messages too. One that carries news also causes a record.
-    #[doc(hidden)]
     pub fn is_periodic(&self) -> bool {
         match self {
             Self::Log(message) => message.is_periodic(),
@@ -205,7 +197,6 @@ impl Message {
     }
 
     /// Whether it is periodic maintenance, which nodes exchange without any client call.
-    #[doc(hidden)]
     pub fn is_upkeep(&self) -> bool {
         match self {
             Self::Bully(message) => message.is_upkeep(),
@@ -217,7 +208,6 @@ impl Message {
 }
 
 /// Serializes the fields of a message as a struct.
-#[doc(hidden)]
 pub struct Members<'a>(pub &'a Message);
 
 /// An event that a protocol reports to the driver.
@@ -269,7 +259,6 @@ pub enum Event {
         reason: &'static str,
     },
     /// This node's role in the election changed.
-    #[doc(hidden)]
     Election(bully::Transition),
 }
 

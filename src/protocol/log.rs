@@ -68,7 +68,6 @@ pub mod members;
 pub(super) mod message;
 mod repair;
 pub mod state;
-#[doc(hidden)]
 pub mod trace;
 
 use std::collections::BTreeMap;
@@ -88,7 +87,6 @@ use super::Out;
 use super::quorum::Members;
 use super::service::Services;
 use super::types::{Ballot, NodeId};
-pub use crate::compat::in_log::*;
 
 /// Batch sizes and timeouts of the replicated log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -407,7 +405,6 @@ impl Log {
     }
 
     /// Whether this node leads and has as many batches in flight as it may; new entries then join the next batch.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_window_full(&self) -> bool {
         matches!(&self.role, Role::Leader(leading) if leading.batches_in_flight(self.durable.committed) > self.extra_batches)
@@ -439,7 +436,6 @@ impl Log {
 
     /// The other nodes whose promise this candidate or leader holds, for observers. A candidate lists only voting
     /// promises, each with its log.
-    #[doc(hidden)]
     #[must_use]
     pub fn promises(&self) -> Vec<(NodeId, Option<LogSummary>)> {
         match &self.role {
@@ -472,7 +468,6 @@ impl Log {
 
     /// The last slot that is on this node's disk, or is being written to it. Only a leader has later entries, and it
     /// has not sent those to any follower yet.
-    #[doc(hidden)]
     #[must_use]
     pub fn handed_out(&self) -> u64 {
         match &self.role {
@@ -524,7 +519,6 @@ impl Log {
 
     // The effective membership, and the peer set that follows from it.
 
-    #[doc(hidden)]
     pub fn membership_at(&self, slot: u64) -> &Membership {
         self.durable.members_at(slot).map_or(&self.initial_members, |members| &**members)
     }

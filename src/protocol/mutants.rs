@@ -39,7 +39,6 @@
 /// these mutants is enabled. `let variable = value` replaces a variable's value for the rest of the block.
 ///
 /// A name alone evaluates to whether that mutant is enabled: the constant `false` if it is not compiled in.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! mutant {
     ($name:ident $(if $guard:expr)? => let $variable:ident = $value:expr) => {
@@ -61,7 +60,6 @@ mod list;
 use std::cell::Cell;
 use std::thread::LocalKey;
 
-#[doc(hidden)]
 pub use list::{Finder, Mutant};
 
 use crate::config::TESTING;
@@ -138,7 +136,6 @@ fn mutant_under_test() -> Option<Mutant> {
     if TESTING { TESTED.get() } else { None }
 }
 
-#[doc(hidden)]
 #[inline]
 pub fn is_active(mutant: Mutant) -> bool {
     mutant_under_test().or_else(process_mutant) == Some(mutant) || SHOWN.get().contains(&mutant)
@@ -174,7 +171,6 @@ pub fn switch_on(name: &str) -> Result<(), String> {
 
 /// Suppresses the panic output of threads that run a mutant under test.
 #[cfg(any(test, feature = "testing"))]
-#[doc(hidden)]
 pub fn quiet() {
     static QUIET: std::sync::Once = std::sync::Once::new();
     QUIET.call_once(|| {
@@ -189,14 +185,12 @@ pub fn quiet() {
 
 /// Runs a test with this defect, on this thread.
 #[cfg(any(test, feature = "testing"))]
-#[doc(hidden)]
 pub fn with<T>(mutant: Option<Mutant>, run: impl FnOnce() -> T) -> T {
     with_thread_local(&TESTED, mutant, run)
 }
 
 /// Runs a check with a defect, or without, and returns its error or the message of its panic.
 #[cfg(any(test, feature = "testing"))]
-#[doc(hidden)]
 pub fn failure(mutant: Option<Mutant>, check: impl FnOnce() -> Result<(), String>) -> Option<String> {
     use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -211,7 +205,6 @@ pub fn failure(mutant: Option<Mutant>, check: impl FnOnce() -> Result<(), String
 }
 
 /// Runs a simulation with these defects, on this thread.
-#[doc(hidden)]
 pub fn show<T>(mutants: &'static [Mutant], run: impl FnOnce() -> T) -> T {
     with_thread_local(&SHOWN, mutants, run)
 }

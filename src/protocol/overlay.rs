@@ -31,7 +31,6 @@ pub(crate) mod counter;
 pub mod flood;
 pub mod index;
 pub mod items;
-#[doc(hidden)]
 pub mod net;
 mod pace;
 mod record;
@@ -65,7 +64,6 @@ use super::recovery::state::Part;
 use super::registry::{Protocol, Recoverable, Start, Steps};
 use super::types::{NodeId, RequestId, Value};
 use super::wire::alone;
-pub use crate::compat::in_overlay::*;
 
 /// The maximum number of nodes in a route.
 pub const MAX_HOPS: usize = 64;

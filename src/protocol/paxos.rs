@@ -76,7 +76,6 @@ pub(super) mod proposal;
 mod proposer;
 pub(super) mod state;
 mod trace;
-#[doc(hidden)]
 pub mod wire;
 
 use std::collections::BTreeMap;

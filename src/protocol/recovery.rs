@@ -62,7 +62,7 @@
 //! | `Inquire` | a recovering node | all peers | repeated until enough responses are complete |
 //! | `Told` | the receiver of an `Inquire` | its sender | a page of its state, unless it has lost that part too; the boot IDs that it has saved |
 //! | `Remember` | the receiver of a stale boot ID | its sender | the newer boot ID |
-//! | `Progress` | every node | one peer of an earlier release, in turn | periodically reports its progress |
+//! | `Progress` | a node of 0.6.0 | a peer from which it has had no message | reports its progress |
 //!
 //! `host::admission` has the messages that distinguish two processes with one ID, and `host::comparison` those that
 //! detect divergence.
@@ -86,7 +86,6 @@
 //!   of three is recovering at that moment, both wait for `synod recover`. No data is lost.
 //! - A node that starts on an empty directory by mistake and is readmitted there must recover again on its real one.
 //! - A single-node cluster has no peer to recover from.
-//! - Nodes of earlier versions send no boot ID, and their peers trust them.
 
 pub mod forced;
 mod identity;
@@ -99,14 +98,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub use identity::Identity;
-#[doc(hidden)]
 pub use identity::PreVote;
+use log::{error, info, warn};
 pub use message::Message;
 use message::{Inquiry, InquiryResponse, Page};
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 use state::{BootId, DurableState, Part, PeerState, Record};
-use synod_base::{error, info, warn};
 
 use super::cluster::Stored;
 use super::paxos::learner;
@@ -114,7 +112,6 @@ use super::quorum::Members;
 pub use super::quorum::needed;
 use super::types::NodeId;
 use super::{Out, Record as AnyRecord};
-pub use crate::compat::in_recovery::*;
 
 /// How often an empty node sends `Blank`, in ticks.
 const BLANK_TICKS: u64 = 5;
@@ -122,8 +119,6 @@ const BLANK_TICKS: u64 = 5;
 const RETRY_TICKS: u64 = 20;
 /// How long an empty node without contacts listens for former peers before it bootstraps, in ticks.
 const LISTEN_TICKS: u64 = 100;
-/// How often a node reports its number of synced batches to a peer, in ticks.
-const PROGRESS_TICKS: u64 = 100;
 
 /// The circumstances of a process's start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -233,13 +228,6 @@ pub struct Recovery {
     latency_ticks: u64,
     /// The nodes that were rolled back, each with its stale boot ID.
     rolled_back: BTreeMap<NodeId, BootId>,
-    /// The number of synced batches, and the number last reported.
-    progress: u64,
-    reported_progress: u64,
-    next_peer: usize,
-    /// Whether each peer's messages carry its count of synced batches. If so, the peer also reads this node's count
-    /// from ordinary messages, and needs no `Progress` reports.
-    carries_progress: BTreeMap<NodeId, bool>,
     /// Whether inquiries request incomplete state too.
     is_forced: bool,
     /// The peers that are running and can be called.
@@ -252,7 +240,6 @@ impl Recovery {
     /// Creates the protocol from its persistent state. The caller must first save the records of `Durable::begin`.
     #[must_use]
     pub fn new(id: NodeId, durable: DurableState, rng: Pcg64Mcg) -> Self {
-        let progress = durable.life.progress;
         let mut recovery = Self {
             id,
             durable,
@@ -266,10 +253,6 @@ impl Recovery {
             page_requests: BTreeMap::new(),
             latency_ticks: 0,
             rolled_back: BTreeMap::new(),
-            progress,
-            reported_progress: progress,
-            next_peer: 0,
-            carries_progress: BTreeMap::new(),
             is_forced: false,
             running: Vec::new(),
             witnesses: BTreeMap::new(),
@@ -306,11 +289,6 @@ impl Recovery {
         Arc::make_mut(&mut self.identity).pre_vote = mark;
     }
 
-    /// Sets the number of synced batches.
-    pub const fn set_progress(&mut self, batches: u64) {
-        self.progress = batches;
-    }
-
     fn update_identity(&mut self) {
         let renewed = self.durable.heard.iter().filter(|(_, peer)| peer.life.incarnation > 0);
         let incarnations = renewed.map(|(&node, peer)| (node, peer.life.incarnation)).collect();
@@ -321,6 +299,11 @@ impl Recovery {
     /// Sets whether the start options name no other node.
     pub(super) fn set_lacks_contacts(&mut self, lacks: bool) {
         Arc::make_mut(&mut self.identity).lacks_contacts = lacks;
+    }
+
+    /// Sets whether this is a lab node.
+    pub(super) fn set_lab(&mut self, is_lab: bool) {
+        Arc::make_mut(&mut self.identity).is_lab = is_lab;
     }
 
     /// Sets the measured latency, in ticks.
@@ -365,18 +348,6 @@ impl Recovery {
     pub(super) fn is_current(&self, peer: NodeId, boot_id: BootId) -> bool {
         let PeerState { life: newest, progress } = self.peer(peer);
         boot_id == newest || is_newer(boot_id, newest, progress)
-    }
-
-    /// Records the sender's count of synced batches, from a message that passed the boot ID check.
-    pub(super) fn record_progress(&mut self, from: NodeId, progress: Option<u64>, out: &mut Out) {
-        self.carries_progress.insert(from, progress.is_some());
-        progress.into_iter().for_each(|batches| self.on_progress(from, batches, out));
-    }
-
-    /// Whether a peer's last message came from a release before 0.3.0.
-    #[doc(hidden)]
-    pub fn is_of_earlier_release(&self, peer: NodeId) -> bool {
-        self.carries_progress.get(&peer) == Some(&false)
     }
 
     /// On an empty node, discards all records about the cluster of another generation. The nodes of the new generation
@@ -494,12 +465,6 @@ impl Recovery {
 
     // Bootstrap.
 
-    /// Responds to a `Blank` message; `blank` is whether this node is empty too.
-    pub fn on_blank(&mut self, from: NodeId, blank: bool, out: &mut Out) {
-        let boot_id = self.durable.heard.get(&from).map(|peer| peer.life);
-        out.send(from, Message::Memory { blank, life: boot_id, initial: None });
-    }
-
     /// Handles a peer's report whether it is empty. Returns whether it shows that this node has lost all its state.
     pub fn on_memory(&mut self, from: NodeId, blank: bool, out: &mut Out) -> bool {
         if blank || !self.is_blank() {
@@ -531,14 +496,10 @@ impl Recovery {
         if self.inquiries.is_empty() {
             self.witnesses.clear();
         }
-        self.is_blank() || self.requested_parts().next().is_some() || self.is_progress_report_due()
+        self.is_blank() || self.requested_parts().next().is_some()
     }
 
-    const fn is_progress_report_due(&self) -> bool {
-        self.now_ticks.is_multiple_of(PROGRESS_TICKS) && self.progress > self.reported_progress
-    }
-
-    /// Sends the requests and reports that are due in this tick: `Blank` to the `initial` members, and inquiries about each
+    /// Sends the requests that are due in this tick: `Blank` to the `initial` members, and inquiries about each
     /// part to its `members`. Returns whether the cluster turned out to be new.
     pub fn ask(&mut self, initial: &Members, members: impl Fn(Part) -> Members, out: &mut Out) -> bool {
         let bootstraps = self.bootstrap_if_all_are_empty(initial, out);
@@ -547,18 +508,6 @@ impl Recovery {
         }
         for part in self.requested_parts().collect::<Vec<_>>() {
             members(part).others(self.id).for_each(|to| self.inquire(part, to, out));
-        }
-        if self.is_progress_report_due() {
-            let peers: Vec<NodeId> = members(Part::Log).others(self.id).collect();
-            if let Some(&to) = peers.get(self.next_peer % peers.len().max(1)) {
-                self.next_peer += 1;
-                if self.next_peer.is_multiple_of(peers.len()) {
-                    self.reported_progress = self.progress;
-                }
-                if self.carries_progress.get(&to) != Some(&true) {
-                    out.send(to, Message::Progress { batches: self.progress });
-                }
-            }
         }
         bootstraps
     }

@@ -86,7 +86,6 @@ use super::recovery::state::Part;
 use super::registry::state::Persistent as _;
 use super::registry::{Protocol, Recoverable, Registered, Start, Steps};
 use super::types::{NodeId, RequestId, Value};
-pub use crate::compat::in_register::*;
 
 /// The longest name of a register, in bytes.
 pub const MAX_NAME_BYTES: usize = synod_api::method::limits::REGISTER_NAME_BYTES;

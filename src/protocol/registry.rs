@@ -149,7 +149,7 @@ macro_rules! registry {
             }
 
             /// Loads a row of a table; `None` if it is not valid.
-            #[doc(hidden)] pub fn read(&mut self, table: &str, row: &[Field<'_>]) -> Option<()> {
+            pub fn read(&mut self, table: &str, row: &[Field<'_>]) -> Option<()> {
                 let loaded = None;
                 $(let loaded = loaded.or_else(|| {
                     self.$module.read(<$Name as Protocol>::NAME, table, row)
@@ -158,7 +158,7 @@ macro_rules! registry {
             }
 
             /// Discards the unreliable state of these lost parts: see [`Persistent::forget`].
-            #[doc(hidden)] pub fn forget(&mut self, parts: &BTreeSet<Part>) {
+            pub fn forget(&mut self, parts: &BTreeSet<Part>) {
                 $(if has_table_of::<$Name>(parts) {
                     self.$module.forget();
                 })*
@@ -174,7 +174,7 @@ macro_rules! registry {
             }
 
             /// Rolls the tables of this part back to `old`.
-            #[doc(hidden)] pub fn put_back(&mut self, old: &Self, part: Part) {
+            pub fn put_back(&mut self, old: &Self, part: Part) {
                 $(if has_table_of::<$Name>(&[part].into()) {
                     self.$module.put_back(&old.$module);
                 })*
@@ -182,7 +182,7 @@ macro_rules! registry {
         }
 
         /// Writes the changes of [`DurableStates::forget`].
-        #[doc(hidden)] pub fn write_forgetting<W: Writer>(parts: &BTreeSet<Part>, writer: &mut W) -> Result<(), W::Error> {
+        pub fn write_forgetting<W: Writer>(parts: &BTreeSet<Part>, writer: &mut W) -> Result<(), W::Error> {
             $(if has_table_of::<$Name>(parts) {
                 <$Name as Protocol>::Memory::write_forgetting(writer)?;
             })*
@@ -191,12 +191,12 @@ macro_rules! registry {
 
         impl Record {
             /// Writes this record's rows to the database.
-            #[doc(hidden)] pub fn write<W: Writer>(&self, writer: &mut W) -> Result<(), W::Error> {
+            pub fn write<W: Writer>(&self, writer: &mut W) -> Result<(), W::Error> {
                 match self { $(Self::$Name(record) => <$Name as Protocol>::Memory::write(record, writer),)* }
             }
 
             /// The approximate size of this record's values in bytes, if they can be large.
-            #[doc(hidden)] pub fn weight(&self) -> usize {
+            pub fn weight(&self) -> usize {
                 match self { $(Self::$Name(record) => <$Name as Protocol>::Memory::weight(record),)* }
             }
 
@@ -325,7 +325,7 @@ macro_rules! registry {
         #[allow(unreachable_code, reason = "some protocols answer all calls at once")]
         impl Ask {
             /// See [`Protocol::written_bytes`].
-            #[doc(hidden)] pub fn written_bytes(&self) -> Option<(&'static str, usize)> {
+            pub fn written_bytes(&self) -> Option<(&'static str, usize)> {
                 match self { $(Self::$Name(ask) => <$Name as Protocol>::written_bytes(ask),)* }
             }
 
@@ -341,7 +341,7 @@ macro_rules! registry {
             }
 
             /// The name and the description of this result in the trace.
-            #[doc(hidden)] pub fn about(&self) -> (&'static str, String) {
+            pub fn about(&self) -> (&'static str, String) {
                 match self { $(Self::$Name(done) => ($Name::ENDED, <$Name as Protocol>::about_done(done)),)* }
             }
         }
@@ -351,7 +351,6 @@ macro_rules! registry {
 
 impl super::Message {
     /// Whether this message belongs to an overlay.
-    #[doc(hidden)]
     #[must_use]
     pub const fn is_of_overlay(&self) -> bool {
         matches!(self, Self::Registered(Message::Overlay(_)))
@@ -368,13 +367,11 @@ fn has_table_of<P: Protocol>(parts: &BTreeSet<Part>) -> bool {
 }
 
 /// The tables of all protocols, in the order in which databases have them.
-#[doc(hidden)]
 pub fn tables() -> impl Iterator<Item = &'static Table> {
     TABLES.iter().copied().flatten()
 }
 
 /// The total number of tables of all protocols.
-#[doc(hidden)]
 pub const TABLE_COUNT: usize = {
     let (mut at, mut count) = (0, 0);
     while at < TABLES.len() {
@@ -399,7 +396,5 @@ macro_rules! with_protocols {
         }
     };
 }
-
-pub use crate::compat::in_registry::*;
 
 with_protocols!(registry);

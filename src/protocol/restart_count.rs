@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 /// message or database format. A release that does not know resets sees such a number as an implausibly high restart
 /// count. Its nodes do not adopt the number, and exchange no Paxos messages with the nodes that were reset.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct RestartCount {
     /// Restarts, each of which deletes all instances.
     pub restarts: u32,
@@ -33,7 +32,6 @@ impl RestartCount {
     }
 
     /// Whether the last event counted was a reset rather than a restart.
-    #[doc(hidden)]
     pub const fn is_reset(self) -> bool {
         self.resets > 0
     }

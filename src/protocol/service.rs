@@ -20,7 +20,7 @@
 //! | file | content |
 //! |---|---|
 //! | [`command`] | the content of an entry, and its encoding |
-//! | `legacy` | commands as the first release wrote them |
+//! | `legacy` | retries of requests that an old log has in another form |
 //! | [`reply`] | results, refusals, and notifications for waiting clients |
 //! | [`kv`] | `kv.*`: keys and values with versions |
 //! | [`board`] | `board.strong.*`: posts in log order |
@@ -68,10 +68,8 @@ pub mod locks;
 mod position;
 pub mod queues;
 pub mod reply;
-#[doc(hidden)]
 pub mod request;
 mod restore;
-#[doc(hidden)]
 pub mod sample;
 pub mod sessions;
 pub mod snapshot;
@@ -104,7 +102,6 @@ use sessions::{Session, SessionInfo, Sessions};
 pub use synod_api::{calls, elections, endpoints, outcome};
 
 use crate::cluster::View;
-pub use crate::compat::in_service::*;
 
 /// All services of a node. A clone shares its data with the original and is cheap: use one to write a snapshot on
 /// another thread.
@@ -130,7 +127,7 @@ struct State {
 }
 
 /// The cluster's command version, and the state that command versions 3 and later added. Before version 3 a snapshot
-/// contains nothing of this that earlier releases cannot read. A snapshot stores the tables of this struct together
+/// has only its default values. A snapshot stores the tables of this struct together
 /// with those of [`State`].
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Extensions {
@@ -157,7 +154,6 @@ impl Services {
     }
 
     /// A copy with other limits; for the simulation.
-    #[doc(hidden)]
     pub fn limited_to(&self, limits: Limits) -> Self {
         Self { limits, ..self.clone() }
     }
@@ -178,7 +174,7 @@ impl Services {
         let (command, action_bytes) = match Command::decode_parts(bytes) {
             Ok(parts) => parts,
             Err(malformed) => {
-                synod_base::warn!("entry {at} is refused: {malformed}");
+                log::warn!("entry {at} is refused: {malformed}");
                 return Reply::Refused(Refusal::Malformed);
             }
         };
@@ -414,7 +410,6 @@ impl Services {
     }
 
     /// The limit on Paxos instances: the one that was set, or the default.
-    #[doc(hidden)]
     pub fn instance_limit_or_default(&self) -> u64 {
         self.instance_limit().unwrap_or(crate::paxos::limit::DEFAULT_INSTANCES as u64)
     }
@@ -528,7 +523,6 @@ impl Services {
     }
 
     /// The open sessions.
-    #[doc(hidden)]
     pub fn sessions(&self) -> &Sessions {
         &self.state.ext.sessions
     }
@@ -565,31 +559,26 @@ impl Services {
     }
 
     /// The oldest grant of a lock, without the queue. Unlike [`Services::lock`], it copies no other grants.
-    #[doc(hidden)]
     pub fn lock_holder(&self, name: &str) -> Option<LockInfo> {
         self.state.locks.oldest(&Arc::from(name))
     }
 
     /// The owner of the grant with this token, if it holds this lock.
-    #[doc(hidden)]
     pub fn lock_owner(&self, name: &str, token: u64) -> Option<&str> {
         self.state.locks.owner(&Arc::from(name), token)
     }
 
     /// The lock that a token holds.
-    #[doc(hidden)]
     pub fn lock_of_token(&self, token: u64) -> Option<&Arc<str>> {
         self.state.locks.lock_of_token(token)
     }
 
     /// The number of grants that an owner has of a lock.
-    #[doc(hidden)]
     pub fn lock_grants_of(&self, name: &str, owner: &str) -> usize {
         self.state.locks.grants_of(&Arc::from(name), owner)
     }
 
     /// The owners in the shortest wait cycle through `owner`, which waits for this lock.
-    #[doc(hidden)]
     pub fn lock_deadlock(&self, name: &str, owner: &str, rules: &crate::acl::Rules) -> Option<Vec<String>> {
         locks::deadlock(&self.state.locks, name, owner, rules)
     }
@@ -632,7 +621,6 @@ impl Services {
     }
 
     /// Whether a command with this request ID would be deduplicated instead of applied.
-    #[doc(hidden)]
     pub fn is_retry(&self, request: &RequestKey<'_>) -> bool {
         !matches!(self.outcome(request), Outcome::NotApplied { .. } | Outcome::Untracked)
     }

@@ -46,6 +46,7 @@ mod versions;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use ::log::{debug, error};
 use backup::BackupSource;
 use calls::{Call, Origin, Read};
 use clock::{CHECKPOINT_MS, Clock, TICK_MS};
@@ -60,7 +61,6 @@ pub use snapshots::Snapshots;
 use snapshots::{Compaction, Due};
 use staleness::Staleness;
 pub use synod_api::cluster as methods;
-use synod_base::{debug, error};
 use versions::Versions;
 
 use super::ask::ClientResult;
@@ -71,7 +71,6 @@ use super::log::state::DurableState;
 use super::log::{self, Log, Notice as LogNotice};
 use super::types::{Ballot, NodeId, RequestId};
 use super::{Event, Out};
-pub use crate::compat::in_strong::*;
 use crate::service::command::{Action, Command as ServiceCommand, V6, VERSION, version};
 use crate::service::reply::{Notice, Position, Reply};
 use crate::service::{Services, txn};
@@ -298,12 +297,10 @@ impl Replica {
 
     /// For the lab: for `hold_ms`, election timeouts wait for [`Self::fire_election_timeout`], and this node detects
     /// only the failures of `suspects`.
-    #[doc(hidden)]
     pub fn hold_election_timeouts(&mut self, hold_ms: u32, suspects: Vec<NodeId>) {
         self.bully.hold_timeouts(u64::from(hold_ms) / TICK_MS, suspects);
     }
 
-    #[doc(hidden)]
     pub fn fire_election_timeout(&mut self, out: &mut Out) {
         self.bully.fire_timeout(out);
         self.settle(out);
@@ -714,7 +711,6 @@ impl Replica {
     }
 
     /// The backup chunk at the cursor `from`; without a cursor, the first chunk of the current state.
-    #[doc(hidden)]
     pub fn chunk(&mut self, from: Option<&[u8]>) -> Option<backup::BackupChunk> {
         self.backup.chunk(from, &self.services, self.now_ticks)
     }
@@ -737,7 +733,6 @@ impl Replica {
 
     /// Whether this node may shut down after a leadership transfer: all connected nodes follow another leader, and no
     /// call or read that this node took as leader is still waiting here.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_relieved(&self) -> bool {
         let is_replaced =
@@ -747,7 +742,6 @@ impl Replica {
 
     /// Whether `node` is the current leader. `false` if this node has promised a later epoch, because a new leader is
     /// then about to be announced.
-    #[doc(hidden)]
     pub fn is_led_by(&self, node: NodeId) -> bool {
         self.leader().is_some_and(|(leader, epoch)| leader == node && Some(epoch) >= self.log.durable().promised)
     }
@@ -768,13 +762,11 @@ impl Replica {
     }
 
     /// The last slot whose changes [`Replica::take_changes`] has reported.
-    #[doc(hidden)]
     pub const fn reported_through(&self) -> u64 {
         self.reported.through
     }
 
     /// Records that the reported changes up to `slot` did not affect the waiting call that the driver checks next.
-    #[doc(hidden)]
     pub const fn set_quiet_through(&mut self, slot: u64) {
         self.reported.quiet = slot;
     }
@@ -812,14 +804,12 @@ impl Replica {
 
     /// The log time now: exact on the leader, a lower bound elsewhere.
     #[must_use]
-    #[doc(hidden)]
     pub fn shown_time_ms(&self) -> u64 {
         self.clock.time_ms(&self.log, &self.services)
     }
 
     /// How many ticks this node has counted.
     #[must_use]
-    #[doc(hidden)]
     pub const fn now_ticks(&self) -> u64 {
         self.now_ticks
     }
@@ -915,7 +905,6 @@ impl Replica {
     /// A watch has checked all changes up to the slot `seen`. Returns the slot to which it may advance, because the
     /// changes in between did not affect it. Returns `seen` if a snapshot was installed since, because the changes in a
     /// snapshot are not reported.
-    #[doc(hidden)]
     pub fn unchanged_through(&self, seen: u64) -> u64 {
         mutant!(QuietWatchFallsBehind => return seen);
         if seen >= self.reported.snapshot { seen.max(self.reported.quiet) } else { seen }

@@ -92,7 +92,6 @@ use super::recovery::state::{BootId, Part};
 use super::registry::state::{Change, Rows};
 use super::registry::{Protocol, Recoverable, Registered, Start, Steps};
 use super::types::{NodeId, RequestId};
-pub use crate::compat::in_tpc::*;
 
 /// The protocol's name.
 const NAME: &str = "tpc";

@@ -27,7 +27,6 @@ pub use synod_protocol::host::Problem;
 pub use synod_protocol::paxos::limit::{ByteUsage, InstanceUsage};
 pub use synod_protocol::service::kv::limits::{KvLimits, KvLimitsChange, KvUsage, KvUsed};
 
-pub use crate::compat::in_api::*;
 pub use crate::rpc::backup::LeaderlessChunk;
 pub use crate::rpc::lab::{
     Cleared, GateRow, Healed, Held, LinkGroup, LinkRow, MAX_EVENTS, NextRow, Released, Switched, TracePage,

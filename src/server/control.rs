@@ -3,10 +3,8 @@
 //! Everything goes through the nodes' public methods. It therefore works wherever the nodes are reachable, runs with
 //! the caller's permissions, and behaves the same in the shell and on the page.
 
-#[doc(hidden)]
 pub mod network;
 pub mod race;
-#[doc(hidden)]
 pub mod scenario;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -76,11 +74,11 @@ pub enum Scope {
 /// # Errors
 /// No node is up, or one refuses; the others are still restarted.
 pub fn restart(nodes: &impl Nodes, scope: Scope) -> Result<Vec<String>, Error> {
-    let options = RestartOptions { all: scope == Scope::All };
+    let options = RestartOptions { all: scope == Scope::All, only_default: false };
     let (mut restarted, mut unreached, mut failures) = (BTreeSet::new(), BTreeSet::new(), BTreeMap::new());
     // A node that hangs must not get the call, because it would restart the lab whenever it continues.
     for (node, version) in call_each::<IgnoredAny>(nodes, "synod.version", &()) {
-        // One call restarts all nodes, except those of earlier releases and those that the called node does not know.
+        // One call restarts all nodes, except those that the called node does not know.
         if restarted.contains(&node) {
             continue;
         }
@@ -102,8 +100,7 @@ pub fn restart(nodes: &impl Nodes, scope: Scope) -> Result<Vec<String>, Error> {
     if restarted.is_empty() {
         return Err(Error::Unavailable("unavailable: no node is reachable; nothing was reset".to_owned()));
     }
-    // Nodes of earlier releases do not heal the links of stopped nodes in a restart, and do not wait for each other. So
-    // do both here.
+    // The called node has healed the links and waited for the nodes that it knows. The shell may know further nodes.
     network::heal(nodes)?;
     agreed_statuses(nodes)?;
     if scope == Scope::Agreement {
@@ -236,7 +233,7 @@ fn agreed_statuses(nodes: &impl Nodes) -> Result<BTreeMap<NodeId, Status>, Error
 fn have_same_restart(statuses: &BTreeMap<NodeId, Status>) -> bool {
     // Compare only the acceptors. Other nodes, such as removed members, receive no messages and would never catch up.
     let acceptors = acceptors(statuses.values()).iter().filter_map(|node| statuses.get(node));
-    let counts = acceptors.map(|status| (status.generation, status.restarts, status.resets.unwrap_or(0)));
+    let counts = acceptors.map(|status| (status.generation, status.restarts, status.resets));
     counts.collect::<BTreeSet<_>>().len() <= 1
 }
 

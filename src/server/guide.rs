@@ -87,7 +87,7 @@ chapters! {
         backups: "back up, restore, export and import",
         storage: "the data directory, storage limits and full disks",
         recovery: "recover from corrupt or lost state",
-        upgrading: "rolling upgrades, migrations and downgrades",
+        upgrading: "upgrades, migrations and downgrades",
     }
     "reference" {
         reference: "every command, method, fault and limit",

@@ -32,7 +32,6 @@ pub mod driver;
 pub(crate) mod input;
 pub(crate) mod latency;
 pub mod measure;
-#[doc(hidden)]
 pub mod phases;
 pub mod rate_limiter;
 mod reports;
@@ -56,7 +55,6 @@ use synod_protocol::types::NodeId;
 use synod_store::StoreError;
 
 pub use self::disk_space::FreeSpace;
-pub use crate::compat::in_node::*;
 
 /// A large call to a peer that is taking long, but is still making progress.
 pub(crate) struct Transfer {

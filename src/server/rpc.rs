@@ -21,17 +21,15 @@ pub mod node;
 pub(crate) mod openapi;
 pub mod peers;
 pub(crate) mod problem;
-#[doc(hidden)]
 pub mod raw_connection;
-#[doc(hidden)]
 pub mod record;
+mod release_gate;
 pub mod reply_head;
 pub(crate) mod restart;
 mod run;
 pub(crate) mod service;
 mod size;
 pub mod system;
-#[doc(hidden)]
 pub mod topics;
 mod traced_call;
 mod validator1;
@@ -40,5 +38,3 @@ pub mod xray;
 
 #[doc(inline)]
 pub use synod_http as http;
-
-pub use crate::compat::in_rpc::*;

@@ -4,7 +4,6 @@ mod assembly;
 mod identity;
 mod local;
 mod shutdown;
-#[doc(hidden)]
 pub mod stepped;
 
 use std::collections::BTreeMap;
@@ -15,8 +14,8 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use log::error;
 use parking_lot::Mutex;
-use synod_base::error;
 use synod_lab::parent::Parent;
 use synod_protocol::types::NodeId;
 use synod_protocol::{paxos, strong};
@@ -31,6 +30,7 @@ use crate::rpc::access::Access;
 use crate::rpc::client::{Calling, PEER_TIMEOUT};
 use crate::rpc::handle::Handle;
 use crate::rpc::http::{self, Server};
+use crate::site::Lessons;
 use crate::web::{LocalWeb, Web};
 
 /// How long a stopping node waits for the calls in flight. Calls that take longer fail with a fault saying that the
@@ -68,6 +68,12 @@ pub struct Settings {
     pub trace: bool,
     /// Whether the node writes `decided/<instance>.txt` for each value that it learns.
     pub decided_files: bool,
+    /// How the node writes those files.
+    pub decided_format: DecidedFormat,
+    /// The lesson pages that the node serves.
+    pub lessons: Option<Box<dyn Lessons>>,
+    /// The node that runs as server 0 of a server list.
+    pub zero: Option<NodeId>,
     /// Which callers may call which methods.
     pub access: Access,
     /// Whether callers without credentials may read the metrics.
@@ -104,6 +110,9 @@ impl Settings {
             parent: None,
             trace: true,
             decided_files: true,
+            decided_format: DecidedFormat::Unchanged,
+            lessons: None,
+            zero: None,
             access: Access::open(),
             open_metrics: false,
             tls: None,
@@ -119,7 +128,6 @@ impl Settings {
 
 /// How a production node writes its decided files. A lab node always writes one per instance.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum DecidedFormat {
     /// Keeps the format that the data directory has used so far. A new directory gets one file per instance.
     #[default]
@@ -150,45 +158,11 @@ impl Node {
     ///
     /// # Errors
     /// The settings contradict each other, the state cannot be read, or a thread cannot be started.
-    pub fn start(settings: Settings, listener: TcpListener) -> Result<Self, NodeError> {
-        Self::start_with_format(settings, listener, DecidedFormat::Unchanged)
-    }
-
-    /// Like [`Node::start`], with a format for the decided files.
-    ///
-    /// # Errors
-    /// As for [`Node::start`].
-    pub fn start_with_format(
-        settings: Settings,
-        listener: TcpListener,
-        format: DecidedFormat,
-    ) -> Result<Self, NodeError> {
-        Self::launch(settings, listener, format, None, None)
-    }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.4.0", note = "use `launch`")]
-    pub fn start_with_lessons(
-        settings: Settings,
-        listener: TcpListener,
-        lessons: Option<Box<dyn crate::site::Lessons>>,
-    ) -> Result<Self, NodeError> {
-        Self::launch(settings, listener, DecidedFormat::Unchanged, lessons, None)
-    }
-
-    /// Like [`Node::start_with_format`], with the lesson pages, and the node that runs as server 0 of a server list.
-    #[doc(hidden)]
-    pub fn launch(
-        mut settings: Settings,
-        listener: TcpListener,
-        format: DecidedFormat,
-        lessons: Option<Box<dyn crate::site::Lessons>>,
-        zero: Option<NodeId>,
-    ) -> Result<Self, NodeError> {
+    pub fn start(mut settings: Settings, listener: TcpListener) -> Result<Self, NodeError> {
         let io = |doing| move |source| NodeError::Io { doing, source };
         let address = listener.local_addr().map_err(io("reading the bound address"))?;
         let Settings { id, open_metrics, .. } = settings;
-        let (calling, local) = (settings.calling.clone(), settings.local.take());
+        let (calling, local, lessons) = (settings.calling.clone(), settings.local.take(), settings.lessons.take());
         if let (Some(certificate), Some(authorities)) = (&settings.tls, &calling.authorities) {
             certificate.set_authorities(&authorities.certificates());
         }
@@ -203,7 +177,7 @@ impl Node {
             has_sockets: true,
             spawn: thread_spawner(id),
         };
-        let (handle, driver) = assemble(settings, format, zero, address, platform)?;
+        let (handle, driver) = assemble(settings, address, platform)?;
         let inputs = Arc::clone(&handle.inputs);
         let web =
             Arc::new(Web::new(handle.clone(), &calling, open_metrics, lessons).map_err(io("preparing the web pages"))?);

@@ -18,7 +18,6 @@
 //! | `POST /lab` | injects or heals faults: `do`, and `node`, or `from` and `to`, or `side-<node>` for each node on one side |
 //! | `POST /overlays` | gets or sets (`do`) the `value` of a `key` in an `overlay` |
 //! | `GET /live` | the panels that have changed since `after` or `Last-Event-ID`; as a stream or as JSON |
-//! | `GET /live?trace=1` | also the trace events of all nodes; deprecated, see [`trace_feed`] |
 //! | `GET /panel/<name>` | one panel of the page |
 //! | `GET /RPC2` | the descriptions of all methods |
 //! | `GET /guide`, `GET /guide/<chapter>` | the [`guide`](crate::guide) |
@@ -62,7 +61,6 @@ mod page;
 mod panels;
 pub mod site;
 mod stage;
-mod trace_feed;
 mod view;
 
 use std::io;
@@ -393,11 +391,10 @@ impl Web {
         // When a browser reconnects automatically, it repeats its original query and sends the latest ID in this
         // header. So the header takes precedence.
         let after = request.headers.value("Last-Event-ID").or_else(|| query.value("after")).unwrap_or_default();
-        let with_trace = query.value("trace") == Some("1");
         if !accepts(request, "text/event-stream") {
-            return json(200, &self.live_view.updates(caller, after, with_trace));
+            return json(200, &self.live_view.updates(caller, after));
         }
-        match self.live_view.stream(caller.clone(), after, with_trace) {
+        match self.live_view.stream(caller.clone(), after) {
             // nginx would otherwise hold the events back until its buffer is full.
             Some(events) => Reply::stream("text/event-stream", Box::new(events)).with_header("X-Accel-Buffering", "no"),
             None => Reply::text(503_u16, "Too many event streams are open on this node; poll instead.\n")

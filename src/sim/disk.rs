@@ -30,7 +30,6 @@ use synod_protocol::service::chunks::FilePosition;
 use synod_protocol::types::NodeId;
 
 use super::faults::FaultRng;
-pub use crate::compat::in_disk::*;
 
 /// How many older states are kept for a rollback.
 const COPIES: usize = 6;
@@ -137,20 +136,12 @@ pub struct Recovered {
 }
 
 /// The effects of a disk fault.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DiskFaultEffects {
     /// Whether promises and acceptances may be lost; otherwise only entries are missing.
     pub forgot: bool,
     /// Whether the node detects the fault when it starts.
     pub noticed: bool,
-}
-
-// Written by hand because traces contain this output, which must keep the type name that earlier releases printed.
-impl std::fmt::Debug for DiskFaultEffects {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { forgot, noticed } = self;
-        f.debug_struct("Harmed").field("forgot", forgot).field("noticed", noticed).finish()
-    }
 }
 
 impl Default for Disk {

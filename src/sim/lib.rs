@@ -2,6 +2,8 @@
 //! protocol at a time on a model of the driver and the store, whose state can be copied: the explorer's undo and search
 //! need that. For the replicated log, both levels use the checkers of `check::log` and the calls of `workload`.
 //!
+//! This crate is internal to Synod. Its items may change in any release.
+//!
 //! A protocol simulation runs the same protocol structs as real nodes, in one thread and with virtual time; its network,
 //! disks, clocks and machines fail in every way that [`Fault`] lists.
 //!
@@ -68,7 +70,6 @@
 
 mod check;
 pub mod cluster;
-mod compat;
 mod dice;
 pub mod disk;
 pub mod faults;

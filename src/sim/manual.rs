@@ -90,7 +90,6 @@ impl Setup {
     }
 
     /// Selects the textbook Bully election, for the tour. A saved run does not record this.
-    #[doc(hidden)]
     #[must_use]
     pub const fn with_textbook_election(self) -> Self {
         Self { has_textbook_election: true, ..self }

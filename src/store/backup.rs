@@ -42,7 +42,6 @@ use super::verify::VerifyError;
 
 const MAGIC: [u8; 7] = *b"synodBK";
 /// The version of the format.
-#[doc(hidden)]
 pub const VERSION: u8 = 3;
 
 // The chunk kinds. A chunk's first byte gives its kind.

@@ -1,7 +1,6 @@
 //! The file `cluster`: the cluster's identity and acceptors, as known to this node.
 //!
-//! It is separate from the database, so that a node can roll back to an earlier release during an upgrade. It is
-//! replaced atomically, before the transaction of its batch. The last line is the CRC-32 of the preceding lines:
+//! It is replaced atomically, before the transaction of its batch. The last line is the CRC-32 of the preceding lines:
 //!
 //! ```text
 //! synod cluster 1
@@ -28,7 +27,6 @@ use super::reserve::is_out_of_space;
 
 pub(super) const FILE: &str = "cluster";
 /// The version of the format.
-#[doc(hidden)]
 pub const VERSION: u32 = 1;
 
 /// Reads the file, which may be missing; `None` if it is corrupt.

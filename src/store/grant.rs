@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::Path;
 
-use synod_base::warn;
+use log::warn;
 
 const GROUP_READS: u32 = 0o040;
 const OTHERS_READ: u32 = 0o004;

@@ -4,8 +4,8 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
+use log::warn;
 use rustix::fs::statvfs;
-use synod_base::warn;
 
 /// The reserve is the disk's size divided by this, clamped to the bounds below.
 const SHARE: u64 = 20;

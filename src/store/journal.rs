@@ -32,7 +32,6 @@ const FILES: usize = 8;
 
 /// How a line shows its value. Both formats escape control characters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Format {
     /// A string is written as it is, so JSON text stays JSON.
     Plain = 1,

@@ -1,5 +1,7 @@
 //! A node's persistent state.
 //!
+//! This crate is internal to Synod. Its items may change in any release.
+//!
 //! [`Store`] is the interface; [`sqlite::Sqlite`] is the durable implementation and [`memory::MemoryStore`] the one for
 //! tests. Both apply records exactly as [`Durable::apply`] does, and a test verifies that.
 //!
@@ -35,18 +37,14 @@
 mod archive;
 pub mod backup;
 mod checkpointer;
-#[doc(hidden)]
 pub mod cluster_file;
-mod compat;
 mod conversion;
 pub mod decided_files;
 mod digest;
 mod entry_salvage;
 mod files;
 mod grant;
-#[doc(hidden)]
 pub mod headroom;
-#[doc(hidden)]
 pub mod journal;
 mod loading;
 mod log_scan;
@@ -73,24 +71,18 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 pub use archive::ArchiveReader;
-#[doc(hidden)]
 pub use files::create_directory;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-#[doc(hidden)]
 pub use overlay_keys::overlay_keys;
-#[doc(hidden)]
 pub use reserve::BYTES as RESERVE_BYTES;
-#[doc(hidden)]
 pub use schema::{FORMAT, FORMAT_WITH_VOTES, OLDEST_FORMAT};
-#[doc(hidden)]
 pub use seal::check_location as check_seal_location;
 use synod_base::clock;
 use synod_protocol::Record;
 use synod_protocol::durable::Durable;
 use synod_protocol::service::Services;
 use synod_protocol::types::{Instance, Value};
-#[doc(hidden)]
 pub use vote_file::VERSION as VOTE_FILE_VERSION;
 
 /// A function that writes a snapshot's state to disk. Any thread may call it before the snapshot's record is written;
@@ -117,11 +109,10 @@ pub trait Store: Send {
     fn write(&mut self, records: &[Record], at: &str, sync: bool) -> Result<(), StoreError>;
 
     /// A tick has passed. Once this allows it, the store may keep records in its vote file, and the archive's reader sees
-    /// them some ticks later. Releases up to 0.5.0 refuse the database while it has that file.
+    /// them some ticks later.
     ///
     /// # Errors
     /// As for [`Store::write`]; but a full disk is no error.
-    #[doc(hidden)]
     fn tick(&mut self, _may_use_vote_file: bool) -> Result<(), StoreError> {
         Ok(())
     }
@@ -141,7 +132,6 @@ pub trait Store: Send {
     }
 
     /// Whether the open database is no longer the file at its path, so that the next start would not find its records.
-    #[doc(hidden)]
     fn is_missing(&self) -> bool {
         false
     }
@@ -177,7 +167,6 @@ pub trait Store: Send {
 }
 
 /// The local time as the store records it, `2026-11-20 09:44:00`.
-#[doc(hidden)]
 #[must_use]
 pub fn local_time() -> String {
     local_time_at(timestamp())

@@ -4,7 +4,6 @@ use synod_protocol::Record;
 use synod_protocol::durable::Durable;
 
 use super::{Decision, Store, StoreError};
-pub use crate::compat::in_memory::*;
 
 /// Keeps the state that results from all records, as long as the process runs.
 #[derive(Debug)]

@@ -15,9 +15,9 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
+use log::{info, warn};
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OpenFlags};
-use synod_base::{info, warn};
 use synod_protocol::types::NodeId;
 
 use super::files::{build_database, io_error, link_or_copy, remove, sync_directory};

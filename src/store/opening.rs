@@ -14,8 +14,8 @@ use std::fs::{self, File};
 use std::io::{self, BufReader, Read as _};
 use std::path::Path;
 
+use log::warn;
 use rusqlite::{Connection, ErrorCode};
-use synod_base::warn;
 use synod_protocol::mutant;
 use synod_protocol::types::NodeId;
 

@@ -9,9 +9,9 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use log::warn;
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, OpenFlags, Row, params_from_iter};
-use synod_base::warn;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::files::{build_database, io_error, link_or_copy, remove, sync_directory};

@@ -17,7 +17,6 @@ use super::migration::IfCorrupt;
 use super::sqlite::Sqlite;
 use super::verify::{VerifyError, verify};
 use super::{Store, StoreError, seal, snapshot_files, vote_file};
-pub use crate::compat::in_recover::*;
 
 /// Why the recovery failed.
 #[derive(Debug, thiserror::Error)]

@@ -11,11 +11,11 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
+use log::warn;
 use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::{Errno, retry_on_intr};
-use synod_base::warn;
 
 /// The size of the reserve: the possible growth of the WAL and the database until the next checkpoint.
 pub const BYTES: u64 = 8 << 20;

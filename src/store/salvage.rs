@@ -17,9 +17,9 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
+use log::debug;
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, params_from_iter};
-use synod_base::debug;
 use tempfile::TempDir;
 
 use super::schema::{self, Cell, FORMAT, OLDEST_FORMAT};

@@ -35,9 +35,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ::log::warn;
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, ffi};
-use synod_base::warn;
 use synod_protocol::Record;
 use synod_protocol::durable::Durable;
 use synod_protocol::log;
@@ -755,16 +755,15 @@ impl Sqlite {
         Ok(())
     }
 
-    /// Runs one step of a [sweep](names), if one is in progress or more than `most` names wait. Returns whether it did.
-    fn index_archive(&mut self, most: usize) -> rusqlite::Result<bool> {
+    /// Runs one step of a [sweep](names), if one is in progress or any name waits.
+    fn index_archive(&mut self) -> rusqlite::Result<()> {
         let mut changes = Changes::of(&self.archive);
-        let is_due = !self.is_disk_low && (changes.is_sweeping() || changes.unindexed > most);
-        if is_due {
+        if !self.is_disk_low && (changes.is_sweeping() || changes.unindexed > 0) {
             self.transact(|store| names::sweep(&store.connection, &mut changes))?;
             self.archive.apply(self.counts.generation, changes);
             self.since_checkpoint += 1;
         }
-        Ok(is_due)
+        Ok(())
     }
 
     /// Runs a checkpoint and a no-op update, to test whether writes succeed.
@@ -856,7 +855,7 @@ impl Store for Sqlite {
 
     fn idle(&mut self) -> Result<(), StoreError> {
         self.end_lap()?;
-        self.checkpoint_with(|store| store.index_archive(0).map(|_| ()))?;
+        self.checkpoint_with(Self::index_archive)?;
         if self.since_checkpoint > 0 || self.checkpointer.is_busy() || self.backlog.is_some() {
             self.checkpoint_with(|store| store.drain_backlog(true))?;
             self.checkpoint()?;
@@ -868,18 +867,14 @@ impl Store for Sqlite {
     }
 }
 
-/// Leaves the whole state in the database, and the index of names as earlier releases expect it, unless a write has failed.
+/// Leaves the whole state in the database, unless a write has failed.
 impl Drop for Sqlite {
     fn drop(&mut self) {
         let has_failed = self.connection.db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE).unwrap_or(true);
         let is_healthy = !has_failed && !std::thread::panicking() && !self.is_missing() && !self.archive.has_failed();
         // An unloaded store has not read the vote file.
         if is_healthy && (!self.is_loaded || self.close_votes().is_ok()) {
-            _ = self.checkpoint_with(|store| {
-                store.checkpointer.finish()?;
-                while store.index_archive(names::MAX_UNINDEXED_AT_CLOSE)? {}
-                Ok(())
-            });
+            _ = self.checkpoint_with(|store| store.checkpointer.finish().map(drop));
         }
     }
 }

@@ -13,7 +13,6 @@ use serde::de::{Deserialize, Deserializer, Error, SeqAccess, Visitor};
 pub(super) const FLATTENED: &str = "$synod::xmlrpc::flattened";
 
 /// Defines a struct with a `flat` member, whose own members count as members of the struct.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! __flattened {
     ($(#[$about:meta])* $vis:vis struct $Name:ident {
@@ -67,17 +66,16 @@ macro_rules! __flattened {
         };
     };
 }
-#[doc(hidden)]
 pub use __flattened as flattened;
 
 /// A struct defined by [`flattened`].
-#[doc(hidden)]
 pub trait Flattened<'de>: Sized {
     /// The struct's own members.
     type Own: Deserialize<'de>;
     /// The inlined members.
     type Rest: Deserialize<'de>;
 
+    /// Builds the struct from both parts.
     fn join(own: Self::Own, rest: Self::Rest) -> Self;
 
     /// Reads all members from one map.
@@ -85,7 +83,6 @@ pub trait Flattened<'de>: Sized {
 }
 
 /// Reads a struct defined by [`flattened`]: from a map, or from the two values that a [`Probe`](super::Probe) gives.
-#[doc(hidden)]
 pub fn read<'de, T: Flattened<'de>, D: Deserializer<'de>>(deserializer: D) -> Result<T, D::Error> {
     struct Parts<T>(PhantomData<T>);
 

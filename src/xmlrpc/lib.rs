@@ -1,5 +1,7 @@
 //! The wire format: XML-RPC as a serde data format.
 //!
+//! This crate is internal to Synod. Only the items that `synod-client` or an example of `synod` shows are a public API.
+//!
 //! The codec reads XML with quick-xml (`pull.rs`). It has its own writer, because the written bytes are a stored format.
 //!
 //! | Rust | XML-RPC |
@@ -79,7 +81,6 @@ mod decode;
 mod encode;
 mod error;
 mod escape;
-#[doc(hidden)]
 pub mod flattened;
 mod json;
 mod params;
@@ -96,11 +97,9 @@ mod tests;
 
 pub use datetime::DateTime;
 pub use decode::{Call, from_fragment, from_response};
-#[doc(hidden)]
 pub use encode::to_exact_value;
 pub use encode::{ArrayResponse, to_call, to_fault, to_fragment, to_response, to_response_with_nil, to_value};
 pub use error::{DecodeError, DecodeErrorKind, EncodeError, Fault};
-#[doc(hidden)]
 pub use json::to_json_preserving;
 pub use json::{from_json, to_json};
 pub use params::from_params;
@@ -108,7 +107,6 @@ pub use shape::{Probe, Shape};
 pub use text::text;
 pub use value::{Bytes, Fragment, Value};
 pub use wide::{I8, WithI8, any_u64};
-#[doc(hidden)]
 pub use wide::{string_or_u64, without_point};
 
 /// The deepest nesting of a stored value: the default of [`Limits::depth`], and the limit for the writer.

@@ -120,23 +120,19 @@ impl Drop for RecordedNode {
 }
 
 #[test]
-fn doctor_reports_a_first_release_node_as_old_and_not_as_corrupt() {
-    let (node, dir) = (RecordedNode::start(), TempDir::new().unwrap());
+fn doctor_reports_an_unsupported_release_as_old_and_not_as_corrupt() {
+    let node = RecordedNode::start();
     let synod = |args: &[&str]| Shell::bare().with(args).with(["--connect", &node.address()]).run("");
 
     let ran = synod(&["doctor", "--output", "json"]);
-    let report: Json = serde_json::from_str(ran.assert_exit(1)[0]).unwrap();
+    let report: Json = serde_json::from_str(ran.assert_exit(2)[0]).unwrap();
     let findings = report["findings"].as_array().unwrap();
-    assert_eq!(findings.iter().map(|finding| &finding["name"]).collect::<Vec<_>>(), ["older_release"], "{report}");
-
-    let ran = synod(&["status"]);
-    assert_eq!(ran.success().last(), Some(&"1 of 1 nodes are up; 0 more may fail."));
-
-    let file = dir.path().join("report.tar.gz");
-    synod(&["report", file.to_str().unwrap()]).success();
-    let parts = unpack(&file);
-    let part = |name: &str| &parts.iter().find(|part| part.0.ends_with(name)).unwrap().1;
-    assert!(part("findings.txt").starts_with("warning: node 7001 runs version 0.1.0, which is older"), "{parts:?}");
+    assert_eq!(
+        findings.iter().map(|finding| &finding["name"]).collect::<Vec<_>>(),
+        ["unsupported_release"],
+        "{report}"
+    );
+    assert!(findings[0]["advice"].as_str().unwrap().starts_with("stop all nodes"), "{report}");
 }
 
 #[test]
@@ -155,7 +151,7 @@ fn a_support_bundle_contains_no_user_data() {
     let [trace, log, file] = ["trace.jsonl", "node.log", "report.tar.gz"].map(|name| dir.path().join(name));
     Shell::connect(nodes.ports.at(0)).commands([format!("trace save {}", trace.display())]).success();
     assert!(fs::read_to_string(&trace).unwrap().contains(MARK));
-    let entry = json!({ "at": "x", "level": "ERROR", "target": "synod::protocol::paxos", "message": "decided as ZebraDecision" });
+    let entry = json!({ "at": "x", "level": "ERROR", "target": "synod_protocol::paxos", "message": "decided as ZebraDecision" });
     fs::write(&log, format!("{}{entry}\n", nodes.read_log(0))).unwrap();
 
     let report = |more: &[&str]| {

@@ -123,10 +123,10 @@ fn assert_notifications(manager: &UnixDatagram, name: &str) {
     command.arg(dir.path()).arg("--until-stdin-closes").env("NOTIFY_SOCKET", name);
     command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
     let mut node = Process(command.spawn().unwrap());
-    assert_eq!(receive(), "READY=1");
+    assert_eq!(receive(), "READY=1\n");
     assert_eq!(get(ports.first(), "/livez", &[]).status, 200);
     node.signal("TERM");
-    assert_eq!(receive(), "STOPPING=1");
+    assert_eq!(receive(), "STOPPING=1\n");
     assert!(node.wait_exit().success());
 }
 
@@ -135,15 +135,4 @@ fn the_service_manager_is_notified_of_readiness_and_shutdown() {
     let dir = TempDir::new().unwrap();
     let path = dir.path().join("notify");
     assert_notifications(&UnixDatagram::bind(&path).unwrap(), path.to_str().unwrap());
-}
-
-#[cfg(target_os = "linux")]
-#[test]
-fn the_notify_socket_may_be_abstract() {
-    use std::os::linux::net::SocketAddrExt;
-    use std::os::unix::net::SocketAddr;
-
-    let name = format!("synod-test-{}", std::process::id());
-    let address = SocketAddr::from_abstract_name(&name).unwrap();
-    assert_notifications(&UnixDatagram::bind_addr(&address).unwrap(), &format!("@{name}"));
 }

@@ -171,7 +171,7 @@ fn synod_clients_decode_large_numbers_in_every_field() {
         last: LONG,
         lost: 0,
         now_us: LONG,
-        started_us: Some(LONG),
+        started_us: LONG,
         events,
     });
 }

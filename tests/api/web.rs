@@ -249,24 +249,6 @@ fn event_stream_resumes_after_the_last_event_id() {
 }
 
 #[test]
-fn the_trace_feed_has_events_of_other_nodes_and_resumes_after_an_id() {
-    let nodes = lab(3);
-    let (here, there) = (nodes.ports.at(0), nodes.ports.at(2));
-    let mark = |text: &str| nodes.call::<bool>(2, "lab.trace.mark", &(text,));
-    let mut events = Events::open(here, "/live?trace=1", &[]);
-    events.until(|event| event.data.contains(&format!("\"node\":{there}")));
-    mark("first mark");
-    let first = events.until(|event| event.data.contains("first mark"));
-    mark("second mark");
-    let resumed = until("the second mark", || {
-        let news = json(&get(here, &format!("/live?trace=1&after={}", first.id), &[]));
-        Some(news["trace"]["events"].to_string()).filter(|events| events.contains("second mark"))
-    });
-    assert!(!resumed.contains("first mark"), "{resumed}");
-    assert_eq!(json(&get(here, "/live", &[]))["trace"]["events"], serde_json::json!([]));
-}
-
-#[test]
 fn stream_count_is_limited_and_closed_streams_free_their_slots() {
     let nodes = lab(1);
     let port = nodes.ports.at(0);
@@ -429,10 +411,7 @@ fn diagnostic_log_is_json_lines_when_redirected_to_a_file() {
         log.lines().find(|line| line.contains("rejected a request from ") && line.contains(": 403 ")).map(str::to_owned)
     });
     let line: Value = serde_json::from_str(&line).unwrap();
-    assert_eq!(
-        (line["level"].as_str(), line["target"].as_str()),
-        (Some("DEBUG"), Some("synod::rpc::http::connection"))
-    );
+    assert_eq!((line["level"].as_str(), line["target"].as_str()), (Some("DEBUG"), Some("synod_http::connection")));
     assert!(line["thread"].as_str().unwrap().starts_with("http-"), "{line}");
     let log = nodes.read_log(0);
     let whole = log.lines().take(log.lines().count().saturating_sub(1));

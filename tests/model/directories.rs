@@ -27,7 +27,7 @@ const HARMLESS: &str = "a start that has not passed its pre-vote invalidates no 
 const RECOVERABLE: &str = "enough members have a valid directory to readmit the others";
 const KEPT: &str = "a readmitted member has the acknowledged write";
 
-/// A deliberate bug, for which the model checker must find a counterexample. Release 0.5.0 has the first three.
+/// A deliberate bug, for which the model checker must find a counterexample.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Defect {
     /// Peers save the incarnation of a node that has lost its state, before that node knows that it can be readmitted.

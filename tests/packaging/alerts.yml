@@ -32,8 +32,7 @@ tests:
       - {series: 'synod_memory_has_state{job="s", instance="1"}', values: 1x60}
       - {series: 'synod_paxos_quorum{job="s", instance="1"}', values: 2x60}
       - {series: 'synod_paxos_handoff{job="s", instance="1"}', values: 0x60}
-      # A member of an earlier release, and a learner, which has no eventual board.
-      - {series: 'synod_memory_whole{job="s", instance="2"}', values: 1x60}
+      # A learner, which has no eventual board.
       - {series: 'synod_memory_whole{job="s", instance="4"}', values: 0x60}
       - {series: 'synod_memory_has_state{job="s", instance="4"}', values: 1x60}
       - {series: 'synod_memory_alarm{job="s", instance="1"}', values: 0x60}

@@ -9,10 +9,9 @@ use synod::api::{Decided, Proposed};
 use synod::protocol::values::shown;
 use synod::rpc::client::Client;
 
-use crate::support::cluster::{Cluster, THREE, within};
+use crate::support::cluster::{Cluster, THREE};
 use crate::support::nodes::{Nodes, SYNOD};
 use crate::support::process::Ran;
-use crate::support::releases::binary_of;
 use crate::support::tools::has_strace;
 use crate::support::until;
 
@@ -96,124 +95,6 @@ fn a_lab_keeps_every_vote_in_its_database() {
         assert_eq!(database.query_row("SELECT count(*) FROM accepted", [], |row| row.get(0)), Ok(number));
     }
     assert!(nodes.all().all(|node| !nodes.data_of(node).join("votes").exists()));
-}
-
-#[test]
-fn killed_nodes_can_be_downgraded_until_the_cluster_version_is_raised() {
-    let (mut cluster, mut names, earlier) = (Cluster::new(3), Vec::new(), binary_of("5aef14b"));
-    cluster.program.clone_from(&earlier);
-    cluster.start(&THREE, &THREE, &["--new"]);
-    cluster.wait_until_ready(&THREE);
-    cluster.program = SYNOD.into();
-    for node in [2, 3] {
-        cluster.terminate(node);
-        cluster.start(&[node], &THREE, &[]);
-    }
-    within(Duration::from_secs(1), || {
-        names.push(format!("i{}", names.len()));
-        let proposed: Proposed = cluster.retry(3, "propose", &(names.last(), names.last()));
-        assert_ne!(proposed.ballot.to_string(), "0.1");
-        false
-    });
-    cluster.kill(&THREE);
-    assert!(THREE.iter().all(|node| !cluster.data(*node).join("votes").exists()));
-    cluster.program = earlier;
-    cluster.start(&THREE, &THREE, &[]);
-    assert!(THREE.iter().all(|node| cluster.status(*node)["memory"]["whole"] == true));
-    assert_knows(&cluster, 3, &names);
-
-    cluster.program = SYNOD.into();
-    cluster.kill(&THREE);
-    cluster.start(&THREE, &THREE, &[]);
-    choose_in_fixed_quorum(&cluster, 3, &mut names);
-}
-
-/// Starts all nodes, of which node 1 runs 0.5.0. So the cluster version is not raised, and the others may be downgraded.
-fn start_beside_57fec12(cluster: &mut Cluster) {
-    let program = std::mem::replace(&mut cluster.program, binary_of("57fec12"));
-    cluster.start(&[1], &THREE, &[]);
-    cluster.program = program;
-    cluster.start(&[2, 3], &THREE, &[]);
-}
-
-/// Kills all nodes at a time when nodes 2 and 3 have synced batches only in their vote files. Returns the file of node 3.
-fn kill_with_synced_votes(cluster: &mut Cluster, names: &mut Vec<String>) -> Vec<u8> {
-    until("a kill during a lap with synced batches", || {
-        until("the fixed quorum to use its vote files", || {
-            choose_in_fixed_quorum(cluster, 3, names);
-            [2, 3].iter().all(|node| cluster.data(*node).join("votes").exists()).then_some(())
-        });
-        (0..3).for_each(|_| choose_in_fixed_quorum(cluster, 3, names));
-        cluster.kill(&[3, 2, 1]);
-        let is_seal_ahead = |node| {
-            let (seal, query) =
-                (fs::read_to_string(cluster.data(node).join("seal")).unwrap(), "SELECT single FROM batches");
-            let stored: u32 = cluster.database(node).query_row(query, [], |row| row.get(0)).unwrap();
-            seal.split(' ').nth(2).unwrap().parse::<u32>().unwrap() > stored
-        };
-        if is_seal_ahead(2) && is_seal_ahead(3) {
-            return Some(fs::read(cluster.data(3).join("votes")).unwrap());
-        }
-        start_beside_57fec12(cluster);
-        None
-    })
-}
-
-#[test]
-fn earlier_releases_refuse_a_killed_node_until_it_has_stopped_cleanly() {
-    let (mut cluster, mut names) = (Cluster::new(3), Vec::new());
-    cluster.program = binary_of("57fec12");
-    cluster.start(&THREE, &THREE, &["--new"]);
-    cluster.put(1, "key", "acknowledged");
-    choose_in_fixed_quorum(&cluster, 3, &mut names);
-    THREE.into_iter().for_each(|node| cluster.terminate(node));
-    cluster.program = SYNOD.into();
-    start_beside_57fec12(&mut cluster);
-    kill_with_synced_votes(&mut cluster, &mut names);
-    // Closing a connection moves the WAL into the database, whichever program does it.
-    let files = |cluster: &Cluster, node| {
-        assert_eq!(
-            cluster.database(node).pragma_query_value(None, "quick_check", |row| row.get(0)),
-            Ok("ok".to_owned())
-        );
-        ["node.db", "votes", "seal", "cluster"].map(|name| fs::read(cluster.data(node).join(name)).ok())
-    };
-    for release in ["5aef14b", "57fec12"] {
-        cluster.program = binary_of(release);
-        // Node 1 is outside the fixed quorum, and may not have used its vote file yet.
-        for node in [2, 3] {
-            let (before, logged) = (files(&cluster, node), cluster.read_log(node).len());
-            cluster.spawn(node, &THREE, &[]);
-            assert_eq!(cluster.exit_code(node), Some(3), "{release}");
-            let log = cluster.read_log(node);
-            assert!(log[logged..].contains("has format 9, and this program reads format 8"), "{release}: {log}");
-            assert!(files(&cluster, node) == before, "{release} has changed node {node}");
-        }
-    }
-    for program in [SYNOD.into(), binary_of("57fec12")] {
-        cluster.program = program;
-        start_beside_57fec12(&mut cluster);
-        assert!(THREE.iter().all(|node| cluster.status(*node)["memory"]["whole"] == true));
-        assert_knows(&cluster, 3, &names);
-        assert_eq!(cluster.get(3, "key").as_deref(), Some("acknowledged"));
-        choose_in_fixed_quorum(&cluster, 3, &mut names);
-        THREE.into_iter().for_each(|node| cluster.terminate(node));
-    }
-}
-
-#[test]
-fn the_vote_file_of_57fec12_is_quarantined_after_a_start_of_5aef14b() {
-    let mut cluster = Cluster::new(3);
-    cluster.program = binary_of("57fec12");
-    cluster.start(&THREE, &THREE, &["--new"]);
-    let votes = kill_with_synced_votes(&mut cluster, &mut Vec::new());
-    for program in [binary_of("5aef14b"), SYNOD.into()] {
-        cluster.program = program;
-        cluster.start(&[3], &THREE, &[]);
-        assert_eq!(cluster.status(3)["memory"]["whole"], false);
-        cluster.terminate(3);
-    }
-    assert!(fs::read(cluster.data(3).join("quarantine-2.votes")).unwrap() == votes);
 }
 
 #[test]

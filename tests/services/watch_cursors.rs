@@ -186,7 +186,7 @@ fn a_watch_cursor_of_another_cluster_is_refused_after_a_snapshot() {
     assert_other_history(watch_keys(&ours, 0, &foreign, 0));
     assert_other_history(ours.client(0).call::<_, History>("files.history", &(&foreign,)));
     board(&own).unwrap();
-    // A watch position from release 0.2.0 is still accepted, and the next position includes the cluster ID.
+    // A watch position without a cluster ID is still accepted, and the next position includes the cluster ID.
     let legacy = own.rsplit_once('.').unwrap().0;
     assert_eq!(board(legacy).unwrap().position.unwrap().split('.').count(), 4);
 }

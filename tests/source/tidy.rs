@@ -117,20 +117,11 @@ fn the_servers_modules_form_no_cycle() {
 /// The modules of the protocols' crate. Each may import only those before it, and [`SHARED`].
 const LAYERS: &str = "config method wire clock quorum description restart_count cluster paxos service log bully \
                       eventual register overlay tpc registry strong recovery durable answer ask host delivery \
-                      leaderless trace mutants compat";
+                      leaderless trace mutants";
 /// The modules that any layer may import, even a lower one: those whose types have a variant or field for each
-/// protocol, such as `Message` and `Record`, and the re-exports of old paths.
-const SHARED: [&str; 9] = [
-    "answer",
-    "ask",
-    "durable",
-    "log::members",
-    "recovery::message",
-    "recovery::state",
-    "registry",
-    "mutants",
-    "compat",
-];
+/// protocol, such as `Message` and `Record`.
+const SHARED: [&str; 8] =
+    ["answer", "ask", "durable", "log::members", "recovery::message", "recovery::state", "registry", "mutants"];
 
 #[test]
 fn the_protocols_modules_are_layered() {

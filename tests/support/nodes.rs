@@ -300,7 +300,7 @@ impl Nodes {
 
     #[track_caller]
     pub(crate) fn restart(&self, node: usize) -> Restarted {
-        self.call(node, "restart", &(RestartOptions { all: true },))
+        self.call(node, "restart", &(RestartOptions { all: true, only_default: false },))
     }
 
     /// Wipes all nodes, and returns their generation.

@@ -26,9 +26,7 @@ impl<'a> Healing<'a> {
 
     /// Whether enough of the previous acceptors are left to complete a handoff.
     pub(super) fn can_hand_off(&self) -> bool {
-        // Releases up to 0.3.0 do not report the previous acceptors.
-        let are_known = self.leader.is_none_or(|it| !it.status.handoff || it.status.memory.has_state.is_some());
-        are_known && self.is_available(Part::Single, None) && self.is_available(Part::Register, None)
+        self.is_available(Part::Single, None) && self.is_available(Part::Register, None)
     }
 
     /// Whether what is left of a node's state may keep it from recovering its log.

@@ -11,6 +11,7 @@ use rayon::prelude::*;
 use synod::api::{Problem, Status as NodeStatus, Version};
 use synod::protocol::types::Instance;
 use synod::rpc::client::{CallError, Calling, Client};
+use synod_api::release::Release;
 
 use crate::cluster::diagnosis::is_closed;
 use crate::cluster::{Cluster, Member, QUICK_TIMEOUT};
@@ -49,7 +50,7 @@ impl Process {
 
 impl Observation {
     /// Whether a node belongs to another cluster. A node that has no cluster ID and has lost no state must have
-    /// bootstrapped a separate cluster, unless its release predates cluster IDs.
+    /// bootstrapped a separate cluster, unless its directory predates cluster IDs.
     fn is_foreign(&self, Process { status, .. }: &Process) -> bool {
         let has_bootstrapped = status.memory.whole
             && !status.initial_members.is_empty()
@@ -163,7 +164,7 @@ pub(crate) struct Node {
 pub(crate) struct NodeReport {
     pub(crate) status: NodeStatus,
     /// The node's Synod version.
-    pub(crate) version: String,
+    pub(crate) version: Release,
     pub(crate) metrics: Metrics,
     /// The first sample of the metrics; empty if the node did not respond then.
     pub(crate) before: Metrics,
@@ -244,6 +245,7 @@ fn metrics(member: &Member) -> Metrics {
 
 fn query(member: &Member) -> Result<NodeReport, CallError> {
     let version: Version = member.quick.call("synod.version", &())?;
+    let version = version.synod.parse::<Release>().map_err(|error| CallError::Garbled(error.to_string()))?;
     let (asked, wall) = (Instant::now(), SystemTime::now());
     // Request the status of one named instance, so that the response omits the values of all other instances.
     let status: NodeStatus = member.quick.call("status", &(Instance::default(),))?;
@@ -251,7 +253,7 @@ fn query(member: &Member) -> Result<NodeReport, CallError> {
     let metrics = metrics(member);
     let clock = clock_offset(&status, &metrics, wall, took);
     let not_ready = member.quick.readiness().unwrap_or_else(|error| Err(format!("its /readyz failed: {error}"))).err();
-    Ok(NodeReport { status, version: version.synod, metrics, before: Metrics::default(), clock, not_ready })
+    Ok(NodeReport { status, version, metrics, before: Metrics::default(), clock, not_ready })
 }
 
 /// Estimates the clock offset from the node's start time and uptime. `wall` is the local time of the request, and

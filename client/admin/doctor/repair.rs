@@ -63,6 +63,9 @@ pub(crate) struct RankedNode {
 
 /// Plans the repair. `options` are this program's connection options, without `--connect`.
 pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
+    if super::rules::has_unsupported_release(observation) {
+        return Repair::default();
+    }
     let Repair { mut now, mut forced, mut otherwise, mut survivors, .. } = Repair::default();
     let members: Vec<&Process> = observation.own().filter(|process| observation.is_member(process)).collect();
     let leader = members.iter().find(|it| it.status.log.as_ref().is_some_and(|log| log.leader == Some(it.status.node)));
@@ -118,8 +121,7 @@ pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
     }
 
     let healing = Healing::new(observation, leader.copied());
-    let corrupt: Vec<_> =
-        members.iter().filter(|it| it.status.memory.is_reported() && !it.status.memory.whole).collect();
+    let corrupt: Vec<_> = members.iter().filter(|it| !it.status.memory.whole).collect();
     let can_readmit = corrupt.iter().all(|process| healing.can_readmit(process));
     let awaits_recovery = corrupt.iter().any(|it| !it.status.has(Part::Log) && !healing.may_be_blocked(it));
     let is_stuck = leader.map_or_else(|| !healing.had_leader() && !awaits_recovery, |_| !healing.can_hand_off())
@@ -211,9 +213,7 @@ fn diverged_nodes<'a>(observation: &'a Observation, members: &[&Process]) -> Vec
 
 /// The running nodes and what they hold, the best survivor first.
 fn rank_survivors<'a>(observation: &'a Observation, diverged: &[&Process]) -> Vec<(&'a Process, Survivor)> {
-    let do_all_report = observation.own().all(|process| process.status.memory.holds.is_some());
-    let holds = |status: &Status| status.memory.holds.filter(|_| do_all_report).unwrap_or_else(|| estimate(status));
-    let mut ranked: Vec<_> = observation.own().map(|process| (process, holds(&process.status))).collect();
+    let mut ranked: Vec<_> = observation.own().map(|process| (process, process.status.memory.holds)).collect();
     ranked.sort_by_key(|(process, holds)| {
         let agrees = diverged.iter().all(|other| other.address != process.address);
         // Each restart of a lab deletes Paxos instances.
@@ -221,16 +221,6 @@ fn rank_survivors<'a>(observation: &'a Observation, diverged: &[&Process]) -> Ve
     });
     ranked.reverse();
     ranked
-}
-
-/// What a node holds, as far as releases up to 0.3.0 report it.
-fn estimate(status: &Status) -> Survivor {
-    let mut holds = Survivor::default();
-    holds.intact_acceptor =
-        status.founders.contains(&status.node) && status.has(Part::Single) && status.has(Part::Register);
-    holds.entry = status.log.as_ref().map_or(0, |log| log.committed);
-    holds.instances = status.counters.get("instances").copied().unwrap_or(0);
-    holds
 }
 
 /// Creates a new cluster from the best survivor. The next round adds the others to it.

@@ -7,6 +7,7 @@ use serde::Serialize;
 use synod::api::{InstanceUsage, Problem, Status, StrongStatus};
 use synod::node::FreeSpace;
 use synod::protocol::recovery::state::{Corruption, Part};
+use synod_api::release::{Release, UPGRADE_PROCEDURE};
 
 use super::probe::{Clock, Metrics, Node, NodeReport, Observation, Process};
 use crate::tls::expiry;
@@ -65,7 +66,9 @@ pub(crate) fn findings(observation: &Observation) -> Vec<Finding> {
         let &Rule { name, severity, check, advice, .. } = rule;
         check(observation).into_iter().map(move |what| Finding { severity, name, what, advice }).collect::<Vec<_>>()
     };
-    let mut all: Vec<Finding> = RULES.iter().flat_map(found).collect();
+    // The other rules would misread the status of an unsupported release.
+    let rules: &[Rule] = if has_unsupported_release(observation) { &[UNSUPPORTED_RELEASE] } else { &RULES };
+    let mut all: Vec<Finding> = rules.iter().flat_map(found).collect();
     all.sort_by_key(|finding| finding.severity);
     all
 }
@@ -78,7 +81,16 @@ const MAX_SLOW_FRACTION: f64 = 0.01;
 /// The tolerated rate of refused calls, averaged over a node's uptime.
 const MAX_REFUSED_PER_SECOND: f64 = 0.1;
 
-pub(crate) const RULES: [Rule; 35] = [
+const UNSUPPORTED_RELEASE: Rule = Rule {
+    name: Problem::UNSUPPORTED_RELEASE,
+    severity: Severity::Error,
+    meaning: "a node runs a release that is too old for a rolling upgrade",
+    check: unsupported_releases,
+    advice: UPGRADE_PROCEDURE,
+};
+
+pub(crate) const RULES: [Rule; 36] = [
+    UNSUPPORTED_RELEASE,
     Rule {
         name: "none_reachable",
         severity: Severity::Error,
@@ -355,7 +367,7 @@ pub(crate) const RULES: [Rule; 35] = [
         severity: Severity::Warning,
         meaning: "a node runs an older release than this program",
         check: |observation| each(observation, older_release),
-        advice: "upgrade it; until then, checks that need newer status fields or metrics skip it",
+        advice: "upgrade it (see 'synod help upgrading')",
     },
 ];
 
@@ -538,9 +550,6 @@ fn left_behind(observation: &Observation) -> Vec<String> {
 
 fn lost_state(report: &NodeReport) -> Option<String> {
     let memory = &report.status.memory;
-    if !memory.is_reported() {
-        return (!report.status.has_state()).then(|| "does not vote, because its state is empty or corrupt".to_owned());
-    }
     if memory.whole || lacks_database(&report.status) {
         return None;
     }
@@ -653,9 +662,9 @@ fn clocks_differ(observation: &Observation) -> Vec<String> {
 }
 
 fn versions_differ(observation: &Observation) -> Vec<String> {
-    let mut versions: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    let mut versions: BTreeMap<Release, Vec<String>> = BTreeMap::new();
     for (node, report) in reachable(observation) {
-        versions.entry(&report.version).or_default().push(node.id.to_string());
+        versions.entry(report.version).or_default().push(node.id.to_string());
     }
     if versions.len() < 2 {
         return Vec::new();
@@ -666,12 +675,24 @@ fn versions_differ(observation: &Observation) -> Vec<String> {
 }
 
 fn older_release(report: &NodeReport) -> Option<String> {
-    let own = env!("CARGO_PKG_VERSION");
-    (version_numbers(&report.version)? < version_numbers(own)?)
-        .then(|| format!("runs version {}, which is older than this program ({own})", report.version))
+    let (theirs, own) = (report.version, Release::CURRENT);
+    (theirs < own).then(|| format!("runs version {theirs}, which is older than this program ({own})"))
 }
 
-/// The numbers of a version such as `1.2.3-rc.1`, without its suffix.
-fn version_numbers(version: &str) -> Option<Vec<u64>> {
-    version.split(['-', '+']).next()?.split('.').map(|number| number.parse().ok()).collect()
+/// Whether a responding member runs a release that this program cannot examine.
+pub(super) fn has_unsupported_release(observation: &Observation) -> bool {
+    reachable(observation).any(|(_, report)| !report.version.is_supported())
+}
+
+/// The members that report an unsupported release, or else those that their peers refuse.
+fn unsupported_releases(observation: &Observation) -> Vec<String> {
+    if !has_unsupported_release(observation) {
+        let refused = BTreeSet::from_iter(problems(observation, &[Problem::UNSUPPORTED_RELEASE]));
+        return refused.into_iter().collect();
+    }
+    let (oldest, own) = (Release::OLDEST_SUPPORTED, Release::CURRENT);
+    each(observation, |&NodeReport { version, .. }| {
+        (!version.is_supported())
+            .then(|| format!("runs version {version}, but a rolling upgrade to {own} starts from {oldest}"))
+    })
 }

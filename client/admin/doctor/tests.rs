@@ -95,7 +95,7 @@ fn a_raised_revision_does_not_outrank_a_cluster_that_serves_or_has_the_keys() {
 fn lose(observation: &mut Observation, node: usize, part: &str) {
     let memory = &mut report(observation, node).status.memory;
     memory.forgotten.push(ForgottenRow { part: part.to_owned(), waits_for: Vec::new(), needed: 2 });
-    memory.whole = false;
+    (memory.whole, memory.has_state) = (false, false);
     observation.processes[node].status = report(observation, node).status.clone();
 }
 
@@ -104,7 +104,6 @@ fn repair_loses_no_data_while_the_cluster_heals() {
     let plan = |observation: &Observation| super::repair::plan(observation, "");
     let mut observation = healthy();
     observation.processes[2].status.handoff = true;
-    observation.processes[2].status.memory.has_state = Some(true);
     assert_eq!(plan(&observation), Default::default(), "the handoff can complete");
     observation.processes[2].status.memory.previous_acceptors = [3, 8, 9].map(id).into();
     assert_eq!(plan(&observation).survivors.len(), 3, "the previous acceptors are gone");
@@ -129,7 +128,7 @@ fn node_without_database_is_backed_up_and_restarted_only_if_it_can_recover() {
     add_problem(&mut observation, "database_missing");
     let backup = |node| format!("synod backup --connect 10.0.0.{node}:7001 rescue.backup");
     for (node, commands) in [(0, vec![backup(2), "systemctl restart synod".to_owned()]), (1, vec![backup(1)])] {
-        observation.processes[node].status.memory.has_state = Some(false);
+        observation.processes[node].status.memory.has_state = false;
         let repair = super::repair::plan(&observation, "");
         assert_eq!(Vec::from_iter(repair.now.into_iter().chain(repair.otherwise).map(|step| step.command)), commands);
     }
@@ -171,7 +170,7 @@ fn node(number: u32) -> Node {
         mode: "service".to_owned(),
         generation: 1,
         restarts: 0,
-        resets: Some(0),
+        resets: 0,
         formats: BTreeMap::new(),
         problems: Vec::new(),
         data_dir: Some("/my data".to_owned()),
@@ -183,13 +182,19 @@ fn node(number: u32) -> Node {
         instances: Vec::new(),
         counters: BTreeMap::new(),
         log: Some(log),
-        memory: RecoveryStatus { whole: true, ..RecoveryStatus::default() },
+        memory: RecoveryStatus { whole: true, has_state: true, ..RecoveryStatus::default() },
         clock: Default::default(),
     };
     let (address, metrics) = (status.address.clone(), Metrics(METRICS.to_owned()));
     let clock = Some(Clock { ahead: 7.0 + f64::from(number) / 10.0, margin: 0.001 });
-    let report =
-        NodeReport { status, version: "1.0.0".to_owned(), before: metrics.clone(), metrics, clock, not_ready: None };
+    let report = NodeReport {
+        status,
+        version: "1.0.0".parse().unwrap(),
+        before: metrics.clone(),
+        metrics,
+        clock,
+        not_ready: None,
+    };
     Node { id: Port::new(number).unwrap(), address, report: Ok(report), is_closed: false, is_foreign: false }
 }
 
@@ -392,37 +397,29 @@ const CASES: &[Case] = &[
     // The offset is within the error bound.
     (|observation| report(observation, 1).clock = Some(Clock { ahead: 5.0, margin: 1.5 }), &[], ""),
     (
-        |observation| report(observation, 1).version = "0.9.0".to_owned(),
+        |observation| report(observation, 1).version = "0.9.0".parse().unwrap(),
         &["versions_differ"],
         "(0.9.0 on 2; 1.0.0 on 1, 3)",
     ),
     (
-        |observation| (0..3).for_each(|node| report(observation, node).version = "0.1.0".to_owned()),
+        |observation| (0..3).for_each(|node| report(observation, node).version = "0.6.0".parse().unwrap()),
         &["older_release"; 3],
-        "warning: node 1 runs version 0.1.0, which is older than this program",
+        "warning: node 1 runs version 0.6.0, which is older than this program",
     ),
-    // The first release has no `memory` in its status.
+    // The status of an unsupported release lacks members, which must not look like lost state.
     (
         |observation| {
-            (report(observation, 1).version, report(observation, 1).status.memory) =
-                ("0.1.0".to_owned(), RecoveryStatus::default())
+            report(observation, 1).version = "0.1.0".parse().unwrap();
+            report(observation, 1).status.memory = RecoveryStatus::default();
         },
-        &["versions_differ", "older_release"],
-        "(0.1.0 on 2; 1.0.0 on 1, 3)",
+        &["unsupported_release"],
+        "error: node 2 runs version 0.1.0, but a rolling upgrade to",
     ),
-    (
-        |observation| {
-            (report(observation, 1).version, report(observation, 1).status.memory) =
-                ("0.1.0".to_owned(), RecoveryStatus::default());
-            log(observation, 1).votes = false;
-        },
-        &["memory_damaged", "versions_differ", "older_release"],
-        "node 2 does not vote",
-    ),
+    (|observation| add_problem(observation, "unsupported_release"), &["unsupported_release"], "stop all nodes"),
     // Errors come first, and a node without metrics is still checked by its status.
     (
         |observation| {
-            report(observation, 0).version = "0.9.0".to_owned();
+            report(observation, 0).version = "0.9.0".parse().unwrap();
             (report(observation, 2).metrics, report(observation, 2).before) = (Metrics::default(), Metrics::default());
             report(observation, 2).status.disk = Some("full".to_owned());
         },

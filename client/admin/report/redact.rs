@@ -7,12 +7,12 @@ use synod::lab::trace::{Event, Facts, Trace};
 /// The modules that log only about nodes, disks and connections. Other modules may quote user data, so only the
 /// metadata of their lines is kept.
 const SAFE_MODULES: [&str; 6] = [
-    "synod::node::reports",
-    "synod::protocol::log",
-    "synod::protocol::recovery",
-    "synod::rpc::connection",
+    "synod_server::node::reports",
+    "synod_protocol::log",
+    "synod_protocol::recovery",
+    "synod_server::rpc::connection",
     "synod::serve",
-    "synod::node::disk_space",
+    "synod_server::node::disk_space",
 ];
 /// The levels at which [`SAFE_MODULES`] log no user data.
 const SAFE_LEVELS: [&str; 3] = ["ERROR", "WARN", "INFO"];
@@ -78,11 +78,11 @@ mod tests {
             )
         };
         for (level, target, message, stays) in [
-            ("INFO", "synod::node::reports", "node 3 leads", "node 3 leads"),
+            ("INFO", "synod_server::node::reports", "node 3 leads", "node 3 leads"),
             ("WARN", "synod::serve::running", "it's 'a' or \"b\" now", "it'…\" now"),
-            ("INFO", "synod::server", "hunter2", "(redacted)"),
-            ("DEBUG", "synod::node::reports", "hunter2", "(redacted)"),
-            ("ERROR", "synod::protocol::paxos", "decided as hunter2", "(redacted)"),
+            ("INFO", "synod_server::startup", "hunter2", "(redacted)"),
+            ("DEBUG", "synod_server::node::reports", "hunter2", "(redacted)"),
+            ("ERROR", "synod_protocol::paxos", "decided as hunter2", "(redacted)"),
         ] {
             assert_eq!(log(&line(level, target, message)).unwrap(), line(level, target, stays));
         }

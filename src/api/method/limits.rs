@@ -14,22 +14,16 @@ use crate::faults::{BAD_OPTION, FaultKind, KEY_TOO_LONG, TOO_LARGE};
 use crate::values::MAX_VALUE_BYTES;
 
 /// The longest name of a file, a lock, an owner or a client.
-#[doc(hidden)]
 pub const NAME_BYTES: usize = 255;
 /// The longest key.
-#[doc(hidden)]
 pub const KEY_BYTES: usize = 1024;
 /// The longest post or line.
-#[doc(hidden)]
 pub const TEXT_BYTES: usize = 64 << 10;
 /// The longest key of an overlay.
-#[doc(hidden)]
 pub const OVERLAY_KEY_BYTES: usize = 512;
 /// The longest name of a register.
-#[doc(hidden)]
 pub const REGISTER_NAME_BYTES: usize = 512;
 /// The most comparisons of a transaction, and the most operations in each branch.
-#[doc(hidden)]
 pub const TXN_ELEMENTS: usize = 128;
 /// The maximum length of a request ID: a client's name, a slash and a 64-bit number.
 const REQUEST_BYTES: usize = NAME_BYTES + 1 + 20;
@@ -123,7 +117,6 @@ impl Limit {
 
 /// Checks the parameters of the method with this name.
 #[derive(Debug, Clone, Copy)]
-#[doc(hidden)]
 pub struct Checker(pub &'static str);
 
 impl Checker {

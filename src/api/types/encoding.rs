@@ -137,7 +137,6 @@ impl<'de> Deserialize<'de> for Value {
 }
 
 /// Implements serde's traits for types that are one string on the wire: `7.8000`, `8000:12,8001:4`.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! __as_text {
     ($($type:ty),*) => {$(

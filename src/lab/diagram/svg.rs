@@ -54,7 +54,6 @@ pub fn embedded(picture: &Picture) -> String {
 }
 
 /// [`lane_names`] and [`embedded`] for a phone: the lanes share a fixed width, and each label is above its row.
-#[doc(hidden)]
 #[must_use]
 pub fn narrow(picture: &Picture) -> (String, String) {
     let column = Column::narrow(picture);

@@ -138,7 +138,6 @@ impl Leadership {
 }
 
 /// Explains what one operation did to the leadership. `run` has the events since it began, and `whole` ends with them.
-#[doc(hidden)]
 #[must_use]
 pub fn explain(run: &Trace, whole: &Trace) -> Vec<String> {
     let (leadership, events) = (Leadership::of(whole), &run.events);
@@ -179,21 +178,18 @@ pub fn is_missing(trace: &Trace) -> bool {
 }
 
 /// Whether the trace ends while nodes wait for a leader, in either kind of election.
-#[doc(hidden)]
 #[must_use]
 pub fn is_open(trace: &Trace) -> bool {
     Election::last(trace).map_or_else(|| is_missing(trace), |it| it.is_waiting(&Leadership::of(trace)))
 }
 
 /// Whether a node wins an election in the trace.
-#[doc(hidden)]
 #[must_use]
 pub fn has_election(trace: &Trace) -> bool {
     trace.events.iter().any(|event| matches!(event.name(), Name::Coordinates | Name::Wins | Name::TextbookWon))
 }
 
 /// The events of an operation that its diagram draws.
-#[doc(hidden)]
 #[must_use]
 pub fn select(run: &Trace) -> Vec<Event> {
     let (is_textbook, is_won) = (Election::last(run).is_some(), has_election(run));

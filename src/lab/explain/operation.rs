@@ -357,7 +357,7 @@ fn explain_proposal(history: &Trace) -> Option<Vec<String>> {
     Some(summary.into_iter().chain(ballots).chain(learning::describe_polling(history, start)).collect())
 }
 
-/// Whether the trace has clients' calls. Simulations, production nodes and earlier releases record none.
+/// Whether the trace has clients' calls. Simulations, production nodes and old saved traces have none.
 pub(super) fn has_calls(trace: &Trace) -> bool {
     trace.events.iter().any(|event| Request::of(event).is_some())
 }

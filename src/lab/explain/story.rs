@@ -92,7 +92,6 @@ pub struct Ballot {
     /// it first rejected.
     pub refused: BTreeMap<u32, Number>,
     /// Whether a client ran the ballot, by calling the acceptors itself.
-    #[doc(hidden)]
     pub is_manual: bool,
 }
 

@@ -64,7 +64,7 @@ impl<'a> Election<'a> {
             }
             (Kind::Receive, Name::TextbookOk, Some(Role::Candidate)) => Role::DroppedOut,
             (Kind::Receive, Name::TextbookWon, _) => Role::Settled(peer),
-            // The traces of the explorer and of earlier releases have only the messages.
+            // The traces of the explorer, and old saved traces, have only the messages.
             (_, Name::Wins, _) | (Kind::Send, Name::TextbookWon, _) => Role::Settled(node),
             (Kind::Send, Name::TextbookElection | Name::TextbookOk, None | Some(Role::Settled(_))) => Role::Candidate,
             (Kind::Crash | Kind::Start, ..) | (_, Name::Withdraws, _) => {

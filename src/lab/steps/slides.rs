@@ -11,7 +11,6 @@ use crate::trace::{Event, Name, Trace};
 
 /// Consecutive rows of a picture that are shown at once.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct Slide {
     pub rows: Range<usize>,
     /// The first row, with the label, tone and emphasis of the whole slide.

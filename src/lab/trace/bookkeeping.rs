@@ -179,7 +179,7 @@ fn eras(events: &[Event], instance: &str) -> Vec<Era> {
         if let Some(stated) = stated(event) {
             *era = if instance == Instance::DEFAULT { stated } else { stated.at_last_restart() };
         } else if event.deletes(instance) && !stating.contains(&event.node) {
-            // Earlier releases state no era. A node either follows the restart of another, or begins the next.
+            // An old saved trace states no era. A node either follows the restart of another, or begins the next.
             *era = if *era < latest { latest } else { Era { restarts: latest.restarts.saturating_add(1), ..latest } };
         }
         latest = latest.max(*era);

@@ -55,7 +55,6 @@ pub enum Update<'a> {
     Delete,
 }
 
-#[doc(hidden)]
 impl Event {
     #[must_use]
     pub fn name(&self) -> Name {
@@ -173,7 +172,6 @@ impl Event {
     }
 }
 
-#[doc(hidden)]
 impl Row {
     #[must_use]
     pub fn name(&self) -> Name {

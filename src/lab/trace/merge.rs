@@ -63,7 +63,6 @@ pub fn merge(nodes: Vec<u32>, parts: Vec<Part>) -> Trace {
 }
 
 /// Converts a row recorded by a node into a trace event. The entries of its vector clock follow the order of `nodes`.
-#[doc(hidden)]
 pub fn event(nodes: &[u32], node: u32, offset_us: i64, row: Row) -> Event {
     let vector: VectorClock = row.clock.parse().unwrap_or_default();
     let count = |&node: &u32| NodeId::new(node).map_or(0, |node| vector.of(node));

@@ -345,7 +345,7 @@ impl Writer {
     }
 
     fn give_up(&mut self, error: &io::Error) {
-        synod_base::warn!("the lab's record will lack this node's events after a crash: {error}");
+        log::warn!("the lab's record will lack this node's events after a crash: {error}");
         self.file = None;
         self.files.remove();
     }

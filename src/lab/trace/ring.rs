@@ -20,7 +20,7 @@ use synod_protocol::log::trace::Repeated;
 use synod_protocol::types::NodeId;
 use synod_xmlrpc::flattened::flattened;
 
-pub use super::MessageId; // public for compatibility: see `compat`
+use super::MessageId;
 use super::buffer::{Entry, EventBuffer};
 use super::record::{Extent, Files, Writer};
 use super::{Era, Facts, Gap, Kind, Name};
@@ -98,7 +98,6 @@ impl Ring {
     }
 
     /// The recorder of the node's state changes. Its entries refer to this ring's event numbers.
-    #[doc(hidden)]
     #[must_use]
     pub const fn topics(&self) -> &Recorder {
         &self.topics
@@ -187,7 +186,6 @@ impl Ring {
     }
 
     /// The Unix time from which the events' times count, in microseconds.
-    #[doc(hidden)]
     #[must_use]
     pub fn started_us(&self) -> u64 {
         synod_base::clock::unix_us_at(self.started)
@@ -199,7 +197,6 @@ impl Ring {
 }
 
 /// The lab's record. All of these do nothing before [`Ring::keep_in`].
-#[doc(hidden)]
 impl Ring {
     /// Writes all later events to these files too. `durable` is the state with which the node starts.
     pub fn keep_in(&self, files: Files, durable: &Durable) {
@@ -263,7 +260,6 @@ impl Inner {
 
 impl Row {
     /// An event that has no vector clock and belongs to no message.
-    #[doc(hidden)]
     #[must_use]
     pub fn local(us: u64, kind: Kind, name: Option<Name>, about: Facts) -> Self {
         let name = name.map(|name| name.as_str().to_owned());

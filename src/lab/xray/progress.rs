@@ -11,7 +11,6 @@ const MAX_EXACT: usize = 12;
 
 /// The verdict.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Progress {
     /// The voting members that exchange messages with a majority of voters. Only these can lead.
     pub able: Vec<u32>,
@@ -24,7 +23,6 @@ pub struct Progress {
 }
 
 impl Cluster {
-    #[doc(hidden)]
     #[must_use]
     pub fn progress(&self) -> Progress {
         let votes = |node: u32| self.up.get(&node).is_some_and(|up| up.abstains.is_empty());

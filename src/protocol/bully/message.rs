@@ -47,7 +47,6 @@ pub enum Message {
     Heartbeat(Heartbeat),
     #[serde(rename = "bully.resign")]
     Resign(Announcement),
-    #[doc(hidden)]
     #[serde(rename = "bully.textbook")]
     Textbook(TextbookMessage),
 }
@@ -113,16 +112,16 @@ pub struct Heartbeat {
     pub hears: BTreeSet<NodeId>,
     /// Whether the receiver must respond at once with a heartbeat.
     pub asks: bool,
-    /// The newest version of [commands](crate::service::command) that the sender supports. Earlier releases omit it.
+    /// The newest version of [commands](crate::service::command) that the sender supports.
     #[serde(default)]
     pub version: u8,
     /// The sender's lower bound on log time, sent only while something can expire. The election passes it on, but does
     /// not use it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time: Option<LogTime>,
-    /// Whether the sender is in quiet mode. Releases up to 0.3.0 omit it, and need the broadcasts of all nodes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub quiet: Option<bool>,
+    /// Whether the sender is in quiet mode.
+    #[serde(default)]
+    pub quiet: bool,
 }
 
 /// A lower bound on the time of an epoch's leader.
@@ -142,7 +141,6 @@ impl Message {
 }
 
 /// A message of the textbook election.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct TextbookMessage {
     pub kind: TextbookKind,
@@ -153,7 +151,6 @@ pub struct TextbookMessage {
     pub choice: Option<NodeId>,
 }
 
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum TextbookKind {

@@ -18,7 +18,7 @@ pub(super) struct Peer {
     /// When the peer's last heartbeat arrived.
     pub(super) beat: Option<u64>,
     /// [`Heartbeat::quiet`] in that heartbeat.
-    pub(super) quiet: Option<bool>,
+    pub(super) quiet: bool,
     /// Whether this node has probed the peer since that heartbeat.
     pub(super) is_probed: bool,
     /// The nodes from which the peer receives messages, according to its last heartbeat.
@@ -130,12 +130,6 @@ impl Peer {
         self.last_message_at = Some(now);
         self.dead = false;
         true
-    }
-
-    /// An earlier release would count quiet followers as failed.
-    pub(super) fn supports_quiet(&self) -> bool {
-        mutant!(QuietBesideEarlierRelease => return true);
-        self.quiet.is_some()
     }
 
     /// Whether this node and the peer are connected in both directions.

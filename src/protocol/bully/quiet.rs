@@ -9,8 +9,8 @@
 //! - Twice a second a follower probes one peer, in turn, to find failed links between followers.
 //!
 //! A node broadcasts again as soon as it is not settled, or a peer is *overdue*. That takes less than half the silence
-//! timeout, so followers have each other's current view before they would start an election. Partial partitions and
-//! peers of earlier releases keep every node broadcasting.
+//! timeout, so followers have each other's current view before they would start an election. A partial partition
+//! keeps every node broadcasting.
 //!
 //! A sync also unsettles a node, because its heartbeats make all peers witnesses against a rollback of its disk. So does
 //! a jump in latency, whose estimate needs frequent samples to fall again.
@@ -54,7 +54,7 @@ impl Bully {
         let epoch = self.coordinator().map(|(_, epoch)| epoch).filter(|&epoch| self.is_settled(epoch));
         self.quiet.settled_since = epoch.map(|_| self.quiet.settled_since.unwrap_or(self.now));
         self.quiet.is_on = epoch.zip(self.quiet.settled_since).is_some_and(|(epoch, since)| {
-            let is_allowed = self.peers.get(&epoch.node).is_none_or(|coordinator| coordinator.quiet == Some(true));
+            let is_allowed = self.peers.get(&epoch.node).is_none_or(|coordinator| coordinator.quiet);
             is_allowed && self.now - since >= SETTLE_TICKS && self.now < self.overdue_at()
         });
     }
@@ -64,9 +64,7 @@ impl Bully {
         live.sort_unstable();
         let agrees = |(id, peer): (NodeId, &Peer)| {
             let has_same_view = peer.hears.iter().eq(live.iter().filter(|&&node| node != id));
-            peer.supports_quiet()
-                && has_same_view
-                && ([id, self.id].contains(&epoch.node) || peer.vouches == Some(epoch))
+            has_same_view && ([id, self.id].contains(&epoch.node) || peer.vouches == Some(epoch))
         };
         !self.is_textbook()
             && !self.is_held()
@@ -91,7 +89,7 @@ impl Bully {
     /// Takes a quiet coordinator's heartbeat as a message from each of its followers. This neither revives a peer nor
     /// replaces the response to a probe.
     pub(super) fn extend_liveness(&mut self, from: NodeId, beat: &Heartbeat) {
-        if beat.quiet != Some(true) || self.coordinator() != beat.coordinator.map(|epoch| (from, epoch)) {
+        if !beat.quiet || self.coordinator() != beat.coordinator.map(|epoch| (from, epoch)) {
             return;
         }
         mutant!(QuietPeersExpire => return);

@@ -283,7 +283,7 @@ impl Bully {
             return true;
         }
         if self.is_quiet_follower() {
-            return beat.quiet != Some(true);
+            return !beat.quiet;
         }
         mutant!(NewcomerIsMute => return self.callers.contains(&from));
         self.callers.contains(&from) || (self.is_non_member() && beat.rank.log_end() >= self.rank.log_end())

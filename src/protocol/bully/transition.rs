@@ -13,7 +13,7 @@ pub struct Transition {
     pub change: Change,
     /// The epoch that the node enters or leaves.
     pub epoch: Option<Ballot>,
-    /// `None` if the change has only one ordinary cause, and in the traces of earlier releases.
+    /// `None` if the change has only one ordinary cause, and in old saved traces.
     pub cause: Option<Cause>,
     /// Whether this is a step of the textbook election, which has no epochs.
     pub textbook: bool,

@@ -10,7 +10,6 @@ use xxhash_rust::xxh64::Xxh64;
 
 use super::state::{DurableState, Entry, Operation, Record, Stamp};
 use crate::clock::VectorClock;
-pub use crate::compat::in_eventual_board::*;
 use crate::types::NodeId;
 
 /// The limits of the change journal for watchers: changes, and bytes of text.
@@ -29,7 +28,6 @@ pub struct Change {
 }
 
 /// Consecutive changes. Copies of the list share their data.
-#[doc(hidden)]
 pub type ChangeList = Vector<Change>;
 
 /// The kind of a change.
@@ -219,7 +217,6 @@ impl Board {
     }
 
     /// Like [`Board::changes_since`], as a list that does not borrow the board.
-    #[doc(hidden)]
     #[must_use]
     pub fn copy_changes_since(&self, since: u64) -> Option<ChangeList> {
         let count = usize::try_from(self.durable.changes.checked_sub(since)?).ok()?;

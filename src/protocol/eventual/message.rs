@@ -40,7 +40,7 @@ pub struct Spread {
     pub have: Have,
     /// The clock of the sender's previous operation; 0 if there is none. While the sender recovers, its operations are
     /// provisional: no version vector may cover them yet. For such an operation this field is the operation's own
-    /// clock. Releases up to 0.4.0 take that for a gap, and fetch the operation in a repair.
+    /// clock.
     pub previous: u64,
     /// The operation.
     pub operation: Operation,
@@ -82,7 +82,7 @@ pub struct Tell {
     pub operations: Vec<Operation>,
     /// Whether more pages follow, which the receiver then requests.
     pub more: bool,
-    /// Whether the sender is still receiving the board itself. Releases up to 0.4.0 omit it.
+    /// Whether the sender is still receiving the board itself.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub newcomer: bool,
 }

@@ -75,7 +75,6 @@ impl Admission {
 impl Host {
     /// Handles a message that arrived as an incoming call. Any process can make a call, whereas a response always comes
     /// from a member's address.
-    #[doc(hidden)]
     pub fn on_call(&mut self, sender: Sender, message: Message, out: &mut Out) {
         let (from, is_probe) = (sender.from, matches!(message, Message::Recovery(Recovery::Probe { .. })));
         self.contacts.on_call(from);
@@ -91,7 +90,6 @@ impl Host {
 
     /// The peer that has reported that another process runs at the address of this node's ID. If there is one, this
     /// process must exit.
-    #[doc(hidden)]
     #[must_use]
     pub const fn rejected_by(&self) -> Option<NodeId> {
         self.admission.rejected_by
@@ -99,7 +97,7 @@ impl Host {
 
     fn admits(&self, from: NodeId, caller: &Identity) -> bool {
         let known = self.recovery.peer(from);
-        if caller.life == known.life || self.is_exempt(caller) || !self.has_address_of_member(from) {
+        if caller.life == known.life || self.is_exempt() || !self.has_address_of_member(from) {
             return true;
         }
 
@@ -180,10 +178,9 @@ impl Host {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Host {
-    /// Only lab nodes and earlier releases skip admission. Earlier releases report no progress, and do not respond to
-    /// probes.
-    fn is_exempt(&self, caller: &Identity) -> bool {
+    /// Only lab nodes skip admission.
+    fn is_exempt(&self) -> bool {
         mutant!(AnyCallerIsMember => return true);
-        self.options.lab || caller.progress.is_none()
+        self.options.lab
     }
 }

@@ -46,12 +46,14 @@ impl Bootstrap {
         is_empty: bool,
         initial: Option<&Membership>,
     ) -> Result<Transition, &'static str> {
-        match life {
-            Some(life) if life != host.identity().life => Err("the response is for another start of this node"),
-            _ if !is_empty => Ok(Transition::Recover),
-            Some(_) if !agrees_on(host, initial) => Err("the sender would bootstrap with other members"),
-            // Earlier releases name neither the boot ID nor their members.
-            Some(_) | None => Ok(Transition::Confirm),
+        if life != Some(host.identity().life) {
+            Err("the response is for another start of this node")
+        } else if !is_empty {
+            Ok(Transition::Recover)
+        } else if agrees_on(host, initial) {
+            Ok(Transition::Confirm)
+        } else {
+            Err("the sender would bootstrap with other members")
         }
     }
 
@@ -97,8 +99,8 @@ impl Bootstrap {
 }
 
 /// Whether this empty node has received a message from an existing cluster whose members differ from the node's
-/// contacts. Earlier releases send no cluster identity. Their election and log messages count as evidence, because
-/// only members send those.
+/// contacts. The directory of a node that joined under 0.1.0 lacks the initial members. The election and log
+/// messages of such a node count as evidence, because only members send those.
 fn is_former_peer(host: &Host, from: NodeId, theirs: &Cluster, message: &Message) -> bool {
     let listed = host.contacts.members();
     let is_former = match &theirs.initial {
@@ -169,7 +171,6 @@ impl Host {
     }
 
     /// Whether this node has state of a Paxos instance or a quorum register.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_accepted(&self) -> bool {
         self.paxos.decided_count() > 0

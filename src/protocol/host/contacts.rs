@@ -173,7 +173,6 @@ impl Host {
     }
 
     /// Whether the driver may send a message as a call.
-    #[doc(hidden)]
     #[must_use]
     pub fn may_send(&self, to: NodeId, message: &Message) -> bool {
         !self.contacts.is_trying(to) || matches!(message, Message::Recovery(Recovery::Probe { .. }))

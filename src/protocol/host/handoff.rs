@@ -84,7 +84,6 @@ impl Host {
     }
 
     /// Sets for how many ticks this node's calls to each peer have had no response; `None` if all have one.
-    #[doc(hidden)]
     pub fn set_unanswered(&mut self, ticks: impl Fn(NodeId) -> Option<u64>) {
         let acceptors = self.acceptors().sets().flat_map(Members::iter);
         let timeout = self.clock.timeout(UNANSWERED_TICKS);

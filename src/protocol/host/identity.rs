@@ -1,7 +1,7 @@
 //! Updates a node's [`Cluster`] from messages, and passes it to the protocols. The design is in
 //! `synod::guide::membership`; the leader's side is in `strong::membership`.
 
-use synod_base::info;
+use log::info;
 
 use super::bootstrap::Transition;
 use super::readmission::is_restoring;
@@ -212,7 +212,6 @@ impl Host {
     }
 
     /// Sends later Offers to the fixed quorum, as a node with a log does once the cluster version is raised.
-    #[doc(hidden)]
     pub const fn use_fixed_quorum(&mut self) {
         self.paxos.use_fixed_quorum();
     }
@@ -249,10 +248,9 @@ impl Host {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Host {
-    /// Whether this node may use the fixed quorum and the vote file. Releases up to 0.4.0 know neither, so both
-    /// features stay off until the cluster version rules out a downgrade. A lab shows the textbook's messages, and
+    /// Whether this node may use the fixed quorum and the vote file. All members must start to use them at the same
+    /// log entry, so a cluster with an old directory waits for its version to be raised. A lab shows the textbook's messages, and
     /// keeps every vote in its database.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_fast_votes(&self) -> bool {
         mutant!(FastVotesBeforeRaise => return !self.is_lab());

@@ -4,8 +4,7 @@
 //! any recovery, and then copies the instances, registers and keys from the acceptors: a learner, or a node that was
 //! started early, lacks those that were written since. `Compared` reports whether it is done.
 //!
-//! Safety does not depend on this copy, but on the handoff that follows. So a node of an earlier release, which reports
-//! nothing, is added once it has the log.
+//! Safety does not depend on this copy, but on the handoff that follows.
 
 use super::{Host, Out};
 use crate::recovery::Message as Recovery;
@@ -21,9 +20,7 @@ impl Host {
         let Some(strong) = &mut self.strong else { return };
         strong.require_state_of_new_members();
         let Some((node, addition)) = strong.log().newcomer_without_state() else { return };
-        if self.recovery.is_of_earlier_release(node) {
-            strong.on_newcomer_has_state(out);
-        } else if self.clock.now_ticks.is_multiple_of(self.clock.timeout(QUERY_TICKS))
+        if self.clock.now_ticks.is_multiple_of(self.clock.timeout(QUERY_TICKS))
             && let Some(digests) = self.digests()
         {
             out.send(node, Recovery::Compare { digests: Box::new(Digests { addition: Some(addition), ..digests }) });
@@ -45,7 +42,7 @@ impl Host {
     pub(super) fn on_joining_report(&mut self, from: NodeId, verdict: Verdict, out: &mut Out) {
         let Some(strong) = &mut self.strong else { return };
         let is_awaited = strong.log().newcomer_without_state().is_some_and(|(node, _)| node == from);
-        if is_awaited && verdict.has_state != Some(false) {
+        if is_awaited && verdict.has_state == Some(true) {
             strong.on_newcomer_has_state(out);
         }
     }

@@ -7,7 +7,6 @@ use crate::types::NodeId;
 
 /// A problem that a node reports for an operator to solve.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Problem {
     /// The kind of problem: one of this type's constants, or a name that a later version has added.
     pub name: String,
@@ -30,12 +29,12 @@ impl Problem {
     pub const NOT_ADMITTED: &str = "not_admitted";
     /// A member responds at another address than the one in the replicated log.
     pub const STALE_ADDRESS: &str = "stale_address";
+    /// A peer runs a release that is too old for a rolling upgrade.
+    pub const UNSUPPORTED_RELEASE: &str = "unsupported_release";
     /// The node's database was deleted, moved or replaced while the node was running.
-    #[doc(hidden)]
     pub const DATABASE_MISSING: &str = "database_missing";
 
-    /// The one problem that the driver finds, and not the host.
-    #[doc(hidden)]
+    /// The problem that the driver finds, and not the host.
     #[must_use]
     pub fn database_missing(node: NodeId) -> Self {
         let what = format!(
@@ -56,7 +55,6 @@ impl Problem {
 
 impl Host {
     /// Runs the checks that detect operators' mistakes. The driver of a complete node calls this after each tick.
-    #[doc(hidden)]
     pub fn supervise(&mut self, out: &mut Out) {
         // Runs first, because it may change the addresses to probe.
         self.tick_contacts(out);
@@ -68,7 +66,6 @@ impl Host {
     }
 
     /// The present problems, the worst first.
-    #[doc(hidden)]
     #[must_use]
     pub fn problems(&self) -> Vec<Problem> {
         let (id, Some(strong)) = (self.id, &self.strong) else { return Vec::new() };

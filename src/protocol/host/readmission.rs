@@ -5,7 +5,7 @@ mod pre_vote;
 mod response;
 pub(super) mod transitions;
 
-use synod_base::warn;
+use log::warn;
 
 pub(super) use self::pre_vote::PreVoteTally;
 pub(super) use self::transitions::{Readmission, is_restoring};
@@ -137,7 +137,7 @@ impl Host {
             Disposition::Counts => {
                 self.admission.on_message(from, self.clock.now_ticks);
                 self.end_pre_vote_on_request(message);
-                self.recovery.record_progress(from, identity.progress, out);
+                self.recovery.on_progress(from, identity.progress, out);
                 Ok(())
             }
             Disposition::Forgotten => Err(STALE_SENDER),
@@ -210,7 +210,7 @@ impl Host {
         if let Some(board) = self.protocol_mut::<Eventual>().filter(|_| response.is_new_to_board) {
             board.stop_awaiting(from);
         }
-        if response.part == Part::Log || response.referral.is_some() {
+        if response.referral.is_some() {
             self.apply_referral(from, &response, out);
         }
         self.update_page_request(from);
@@ -219,11 +219,6 @@ impl Host {
         }
         if response.part == Part::Log && self.is_repair_stuck() {
             self.strong.iter_mut().for_each(|strong| strong.mark_responsive(from));
-            // Ignores a response from an earlier release, which has no referral. Such a peer responds even if its own
-            // log has gaps.
-            if response.referral.is_none() {
-                return;
-            }
         }
         self.recovery.take_page(from, response, out);
         if self.is_repair_stuck() && has_enough_responses(self, Part::Log) {
@@ -371,8 +366,7 @@ impl Host {
     pub(super) fn record_use(&mut self, from: NodeId, message: &Message, out: &mut Out) {
         let Message::Recovery(Recovery::Told(response)) = message else { return };
         mutant!(LateReportIgnored if !self.recovery.expects(from, response) => return);
-        // Earlier releases send no referral, so they cannot confirm that the cluster is unused.
-        let is_used = response.referral.as_ref().map_or(response.part == Part::Log, |referral| !referral.is_unused);
+        let is_used = response.referral.as_ref().is_some_and(|referral| !referral.is_unused);
         let stored = &self.recovery.durable().cluster;
         // Only a node that is recovering or copying this part saves the report. A peer that is merely corrupt sends the
         // same report, and saving it at every restart would keep an unused cluster from bootstrapping again.

@@ -36,8 +36,6 @@ impl Restarts {
 /// The state that a restart deletes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[doc(hidden)]
-#[non_exhaustive]
 pub enum Extent {
     DefaultInstance,
     Instances,
@@ -46,8 +44,6 @@ pub enum Extent {
 
 /// The period between two restarts of any [`Extent`]. A later era compares as greater.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[doc(hidden)]
-#[non_exhaustive]
 pub struct Era {
     pub generation: u64,
     pub count: RestartCount,
@@ -80,14 +76,12 @@ impl Era {
 
 impl Host {
     /// This node's generation, restarts and resets.
-    #[doc(hidden)]
     #[must_use]
     pub fn era(&self) -> Era {
         Era { generation: self.generation(), count: self.restart_count() }
     }
 
     /// Performs this node's part of the restart that begins `era`. A node that is in that era already keeps its state.
-    #[doc(hidden)]
     pub fn join_restart(&mut self, era: Era, extent: Extent, out: &mut Out) {
         if era.is_ahead_of(self.era()) {
             if era.generation > self.generation() {
@@ -156,10 +150,9 @@ impl Host {
     }
 
     /// Whether the sender and this node are both lab nodes, so that this node follows the sender's restarts. A
-    /// production member that was started as a lab node by mistake thus does not follow its peers. Earlier releases
-    /// report neither their progress nor their mode, so they count as lab nodes.
+    /// production member that was started as a lab node by mistake thus does not follow its peers.
     fn shares_lab_with(&self, sender: Option<&Identity>) -> bool {
-        self.is_lab() && sender.is_none_or(|sender| sender.is_lab || sender.progress.is_none())
+        self.is_lab() && sender.is_none_or(|sender| sender.is_lab)
     }
 
     /// Lets an empty production node adopt the generation of a restored cluster, unless the node's start options name a

@@ -52,7 +52,6 @@ impl Host {
     /// towards fault tolerance, so readiness, the addition of a member, the doctor and the alerts all depend on this.
     ///
     /// The eventual board and the overlays have no quorums: see [`Host::has_copies`].
-    #[doc(hidden)]
     #[must_use]
     pub fn has_state(&self) -> bool {
         mutant!(ReadyWithLogAlone => return self.state() == State::Voting);
@@ -61,7 +60,6 @@ impl Host {
 
     /// Whether this node has the eventual board and its share of the hash table. A ready member needs them, because an
     /// operator may then wipe another node. A non-member holds neither.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_copies(&self) -> bool {
         mutant!(ReadyWithoutBoard => return !self.recovery.is_lost(Part::Overlay));

@@ -13,7 +13,6 @@ use crate::types::NodeId;
 /// The data that a new cluster from one node would have.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Survivor {
     /// Whether the node is an acceptor, and has lost neither instances nor registers. A learner receives neither.
     pub intact_acceptor: bool,

@@ -7,7 +7,6 @@ use xxhash_rust::xxh3::Xxh3Default;
 
 use super::members::Membership;
 use crate::cluster::ClusterId;
-pub use crate::compat::in_log_entries::*;
 use crate::types::{Ballot, NodeId};
 
 /// The content of an entry.
@@ -24,7 +23,7 @@ pub enum Command {
 }
 
 /// [`Command::Identify`] is encoded as a service command that starts with these bytes. The bytes denote command version
-/// 0, which no release uses, so earlier releases skip the entry.
+/// 0, which no service command has.
 const IDENTIFY: &[u8; 16] = b"\0\0\0\0\0\0\0\0\0cluster";
 
 fn encode_id(id: ClusterId) -> Vec<u8> {

@@ -76,15 +76,8 @@ struct PartialSnapshot {
     resends: u64,
     /// The cursor of the next chunk.
     next: Vec<u8>,
-    state: PartialState,
-}
-
-/// The received part of a snapshot's state.
-#[derive(Debug, Clone, Hash)]
-enum PartialState {
-    Rows(Box<Builder>),
-    /// The legacy format, from a node of an earlier version.
-    Text(Vec<u8>),
+    /// The rows received so far.
+    rows: Box<Builder>,
 }
 
 /// The state of a node that serves its snapshot.
@@ -92,8 +85,6 @@ enum PartialState {
 pub(super) struct SnapshotSender {
     /// The tick of the last request of a node that fetches the snapshot, or the entries after it.
     request_ticks: Option<u64>,
-    /// The snapshot's slot and its legacy encoding, cached while a node of an earlier version fetches it.
-    text: Option<(u64, Arc<[u8]>)>,
 }
 
 /// The reason to give up on a source that has no further entries.
@@ -264,9 +255,9 @@ impl Fetching {
     fn add_chunk(
         &mut self,
         (slot, hash): (u64, u64),
-        (offset, bytes): (u64, usize),
+        (offset, rows): (u64, &[u8]),
         members: Option<Arc<Membership>>,
-        add: impl FnOnce(&mut PartialSnapshot) -> Result<bool, &'static str>,
+        next: Option<Vec<u8>>,
     ) -> Result<bool, &'static str> {
         // A snapshot that covers more than the log to restore is rejected below.
         let is_late = self.exceeds_restore_goal(slot);
@@ -278,56 +269,29 @@ impl Fetching {
         if slot < held || (slot == held && offset != begun) {
             return Ok(false);
         }
-        let end = offset.saturating_add(bytes as u64);
+        let end = offset.saturating_add(rows.len() as u64);
         if slot <= self.agreed || is_late {
             return Err("the snapshot is outside the requested range");
         }
         let part = self.part.take().filter(|part| part.slot == slot);
-        let state = PartialState::Rows(Box::default());
-        let new = || PartialSnapshot { slot, hash, length: 0, taken: 0, resends: 0, next: Vec::new(), state };
+        let new =
+            || PartialSnapshot { slot, hash, length: 0, taken: 0, resends: 0, next: Vec::new(), rows: Box::default() };
         let part = self.part.insert(part.unwrap_or_else(new));
         if offset != part.length {
             // This chunk is from the middle of a new snapshot, so the node requests that snapshot from its beginning.
             return Ok(true);
         }
         (part.length, part.resends) = (end, 0);
-        if add(part)? {
-            let state = part.state.finish().ok_or("the fetched snapshot is incomplete or corrupt")?;
+        part.rows.add(rows).map_err(|_| "malformed snapshot rows")?;
+        if let Some(next) = next {
+            part.next = next;
+        } else {
+            let state = part.rows.finish().map_err(|_| "the fetched snapshot is incomplete or corrupt")?;
             (self.hash, self.part) = (hash, None);
             self.entries.clear();
             self.snapshot = Some(Snapshot { slot, hash, state, members });
         }
         Ok(true)
-    }
-}
-
-impl PartialSnapshot {
-    fn add_rows(&mut self, rows: &[u8], next: Option<Vec<u8>>) -> Result<bool, &'static str> {
-        let PartialState::Rows(builder) = &mut self.state else { return Err("row chunk in a legacy-format snapshot") };
-        builder.add(rows).map_err(|_| "malformed snapshot rows")?;
-        let is_last = next.is_none();
-        self.next = next.unwrap_or_default();
-        Ok(is_last)
-    }
-
-    fn add_legacy(&mut self, bytes: Vec<u8>, total: u64) -> Result<bool, &'static str> {
-        if self.length == bytes.len() as u64 {
-            self.state = PartialState::Text(Vec::new());
-        }
-        let PartialState::Text(text) = &mut self.state else {
-            return Err("legacy-format chunk in a row-format snapshot");
-        };
-        text.extend(bytes);
-        Ok(self.length >= total)
-    }
-}
-
-impl PartialState {
-    fn finish(&self) -> Option<Services> {
-        match self {
-            Self::Rows(builder) => builder.finish().ok(),
-            Self::Text(text) => Services::restore(text).ok(),
-        }
     }
 }
 
@@ -348,7 +312,6 @@ impl Log {
     }
 
     /// Whether a repair has received some of its data, for observers.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_partial_repair(&self) -> bool {
         self.fetching.iter().chain(&self.suspended).any(|fetching| fetching.is_repair() && fetching.has_progress())
@@ -358,8 +321,8 @@ impl Log {
         let now = self.now_ticks;
         let Some(fetching) = &mut self.fetching else { return };
         (fetching.request_ticks, fetching.is_overdue) = (now, false);
-        let (offset, next) = fetching.part.as_ref().map_or((0, Vec::new()), |part| (part.length, part.next.clone()));
-        let (epoch, after, rows) = (fetching.epoch, fetching.last_slot(), Some(next));
+        let (offset, rows) = fetching.part.as_ref().map_or((0, Vec::new()), |part| (part.length, part.next.clone()));
+        let (epoch, after) = (fetching.epoch, fetching.last_slot());
         out.send(fetching.from, Message::Fetch { epoch, after, offset, rows });
     }
 
@@ -369,12 +332,11 @@ impl Log {
     pub(crate) fn take_received_rows(&mut self) -> Option<(u64, u64, Services)> {
         let many = self.options.batch_bytes.saturating_mul(CHUNKS_PER_WRITE) as u64;
         let part = self.fetching.as_mut()?.part.as_mut()?;
-        let PartialState::Rows(builder) = &part.state else { return None };
         if part.length - part.taken < many {
             return None;
         }
         part.taken = part.length;
-        Some((part.slot, part.hash, builder.rows().clone()))
+        Some((part.slot, part.hash, part.rows.rows().clone()))
     }
 
     pub(super) fn tick_fetching(&mut self, out: &mut Out) {
@@ -408,7 +370,7 @@ impl Log {
         from: NodeId,
         epoch: Option<Ballot>,
         after: u64,
-        (offset, rows): (u64, Option<Vec<u8>>),
+        (offset, rows): (u64, Vec<u8>),
         out: &mut Out,
     ) {
         self.reset_join_timeout(from);
@@ -435,11 +397,7 @@ impl Log {
             Piece::Entries { after, entries }
         } else {
             self.snapshot_sender.request_ticks = Some(self.now_ticks);
-            let piece = match rows {
-                Some(rows) => self.rows_chunk(offset, &rows),
-                None => self.legacy_chunk(offset),
-            };
-            let Some(piece) = piece else { return out.ignore(from, "no such snapshot chunk") };
+            let Some(piece) = self.rows_chunk(offset, &rows) else { return out.ignore(from, "no such snapshot chunk") };
             piece
         };
         out.send(from, Message::Fetched { epoch, piece });
@@ -462,21 +420,6 @@ impl Log {
         Some(Piece::Rows { slot: *slot, hash: *hash, offset, rows: page.rows, next, members: members.clone() })
     }
 
-    /// A chunk in the legacy format, for a node of an earlier version. The encoding is cached until the last chunk is
-    /// sent.
-    fn legacy_chunk(&mut self, offset: u64) -> Option<Piece> {
-        let Snapshot { slot, hash, state, members } = self.durable.snapshot.as_ref()?;
-        let text = self.snapshot_sender.text.take().filter(|(of, _)| of == slot);
-        let text = text.map_or_else(|| state.snapshot(), |(_, text)| text);
-        let begin = usize::try_from(offset).unwrap_or(usize::MAX).min(text.len());
-        let end = begin.saturating_add(self.options.batch_bytes).min(text.len());
-        let (offset, total, bytes) = (begin as u64, text.len() as u64, text[begin..end].to_vec());
-        if end < text.len() {
-            self.snapshot_sender.text = Some((*slot, text));
-        }
-        Some(Piece::Snapshot { slot: *slot, hash: *hash, offset, total, bytes, members: members.clone() })
-    }
-
     pub(super) fn on_fetched(&mut self, from: NodeId, epoch: Option<Ballot>, piece: Piece, out: &mut Out) {
         let is_over = epoch.is_some() && self.durable.promised != epoch;
         let is_awaited = |fetching: &&mut Fetching| fetching.from == from && fetching.epoch == epoch && !is_over;
@@ -487,10 +430,7 @@ impl Log {
         let added = match piece {
             Piece::Entries { after, entries } => fetching.add_entries(after, entries),
             Piece::Rows { slot, hash, offset, rows, next, members } => {
-                fetching.add_chunk((slot, hash), (offset, rows.len()), members, |part| part.add_rows(&rows, next))
-            }
-            Piece::Snapshot { slot, hash, offset, total, bytes, members } => {
-                fetching.add_chunk((slot, hash), (offset, bytes.len()), members, |part| part.add_legacy(bytes, total))
+                fetching.add_chunk((slot, hash), (offset, &rows), members, next)
             }
         };
         match added {
@@ -590,7 +530,8 @@ mod tests {
     fn fetch_accepts_snapshot_of_any_size() {
         let mut fetching = Fetching::new(None, NodeId::GUEST, Purpose::Follow, 0, 0, 9);
         for gibibytes in 0..4096 {
-            assert_eq!(fetching.add_chunk((5, 0), (gibibytes << 30, 1 << 30), None, |_| Ok(false)), Ok(true));
+            fetching.part.iter_mut().for_each(|part| part.length = gibibytes << 30);
+            assert_eq!(fetching.add_chunk((5, 0), (gibibytes << 30, &[]), None, Some(Vec::new())), Ok(true));
         }
     }
 }

@@ -68,7 +68,6 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-pub use crate::compat::in_log_members::*;
 use crate::quorum::Members;
 use crate::types::NodeId;
 

@@ -63,10 +63,9 @@ pub enum Message {
         after: u64,
         /// How many bytes of a snapshot the sender has.
         offset: u64,
-        /// The cursor from the previous chunk; `None` from a node of an earlier version, which supports only the legacy
-        /// snapshot format.
-        #[serde(default, skip_serializing_if = "Option::is_none", with = "serde_bytes")]
-        rows: Option<Vec<u8>>,
+        /// The cursor from the previous chunk; empty before the first.
+        #[serde(with = "serde_bytes")]
+        rows: Vec<u8>,
     },
     #[serde(rename = "log.fetched", with = "fetched")]
     Fetched { epoch: Option<Ballot>, piece: Piece },
@@ -142,21 +141,6 @@ pub enum Piece {
         /// The membership at that slot; `None` for the initial members.
         members: Option<Arc<Membership>>,
     },
-    /// A chunk of a snapshot in the legacy format, from or for a node of an earlier version.
-    Snapshot {
-        /// The last slot that the snapshot covers.
-        slot: u64,
-        /// The hash of the chain up to it.
-        hash: u64,
-        /// The chunk's offset, in bytes.
-        offset: u64,
-        /// The length of the whole snapshot.
-        total: u64,
-        /// The chunk's bytes.
-        bytes: Vec<u8>,
-        /// The membership at that slot; `None` for the initial members.
-        members: Option<Arc<Membership>>,
-    },
 }
 
 impl Piece {
@@ -164,7 +148,7 @@ impl Piece {
     pub(super) fn weight(&self) -> usize {
         match self {
             Self::Entries { entries, .. } => weight_of(entries),
-            Self::Snapshot { bytes, .. } | Self::Rows { rows: bytes, .. } => bytes.len(),
+            Self::Rows { rows, .. } => rows.len(),
         }
     }
 }
@@ -274,7 +258,7 @@ mod accept {
     }
 }
 
-/// The fields of `log.fetched`: entries, rows of a snapshot, or a chunk in the legacy format.
+/// The fields of `log.fetched`: entries, or rows of a snapshot.
 mod fetched {
     use super::*;
 
@@ -292,10 +276,6 @@ mod fetched {
         slot: Option<u64>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         offset: Option<u64>,
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        total: Option<u64>,
-        #[serde(default, skip_serializing_if = "Option::is_none", with = "serde_bytes")]
-        bytes: Option<Vec<u8>>,
         #[serde(default, skip_serializing_if = "Option::is_none", with = "serde_bytes")]
         rows: Option<Vec<u8>>,
         #[serde(default, skip_serializing_if = "Option::is_none", with = "serde_bytes")]
@@ -325,39 +305,20 @@ mod fetched {
                 members: members.clone(),
                 ..none
             },
-            Piece::Snapshot { slot, hash, offset, total, bytes, members } => Members {
-                epoch,
-                hash: Some(hash.cast_signed()),
-                slot: Some(*slot),
-                offset: Some(*offset),
-                total: Some(*total),
-                bytes: Some(bytes.clone()),
-                members: members.clone(),
-                ..none
-            },
         };
         members.serialize(serializer)
     }
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(members: D) -> Result<(Option<Ballot>, Piece), D::Error> {
-        let Members { epoch, after, hash, entries, slot, offset, total, bytes, rows, next, members } =
-            Members::deserialize(members)?;
+        let Members { epoch, after, hash, entries, slot, offset, rows, next, members } = Members::deserialize(members)?;
         let part = slot.zip(hash.map(i64::cast_unsigned)).zip(offset);
-        let piece = match (entries, rows, bytes) {
-            (Some(entries), None, None) => {
+        let piece = match (entries, rows) {
+            (Some(entries), None) => {
                 after.map(|after| Ok(Piece::Entries { after, entries: decode(&entries)? })).transpose()?
             }
-            (None, Some(rows), None) => {
+            (None, Some(rows)) => {
                 part.map(|((slot, hash), offset)| Piece::Rows { slot, hash, offset, rows, next, members })
             }
-            (None, None, Some(bytes)) => part.zip(total).map(|(((slot, hash), offset), total)| Piece::Snapshot {
-                slot,
-                hash,
-                offset,
-                total,
-                bytes,
-                members,
-            }),
             _ => None,
         };
         Ok((epoch, piece.ok_or_else(|| D::Error::custom("a struct member is missing"))?))

@@ -17,7 +17,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use synod_base::{error, info, warn};
+use log::{error, info, warn};
 
 use super::entries::{Command, Entry, first_page};
 use super::fetch::{Fetching, Purpose};
@@ -157,7 +157,6 @@ impl Log {
     }
 
     /// Whether no client has ever written to this log or changed its members.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_unused(&self) -> bool {
         let DurableState { entries, snapshot, gaps, .. } = &self.durable;

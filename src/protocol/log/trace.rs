@@ -11,7 +11,6 @@ use crate::types::Ballot;
 
 /// The last commit index and length that a leader and a follower exchanged, to detect redundant idle messages.
 #[derive(Debug, Default, PartialEq, Eq, Clone, Copy)]
-#[doc(hidden)]
 pub struct Repeated {
     committed: Option<u64>,
     length: Option<u64>,
@@ -19,7 +18,6 @@ pub struct Repeated {
 
 impl Message {
     /// Whether this is a message of phase 1.
-    #[doc(hidden)]
     pub const fn is_of_campaign(&self) -> bool {
         matches!(self, Self::Prepare { .. } | Self::Promise { .. } | Self::Reject { .. })
     }
@@ -29,13 +27,11 @@ impl Message {
     }
 
     /// Whether this is an Accept without entries.
-    #[doc(hidden)]
     pub const fn is_idle(&self) -> bool {
         matches!(self, Self::Accept { began: None, entries, .. } if entries.is_empty())
     }
 
     /// Whether this message carries nothing new since the last one between the same nodes. Updates `last`.
-    #[doc(hidden)]
     pub fn repeats(&self, last: &mut Repeated) -> bool {
         let now = match self {
             Self::Accept { committed, .. } if self.is_idle() => Repeated { committed: Some(*committed), ..*last },
@@ -81,7 +77,7 @@ impl Message {
                 entries: Some(entries.len() as u64),
                 ..Description::new(name, *epoch)
             },
-            Self::Fetched { epoch, piece: Piece::Snapshot { slot, .. } | Piece::Rows { slot, .. } } => {
+            Self::Fetched { epoch, piece: Piece::Rows { slot, .. } } => {
                 Description { counter: Some(*slot), ..Description::new(name, *epoch) }.with_note("snapshot chunk")
             }
         }
@@ -117,10 +113,6 @@ impl Message {
             Self::Fetched { epoch, piece: Piece::Rows { slot, offset, rows, next, .. } } => {
                 let last = if next.is_none() { ", last chunk" } else { "" };
                 let what = format!(", snapshot of {slot}: {} bytes of rows from {offset}{last}", rows.len());
-                ("Fetched", *epoch, what)
-            }
-            Self::Fetched { epoch, piece: Piece::Snapshot { slot, offset, total, bytes, .. } } => {
-                let what = format!(", snapshot of {slot}: {} bytes from {offset} of {total}", bytes.len());
                 ("Fetched", *epoch, what)
             }
             Self::Confirm { epoch, round } => ("Confirm", Some(*epoch), format!(", round {round}")),

@@ -403,7 +403,6 @@ mutants! {
     TpcReportsUnsavedId: "reports a transaction ID that a full disk has not reserved", Scripts;
     QuietPeersExpire: "suspects quiet followers that the coordinator reports as alive", Scripts;
     ProbeNeedsNoResponse: "trusts a quiet follower that does not respond to a probe", Scripts;
-    QuietBesideEarlierRelease: "stops broadcasting heartbeats that an earlier release needs", Scripts;
     TransferTimesOut: "gives up a transfer that is making progress", NodeSeeds;
     UnreachableLeaderStays: "follows a leader that it cannot call", NodeSeeds;
     UnreachablePeerUnanswered: "withholds its vote from the only possible leader, which it cannot call", NodeSeeds;
@@ -422,7 +421,6 @@ mutants! {
     FastQuorumsShareBallot: "uses one fast ballot for all acceptors and for the fixed quorum", Seeds;
     FixedQuorumFollowsProposer: "sends Offers to another majority than its peers do", Seeds;
     InheritsOutsideFixedQuorum: "copies an acceptance of the fixed quorum although it is outside that quorum", Scripts;
-    SendsOutsideFixedQuorum: "sends an acceptance of the fixed quorum to a recovering node outside that quorum", Scripts;
     VotesOutsideFixedQuorum: "accepts an Offer to the fixed quorum although it is outside that quorum", Scripts;
     FastVotesBeforeRaise: "uses the fixed quorum and the vote file before the cluster version is raised", Scripts;
     VoteFileOvertakesDatabase: "syncs only the vote file although the database has unsynced writes", Store;

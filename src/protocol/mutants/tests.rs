@@ -50,7 +50,6 @@ const TABLES: &[(&str, fn())] = &[
     ("copied_offer", fast_ballot::only_acceptors_copy_a_fast_acceptance),
     ("copied_fixed_offer", fixed_quorum::only_the_fixed_quorum_copies_its_acceptances_of_the_current_view),
     ("outside_fixed_quorum", fixed_quorum::a_node_outside_the_quorum_accepts_only_offers_to_all_acceptors),
-    ("withheld_offer", instances::a_vote_of_the_fixed_quorum_is_sent_only_to_that_quorum),
     ("raised_version", instances::the_first_decision_raises_the_version_and_starts_the_fixed_quorum),
     ("archived_acceptor", archive::an_archived_instance_responds_as_if_it_had_accepted_the_value),
     ("stale_cursor", catch_up::cursor_is_invalid_after_peer_renumbers_values),
@@ -140,7 +139,6 @@ const TABLES: &[(&str, fn())] = &[
     ("forced_elections", elections::forced_elections_do_not_cascade),
     ("quiet_cost", quiet::each_follower_costs_22_exchanges_a_second),
     ("quiet_cut", quiet::any_one_way_cut_is_found_and_no_node_loses_the_coordinator),
-    ("quiet_earlier_release", quiet::all_nodes_broadcast_while_one_runs_an_earlier_release),
 ];
 
 /// A test with its name.

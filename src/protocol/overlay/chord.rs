@@ -90,12 +90,12 @@ pub(crate) mod tests;
 
 use std::collections::{BTreeMap, VecDeque};
 
+use log::debug;
 use lookup::{Lookup, Purpose};
 pub use message::{Digest, Message};
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 use storage::{Lease, Operation};
-use synod_base::debug;
 pub use table::{MAX_LIST, VirtualNode};
 
 use super::counter::DurableSequence;
@@ -104,7 +104,6 @@ use super::pace::Pace;
 use super::ring::{Point, Position, points_of};
 use super::{DurableState, Failure, Namespace};
 use crate::Out;
-pub use crate::compat::in_overlay_chord::*;
 use crate::overlay::{Answer, Record, done};
 use crate::types::{NodeId, RequestId};
 

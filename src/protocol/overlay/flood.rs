@@ -103,7 +103,7 @@ pub enum Message {
         time_to_live: u32,
         route: Vec<NodeId>,
     },
-    /// An announcement is a hit without a route and without a value. Releases up to 0.5.0 ignore it.
+    /// An announcement is a hit without a route and without a value.
     Hit {
         id: u64,
         version: Version,

@@ -3,7 +3,7 @@
 //! The proposer is the distinguished learner: it counts the acceptances and sends Commit to the other nodes.
 //! A node that misses a Commit learns the value later, by [catch-up](super::catch_up).
 
-use synod_base::error;
+use log::error;
 
 pub use super::message::{Answer, Ask, Known};
 use super::{Message, Paxos};

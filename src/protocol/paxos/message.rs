@@ -91,8 +91,7 @@ pub struct Ask {
     pub life: Option<u64>,
     /// The number of the last decision that the sender has read from this peer.
     pub after: u64,
-    /// The digest of the peer's instances up to `after`. Earlier releases omit this field, and all fields declared
-    /// after `open`.
+    /// The digest of the peer's instances up to `after`; `None` in the first request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after_digest: Option<u64>,
     /// The number of decisions that the sender has learned.
@@ -107,10 +106,10 @@ pub struct Ask {
     /// The sender's incarnation, which the response repeats. Set only if the sender has an archive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nonce: Option<u64>,
-    /// Whether the sender supports batches.
+    /// Whether the sender takes batches and Chosen, as production nodes do.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub batches: bool,
-    /// Whether the sender supports Chosen.
+    /// Equal to `batches`. Only 0.6.0 reads it, and sends no Chosen without it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub hashes: bool,
 }
@@ -123,8 +122,7 @@ pub struct Answer {
     pub life: u64,
     /// The number of the last decision on this page.
     pub upto: u64,
-    /// The digest of the peer's instances up to `upto`. Earlier releases omit this field, and all fields declared after
-    /// `accepted`.
+    /// The digest of the peer's instances up to `upto`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upto_digest: Option<u64>,
     /// Whether more pages follow.
@@ -136,10 +134,10 @@ pub struct Answer {
     /// The nonce of the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nonce: Option<u64>,
-    /// Whether the peer supports batches.
+    /// Whether the peer takes batches and Chosen, as production nodes do.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub batches: bool,
-    /// Whether the peer supports Chosen.
+    /// Equal to `batches`. Only 0.6.0 reads it, and sends no Chosen without it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub hashes: bool,
 }

@@ -13,8 +13,6 @@ pub struct Options {
     pub learn_ticks: u64,
     /// The maximum number of instances on a node, unless the cluster sets a [limit].
     pub max_instances: usize,
-    /// Has no effect: every ballot goes to all acceptors, so that the fastest majority decides.
-    pub thrifty: bool,
     /// How long a node waits for the decision after it has accepted a value, in ticks. It then starts its own ballot
     /// with that value. This recovers a chosen value even if every record of the decision is lost, so decisions need
     /// not be synced. `None` in the lab, where a node acts only on a client's call.
@@ -33,7 +31,6 @@ impl Default for Options {
             max_pause_ticks: 64,
             learn_ticks: 100,
             max_instances: limit::DEFAULT_INSTANCES,
-            thrifty: false,
             finish_ticks: None,
             fast: false,
             archive: false,

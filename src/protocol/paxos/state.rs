@@ -3,7 +3,7 @@
 use crate::types::{Ballot, Value};
 
 /// The persistent state of one instance. Lamport's acceptor has only the first two fields.
-#[derive(Clone, Default, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct InstanceState {
     /// The highest ballot promised.
     pub promised: Option<Ballot>,
@@ -34,18 +34,5 @@ impl InstanceState {
     #[must_use]
     pub fn weight(&self) -> usize {
         [&self.accepted, &self.decided].into_iter().flatten().map(|(_, value)| value.as_str().len()).sum()
-    }
-}
-
-// Traces contain this `Debug` output, so it prints the type's former name, as earlier releases did.
-impl std::fmt::Debug for InstanceState {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { promised, accepted, is_inherited, decided } = self;
-        f.debug_struct("Remembered")
-            .field("promised", promised)
-            .field("accepted", accepted)
-            .field("is_inherited", is_inherited)
-            .field("decided", decided)
-            .finish()
     }
 }

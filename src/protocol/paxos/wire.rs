@@ -13,7 +13,6 @@ use crate::method::{ANY, BALLOT, Entry, Parameter, Role, Shapes};
 use crate::types::{Ballot, Instance, Value};
 
 /// The messages of single-decree Paxos. In a lab, guests may send them, too, without an envelope.
-#[doc(hidden)]
 pub const CALLS: [Entry; 5] = [
     Entry {
         name: "accept",
@@ -77,7 +76,6 @@ const fn parameter(name: &'static str, types: &'static [&'static str]) -> Parame
 /// The parameters of a call, with the envelope at the end.
 #[derive(Serialize)]
 #[serde(untagged)]
-#[doc(hidden)]
 pub enum Params<'a, E> {
     Prepare(Ballot, &'a Instance, E),
     Value(Ballot, &'a Value, &'a Instance, E),
@@ -116,7 +114,6 @@ impl Message {
     }
 
     /// The parameters of a message that is a call.
-    #[doc(hidden)]
     pub fn params<E>(&self, envelope: E) -> Option<Params<'_, E>> {
         match self {
             Self::Prepare { instance, ballot } => Some(Params::Prepare(*ballot, instance, envelope)),
@@ -130,7 +127,6 @@ impl Message {
     }
 
     /// Decodes a call into its message and its envelope.
-    #[doc(hidden)]
     pub fn read<'de, D: Deserializer<'de>, E: Deserialize<'de>>(
         method: &str,
         params: D,
@@ -209,8 +205,7 @@ impl Message {
             // on it.
             _ => return None,
         };
-        // Earlier releases leave the instance out of the result, so it defaults to the request's instance.
-        let named = (answer.instance.unwrap_or_else(|| instance.clone()), answer.promised_ballot?);
+        let named = (answer.instance?, answer.promised_ballot?);
         let (instance, ballot) = voted_for(named, (instance, requested), is_granted);
         Some(match self {
             _ if !is_granted => Self::Reject { instance, ballot: requested, promised: ballot },
@@ -233,7 +228,6 @@ impl Message {
     }
 
     /// The value that this message requests its receiver to accept or to learn.
-    #[doc(hidden)]
     pub const fn value(&self) -> Option<&Value> {
         match self {
             Self::Accept { value, .. } | Self::Commit { value, .. } | Self::Offer { value, .. } => Some(value),

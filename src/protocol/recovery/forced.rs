@@ -40,7 +40,6 @@ impl Durable {
     }
 
     /// This node's losses, one sentence each.
-    #[doc(hidden)]
     #[must_use]
     pub fn losses(&self) -> Vec<String> {
         let mut losses: Vec<String> = self.recovery.forgotten.iter().map(|part| part.lost().to_owned()).collect();
@@ -59,7 +58,6 @@ impl Durable {
 
     /// The records that declare this node's remaining state complete. They are used when the node becomes the only
     /// member of a new cluster.
-    #[doc(hidden)]
     #[must_use]
     pub fn declare_complete(&self, at: &str, random: u64) -> Vec<AnyRecord> {
         let before = self.recovery.life;
@@ -77,7 +75,6 @@ impl Durable {
 
 impl DurableState {
     /// Whether a forced recovery was requested, and is not complete.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_forced(&self) -> bool {
         self.request().is_some()

@@ -19,25 +19,21 @@ pub struct Identity {
     pub incarnations: BTreeMap<NodeId, u64>,
     /// The lab's count of restarts and resets in this generation, encoded as in [`crate::Record::Restart`].
     pub restarts: u64,
-    /// The sender's view of its cluster. This field and the following ones are sent separately from the text form,
-    /// because earlier releases must still be able to parse that form.
+    /// The sender's view of its cluster. This field and the following ones are sent separately from the text form.
     pub cluster: Cluster,
     /// Whether the sender's start options name no other node.
     pub lacks_contacts: bool,
-    /// How many batches the sender had synced when the message left. Earlier releases leave it out.
-    pub progress: Option<u64>,
-    /// Whether the sender is a lab node. Earlier releases leave it out.
+    /// How many batches the sender had synced when the message left.
+    pub progress: u64,
+    /// Whether the sender is a lab node.
     pub is_lab: bool,
-    /// Set until the members have accepted the sender's data directory. Earlier releases leave it out.
-    #[doc(hidden)]
+    /// Set until the members have accepted the sender's data directory.
     pub pre_vote: Option<PreVote>,
 }
 
 /// The mark of a process whose data directory the members have not accepted yet: see `host::readmission::pre_vote`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[doc(hidden)]
-#[non_exhaustive]
 pub enum PreVote {
     /// The directory has state, but may be an old copy.
     Restart,

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::state::{BootId, Part};
-pub use crate::compat::in_recovery_message::*;
 use crate::log::members::Membership;
 use crate::log::message::LogSummary;
 use crate::overlay::Item;
@@ -28,8 +27,7 @@ pub enum Message {
         /// Whether the sender is empty too, and has found no corruption.
         #[serde(rename = "flag")]
         blank: bool,
-        /// The boot ID of the node that sent `Blank`. The response is valid only for that boot. Earlier releases leave
-        /// it out.
+        /// The boot ID of the node that sent `Blank`. The response is valid only for that boot.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         life: Option<BootId>,
         /// The sender's initial members, or the members with which it would bootstrap.
@@ -134,7 +132,7 @@ pub struct Verdict {
     pub(crate) log: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) instances: Option<bool>,
-    /// Whether the sender has all state for its addition. Releases up to 0.3.0 leave it out.
+    /// Whether the sender has all state for its addition.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) has_state: Option<bool>,
 }
@@ -205,7 +203,7 @@ pub struct Inquiry {
 }
 
 /// One page of a response.
-#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "Members", into = "Members")]
 pub struct InquiryResponse {
     /// The requested part.
@@ -220,7 +218,7 @@ pub struct InquiryResponse {
     /// The response to [`Inquiry::learn`]. With it, `page` omits the instances that have a learned value.
     pub learned: Option<Box<learner::Answer>>,
     /// The sender's report about its cluster. Every response about the log or the instances has one, even if `page` is
-    /// `None`. Earlier releases leave it out.
+    /// `None`.
     pub referral: Option<Box<Referral>>,
     /// Whether the content may be incomplete, so that it counts only in a forced recovery.
     pub is_salvaged: bool,
@@ -229,36 +227,18 @@ pub struct InquiryResponse {
     /// Whether the requester is no member yet, and the sender's eventual board has none of its operations.
     pub is_new_to_board: bool,
     /// Whether the requester was in its pre-vote, so that the sender has not saved the requester's incarnation.
-    #[doc(hidden)]
     pub is_pre_vote: bool,
-    /// The boot IDs that the sender has saved. Releases up to 0.5.0 leave them out.
-    #[doc(hidden)]
+    /// The boot IDs that the sender has saved.
     pub seen: Vec<SeenBoot>,
 }
 
 /// The newest boot ID of a node that a responder has saved, and the number of batches that this boot had synced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct SeenBoot {
     pub node: NodeId,
     pub life: BootId,
     #[serde(rename = "batches")]
     pub progress: u64,
-}
-
-// Traces contain this `Debug` output, so it prints the type's former name, as earlier releases did.
-impl std::fmt::Debug for InquiryResponse {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { part, incarnation, after, page, learned, referral, .. } = self;
-        f.debug_struct("Told")
-            .field("part", part)
-            .field("incarnation", incarnation)
-            .field("after", after)
-            .field("page", page)
-            .field("learned", learned)
-            .field("referral", referral)
-            .finish()
-    }
 }
 
 /// A node's report about its cluster. The node sends it even while it is not allowed to vote.

@@ -12,7 +12,7 @@ use crate::types::{Malformed, NodeId, digits};
 ///
 /// A node that continues from its disk keeps its incarnation and increments its start. A node that has lost state takes
 /// a new incarnation, above all that any node knows.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BootId {
     /// Identifies the persistent state: 0 for the state since the bootstrap. The upper half counts the losses
     /// ([`BootId::count`]). In the lower half, the first 8 bits hold how many incarnations ago all state was lost, and
@@ -24,19 +24,6 @@ pub struct BootId {
     pub nonce: u64,
     /// How many batches the node had synced at this start.
     pub progress: u64,
-}
-
-// Traces contain this `Debug` output, so it prints the type's former name, as earlier releases did.
-impl fmt::Debug for BootId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { incarnation, start, nonce, progress } = self;
-        f.debug_struct("Life")
-            .field("incarnation", incarnation)
-            .field("start", start)
-            .field("nonce", nonce)
-            .field("progress", progress)
-            .finish()
-    }
 }
 
 impl BootId {
@@ -72,7 +59,7 @@ impl BootId {
 
     /// Whether both boot IDs belong to the same process. Their incarnations may differ, because a running process can
     /// take a new one.
-    pub(crate) const fn is_same_process(self, other: Self) -> bool {
+    pub const fn is_same_process(self, other: Self) -> bool {
         self.start == other.start && self.nonce == other.nonce && self.progress == other.progress
     }
 
@@ -233,7 +220,6 @@ impl Corruption {
     const ROLLBACK: &str = "the directory is an old copy or was rolled back";
 
     /// The report that a peer has seen a later state of this node. It is filed under the database as a whole.
-    #[doc(hidden)]
     #[must_use]
     pub fn rollback(witness: NodeId, at: String) -> Self {
         let what = format!("{}: node {witness} has seen a later state of this node", Self::ROLLBACK);
@@ -241,7 +227,6 @@ impl Corruption {
     }
 
     /// Whether a description is that of a [`Corruption::rollback`].
-    #[doc(hidden)]
     #[must_use]
     pub fn is_rollback(what: &str) -> bool {
         what.starts_with(Self::ROLLBACK)
@@ -307,7 +292,6 @@ pub enum Record {
     /// The cluster's identity or acceptors have changed.
     Cluster(Box<Stored>),
     /// A peer has seen a later state of this node than its directory has.
-    #[doc(hidden)]
     RolledBack {
         /// The peer.
         witness: NodeId,

@@ -63,7 +63,6 @@ pub struct Stored {
 
 impl crate::registry::Message {
     /// The register that this message reads or writes.
-    #[doc(hidden)]
     #[must_use]
     pub fn register(&self) -> Option<&str> {
         match self {

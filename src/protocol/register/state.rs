@@ -12,20 +12,12 @@ use crate::registry::state::{Field, Persistent, Table, Writer};
 use crate::types::Value;
 
 /// A value with its timestamp.
-#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Timestamped {
     /// The timestamp.
     pub timestamp: Timestamp,
     /// The value.
     pub value: Value,
-}
-
-// Written by hand to keep the type name that earlier releases printed, because traces contain this output.
-impl std::fmt::Debug for Timestamped {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { timestamp, value } = self;
-        f.debug_struct("Held").field("timestamp", timestamp).field("value", value).finish()
-    }
 }
 
 /// A register has a new value.

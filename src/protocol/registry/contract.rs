@@ -37,11 +37,9 @@ pub trait Steps: fmt::Debug {
     fn meet(&mut self, _members: &Members, _out: &mut Out) {}
 
     /// Sets whether the leader and the live nodes have been stable for a while. Called like [`Steps::meet`].
-    #[doc(hidden)]
     fn set_quiet(&mut self, _is_quiet: bool) {}
 
     /// Sets which other members have sent a message recently. Called like [`Steps::meet`].
-    #[doc(hidden)]
     fn set_live(&mut self, _is_live: &dyn Fn(NodeId) -> bool) {}
 
     /// The node has learned the initial members.
@@ -105,18 +103,6 @@ pub trait Recoverable: Steps {
     fn recovered(&mut self, _losses: u64, _out: &mut Out) -> bool {
         true
     }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.2.0", note = "use `on_state_loss`")]
-    fn set_back(&mut self, losses: u64, out: &mut Out) {
-        self.on_state_loss(losses, out);
-    }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.2.0", note = "use `set_recovering`")]
-    fn set_forgetful(&mut self, is_recovering: bool, losses: u64) {
-        self.set_recovering(is_recovering, losses);
-    }
 }
 
 /// A protocol in the registry. It keeps the contract in [`crate`].
@@ -125,12 +111,6 @@ pub trait Protocol: Recoverable + Sized {
     const NAME: &'static str;
     /// The name of a call's result in the trace.
     const ENDED: &'static str = "Ended";
-    /// Has no effect: every node runs every protocol.
-    #[deprecated(since = "0.2.0", note = "implement `Steps::set_acceptors`")]
-    const IS_FOUNDERS: bool = false;
-    /// Has no effect.
-    #[deprecated(since = "0.4.0", note = "generators are seeded in the order of the registry")]
-    const IS_SEEDED_FIRST: bool = false;
     /// The protocol's options.
     type Options: fmt::Debug + Clone + Copy + Default + Eq;
     /// The protocol's peer messages. This is an enum, and each variant is named after its method on the wire.
@@ -179,7 +159,6 @@ pub trait Protocol: Recoverable + Sized {
 
     /// For a call that writes, the name of its service and the size of its values in bytes; `None` for any other call. A
     /// node limits the bytes of the writes that it has in flight for each service.
-    #[doc(hidden)]
     fn written_bytes(_ask: &Self::Ask) -> Option<(&'static str, usize)> {
         Some((Self::NAME, 0))
     }
@@ -199,16 +178,4 @@ pub trait Protocol: Recoverable + Sized {
 
     /// Describes a call's result for the trace.
     fn about_done(done: &Self::Done) -> String;
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.2.0", note = "use `on_disk_full`")]
-    fn lose_room(&mut self, kept: &Self::Memory, out: &mut Out) {
-        self.on_disk_full(kept, out);
-    }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.2.0", note = "use `disk_full_result`")]
-    fn without_room(ask: &Self::Ask) -> Self::Done {
-        Self::disk_full_result(ask)
-    }
 }

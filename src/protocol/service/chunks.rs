@@ -59,7 +59,6 @@ impl<'a> ChunkWriter<'a> {
 }
 
 /// Writes rows as one chunk, and returns the position after it.
-#[doc(hidden)]
 pub fn write(rows: &[u8], after: FilePosition, to: &mut dyn Write) -> io::Result<FilePosition> {
     // The length always fits into 32 bits, because each row comes from a request, and requests are limited to far less
     // than 4 GiB.
@@ -74,7 +73,6 @@ pub fn write(rows: &[u8], after: FilePosition, to: &mut dyn Write) -> io::Result
 ///
 /// # Errors
 /// `UnexpectedEof` or `InvalidData` if the file is truncated or corrupt; the message names the chunk.
-#[doc(hidden)]
 pub fn read(
     mut from: impl Read,
     mut now: FilePosition,
@@ -91,7 +89,6 @@ pub fn read(
 }
 
 /// Reads the chunk at a position into `rows`, and returns the position after it.
-#[doc(hidden)]
 pub fn read_chunk(from: &mut impl Read, now: FilePosition, rows: &mut Vec<u8>) -> io::Result<FilePosition> {
     let (mut length, mut hash) = ([0; 4], [0; 8]);
     from.read_exact(&mut length)?;

@@ -43,11 +43,9 @@ pub(super) const V9: u8 = 9;
 /// The version that adds deletes by prefix, and puts that keep a key's lifetime.
 pub(super) const V8: u8 = 8;
 /// The version in which clusters have an ID, acceptors follow the members, and the limit on instances can be set.
-#[doc(hidden)]
 pub const V7: u8 = 7;
 /// The command version that adds three things to the state: tombstones of evicted clients, idle marks of sessions, and
 /// the gaps that restores skip. It also keeps key history by default, and expires objects only after their deadline.
-#[doc(hidden)]
 pub const V6: u8 = 6;
 /// The first version.
 const FIRST: u8 = 1;
@@ -629,7 +627,6 @@ impl<'a> Action<'a> {
         Parts { name, owner: None, text, fence }
     }
 
-    #[doc(hidden)]
     pub fn check(&self, limits: &Limits) -> Result<(), Refusal> {
         let Parts { name, owner, text, .. } = self.parts();
         name.map_or(Ok(()), |(what, name)| limits.name(what, name))?;
@@ -677,7 +674,6 @@ impl<'a> Action<'a> {
     }
 
     /// The session that the action refers to. Using a session in an action also renews it.
-    #[doc(hidden)]
     pub const fn session(&self) -> Option<SessionKey<'a>> {
         match *self {
             Self::KvPutFor { lease: Lease::Session(session), .. }

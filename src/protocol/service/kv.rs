@@ -21,7 +21,6 @@ use super::journal::{self, Journal};
 use super::limits::{Limits, check_limit, size};
 use super::reply::{Notice, Position, Refusal, Reply, Resource};
 use super::table::Rows;
-pub use crate::compat::in_service_kv::*;
 use crate::types::Value;
 use crate::values::integer;
 
@@ -29,7 +28,6 @@ mod entries;
 pub mod expiry;
 pub mod history;
 pub mod limits;
-#[doc(hidden)]
 pub mod query;
 #[cfg(test)]
 mod tests;
@@ -92,7 +90,7 @@ pub(super) struct Kv {
     floor: u64,
     journal: Journal<KvEvent>,
     /// The limits of keys and values. A snapshot encodes this field and the following ones after the rest of the state,
-    /// because earlier versions lack them.
+    /// because old snapshots lack them.
     #[serde(skip)]
     pub(super) limits: KvLimits,
     #[serde(skip)]
@@ -345,8 +343,8 @@ impl Kv {
             hash.update(&part.to_le_bytes());
         }
         self.journal.digest(hash);
-        // Only custom limits enter the hash, so that with the default limits it equals the hash that earlier versions
-        // compute.
+        // Only custom limits enter the hash, so that with the default limits it equals the hash that old snapshots
+        // store.
         if let Some(KvLimits { keys, bytes, value_bytes }) = self.custom_limits() {
             [keys, bytes, value_bytes].into_iter().for_each(|limit| hash.update(&limit.to_le_bytes()));
         }
@@ -359,7 +357,6 @@ impl Kv {
 }
 
 /// Takes as many rows as one response may contain, and at least one.
-#[doc(hidden)]
 pub fn page<T>(rows: impl Iterator<Item = T>, bytes_of: impl Fn(&T) -> usize, limit: usize) -> Page<T> {
     let mut entries = Vec::new();
     let mut bytes = 0;

@@ -1,14 +1,13 @@
-//! Commands as the first release wrote them.
+//! Retries of requests that a stored log has in the form of early 0.1.0.
 //!
-//! Three things were added to commands of version 1 without a new version: request IDs scoped by the caller,
-//! [`Action::LockTake`] and [`Action::KvIncr`]. A node of the first release treats the two actions as malformed, and a
-//! scoped request ID as another client's. `strong::versions` decides when a command needs its legacy form; applying a
-//! command never depends on that, so every release computes the same state from the same log.
+//! Version 1 of the commands has two forms. The *legacy* form lacks request IDs that are scoped by the caller,
+//! [`Action::LockTake`] and [`Action::KvIncr`]. Deduplication compares the ID and a hash of the action, so a retry must
+//! enter the log in the form of its first attempt.
 
-use super::command::{Action, Command, RequestKey, fingerprint, version};
+use super::command::{Action, Command, RequestKey, fingerprint};
 use super::request::unscoped;
 
-/// The first command version in which all nodes support scoped request IDs, `LockTake` and `KvIncr`.
+/// The first command version without a legacy form.
 pub(crate) const ADDITIONS: u8 = 2;
 
 /// The last request of a client.
@@ -31,32 +30,20 @@ impl LastRequest {
     }
 }
 
-/// The version that all members must support before this encoded command may enter the log; `cluster` is the cluster's
-/// version. The command is decoded only if a member may still run the first release.
-pub(crate) fn required_version(command: &[u8], cluster: u8) -> u8 {
-    let is_incr = || matches!(Command::decode(command), Ok(Command { action: Action::KvIncr { .. }, .. }));
-    let version = version(command);
-    if version.max(cluster) < ADDITIONS && is_incr() { ADDITIONS } else { version }
-}
-
 impl Command<'_> {
-    /// Whether a node of the first release would apply or deduplicate this command differently.
+    /// Whether this command's legacy form would differ from it.
     pub(crate) fn has_additions(&self) -> bool {
-        matches!(self.action, Action::LockTake { .. } | Action::KvIncr { .. })
+        matches!(self.action, Action::LockTake { .. })
             || self.request.is_some_and(|request| unscoped(request.client).is_some())
     }
 
-    /// Returns this command in the form in which it must enter the log. `last` returns a client's last request in the
-    /// log.
-    ///
-    /// With `for_legacy`, the command is converted to the first release's form. Otherwise it is converted only if it
-    /// retries a request that was logged in that form, so that deduplication recognizes the retry.
-    pub(crate) fn compatible(self, for_legacy: bool, last: impl Fn(&str) -> Option<LastRequest>) -> Self {
+    /// Returns this command in its legacy form if it retries a request that was logged in that form, and otherwise
+    /// unchanged. `last` returns a client's last request in the log.
+    pub(crate) fn as_first_attempt(self, last: impl Fn(&str) -> Option<LastRequest>) -> Self {
         let request = self.request.map(|RequestKey { client, sequence }| {
             let is_repeated =
                 |legacy: &str| last(legacy).is_some_and(|last| last.may_be_legacy && last.sequence >= sequence);
-            let legacy =
-                unscoped(client).filter(|legacy| (for_legacy || is_repeated(legacy)) && last(client).is_none());
+            let legacy = unscoped(client).filter(|legacy| is_repeated(legacy) && last(client).is_none());
             RequestKey { client: legacy.unwrap_or(client), sequence }
         });
         let legacy = match self.action {
@@ -72,7 +59,7 @@ impl Command<'_> {
             let same = last(request.client).filter(|last| last.sequence == request.sequence);
             same.is_some_and(|last| postcard::to_vec(&legacy).is_ok_and(|it| fingerprint(&it) == last.fingerprint))
         };
-        let action = if for_legacy || request.is_some_and(is_repeated) { legacy } else { self.action };
+        let action = if request.is_some_and(is_repeated) { legacy } else { self.action };
         Self { request, action, ..self }
     }
 }

@@ -99,7 +99,6 @@ impl Limits {
     }
 
     /// Checks the time to live of a grant or a session, or the time to wait for one.
-    #[doc(hidden)]
     pub fn lock_time(&self, what: Resource, ms: u64, least: u64) -> Result<(), Refusal> {
         if ms < least || ms > self.lock_ms {
             return Err(Refusal::BadTime { what, ms, least, most: self.lock_ms });

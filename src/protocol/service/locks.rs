@@ -14,7 +14,7 @@
 //! An owner is only a name, and two machines may derive the same one from their host names. So a client that requests a
 //! lock under the holder's name waits like any other, unless it presents the grant's token. A queue position belongs to
 //! the requesting client, identified by its request IDs; a client without request IDs gets a new position with every
-//! call. (Entries from older nodes, [`Action::LockAcquire`](super::command::Action::LockAcquire), identify clients by
+//! call. (Entries of old logs, [`Action::LockAcquire`](super::command::Action::LockAcquire), identify clients by
 //! the owner's name.)
 //!
 //! # Fencing
@@ -158,7 +158,7 @@ pub(super) struct Locks {
     queue: Table<(Arc<str>, u64), Waiter>,
     pub(super) last_token: u64,
     last_ticket: u64,
-    /// The state of non-exclusive locks. A snapshot encodes it after the rest of the state, because earlier versions
+    /// The state of non-exclusive locks. A snapshot encodes it after the rest of the state, because old snapshots
     /// lack it.
     #[serde(skip)]
     pub(super) shared: SharedState,

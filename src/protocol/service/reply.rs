@@ -8,7 +8,6 @@ pub use synod_api::calls::Wrote;
 use super::decode::Undecodable;
 use super::files::FileEvent;
 use super::kv::KvEntry;
-pub use crate::compat::in_service_reply::*;
 
 mod refusal;
 mod results;

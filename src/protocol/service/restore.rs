@@ -28,11 +28,9 @@ const ORIGIN_MS: u64 = 1_767_225_600_000;
 
 impl Services {
     /// The highest number that a new cluster may begin with.
-    #[doc(hidden)]
     pub const MAX_FIRST_NUMBER: u64 = HIGHEST;
 
     /// The highest revision, version, token or ID in this state.
-    #[doc(hidden)]
     #[must_use]
     pub fn highest_number(&self) -> u64 {
         let state = &*self.state;
@@ -42,7 +40,6 @@ impl Services {
 
     /// A number that is higher than any that the original cluster can have issued by `now_ms` (milliseconds since
     /// 1970). This state must be a backup of age `age_ms`.
-    #[doc(hidden)]
     #[must_use]
     pub fn unreached_number(&self, age_ms: u64, now_ms: u64) -> u64 {
         let (highest, by_clock) =
@@ -56,13 +53,11 @@ impl Services {
     }
 
     /// Like [`Services::start_new_cluster_at`], for a backup of this age and without a clock.
-    #[doc(hidden)]
     pub fn start_new_cluster(&mut self, age_ms: u64) {
         self.start_new_cluster_at(self.unreached_number(age_ms, 0));
     }
 
     /// Ends all grants and waits, clears the learners and acceptors, and skips all sequences to `number`.
-    #[doc(hidden)]
     pub fn start_new_cluster_at(&mut self, number: u64) {
         self.raise_version(VERSION);
         self.state.ext.learners = Learners::default();
@@ -75,7 +70,6 @@ impl Services {
     }
 
     /// If a restore has skipped this revision, the first revision after the gap.
-    #[doc(hidden)]
     pub fn revision_after_gap(&self, counter: u64) -> Option<u64> {
         self.state.kv.gaps.iter().find(|gap| gap.after < counter && counter < gap.before).map(|gap| gap.before)
     }

@@ -42,8 +42,7 @@ pub struct Session {
 
 /// The sessions that one call renews.
 ///
-/// Between nodes a single session is sent as a number, as in earlier versions. Several sessions are sent as a list,
-/// which those versions refuse. They therefore never confirm a renewal that they have not made.
+/// Between nodes a single session is sent as a number, and several sessions as a list.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum SessionIds {
@@ -85,7 +84,6 @@ impl From<SessionInfo> for methods::SessionRow {
 
 /// All open sessions.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Sessions {
     open: Table<u64, Session>,
     /// Tracks the idle sessions. A snapshot encodes this after the state of earlier command versions.
@@ -123,7 +121,6 @@ impl Sessions {
     }
 
     /// The session, if it is open and belongs to the caller.
-    #[doc(hidden)]
     pub fn of(&self, key: &SessionKey<'_>) -> Result<&Session, Refusal> {
         let session = self.open.get(&key.id).filter(|session| session.caller.as_deref() == key.caller);
         session.ok_or(Refusal::NoSession { id: key.id })
@@ -180,7 +177,6 @@ impl Sessions {
     }
 
     /// A session's TTL; 0 if it is not open.
-    #[doc(hidden)]
     pub fn ttl_ms(&self, id: u64) -> u64 {
         self.open.get(&id).map_or(0, |session| session.ttl_ms)
     }

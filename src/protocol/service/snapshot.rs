@@ -10,8 +10,7 @@
 //! A row is a tag (the table's number, with the highest bit for a removal), and key and value, or the key alone, in
 //! postcard. The last rows are the head: parts of its bytes with their offsets.
 //!
-//! Earlier versions saved and sent the whole state as one byte string, [`Services::snapshot`]; this version still
-//! understands both.
+//! An old directory has the whole state as one byte string, which [`Services::restore`] reads.
 
 use std::hash::{Hash, Hasher};
 use std::io::{self, ErrorKind, Read, Write};
@@ -70,8 +69,7 @@ const FIRST_SHARED: u8 = 4;
 const HEAD_BYTES: usize = 64 << 10;
 
 /// The data that a snapshot encodes after the rest of the state: the limits of keys and values, and the state that
-/// later versions added. If all of it has default values, the trailer is empty. Earlier releases can read only a
-/// snapshot with an empty trailer.
+/// later versions added. If all of it has default values, the trailer is empty.
 #[derive(Serialize)]
 #[serde(untagged)]
 enum Trailer<'a> {
@@ -306,8 +304,7 @@ impl Services {
         Some(Page { rows, next: (end < head.len()).then_some(next) })
     }
 
-    /// Encodes the whole state as one byte string, for a node of an earlier version. This takes time linear in its
-    /// size.
+    /// Encodes the whole state as one byte string, as an old directory has it. This takes time linear in its size.
     ///
     /// The bytes begin with a version and the state hash, little-endian; the rest is postcard. Equal states have equal
     /// bytes. The function first computes the length and then writes into a buffer of that size: a growing vector that
@@ -541,8 +538,7 @@ pub(crate) mod tests {
         }
     }
 
-    /// Omitting the trailer keeps snapshots readable by earlier releases, as long as no administrator has changed the
-    /// limits.
+    /// As in an old directory, a snapshot has no trailer unless an administrator has changed the limits.
     #[test]
     fn snapshot_has_trailer_only_after_limits_change() {
         let mut services = state("text");
@@ -569,7 +565,7 @@ pub(crate) mod tests {
         }
         assert_eq!(back.kv_usage().limits, usual);
         // Resetting the limits to their defaults is also a version 2 command. So the state stays at version 2, which
-        // earlier releases cannot read.
+        // needs the trailer.
         assert_eq!((back.version(), state("text").version()), (2, 0));
         let copy = Services::restore(&back.snapshot()).unwrap();
         assert_eq!((copy.version(), copy.state_hash()), (2, back.state_hash()));

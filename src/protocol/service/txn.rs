@@ -121,12 +121,10 @@ impl<'a> Txn<'a> {
     }
 
     /// The sessions that the writes name.
-    #[doc(hidden)]
     pub fn sessions(&self) -> impl Iterator<Item = SessionKey<'a>> {
         self.writes().filter_map(Action::session)
     }
 
-    #[doc(hidden)]
     pub fn decode(bytes: &'a [u8]) -> Result<Self, Refusal> {
         match postcard::take_from_bytes(bytes) {
             Ok((txn, [])) => Ok(txn),
@@ -136,7 +134,6 @@ impl<'a> Txn<'a> {
 
     /// Runs the checks that need no state. `whole` is the action that carries this transaction. [`Command::check`]
     /// checks only the size of the encoded transaction, so that no node has to decode it twice.
-    #[doc(hidden)]
     pub fn check(&self, whole: &Action<'_>, limits: &Limits) -> Result<(), Refusal> {
         let Self { compare, then, otherwise } = self;
         let longest = compare.len().max(then.len()).max(otherwise.len());
@@ -190,7 +187,7 @@ impl<'a> Operation<'a> {
                 | Action::FileAppend { fence: None, .. }
                 | Action::BoardPost { .. }),
             ) => action.check(limits),
-            // A put with a lease is not allowed in `Action::Txn`, because earlier releases would refuse it there.
+            // A put with a lease is not allowed in `Action::Txn`, because a stored entry that has one there was refused.
             Self::Write(action @ Action::KvPutFor { version: None, fence: None, .. })
                 if matches!(whole, Action::TxnFor { .. } | Action::TxnV8 { .. })
                     && action.session().is_none_or(|named| Some(named) == whole.session()) =>

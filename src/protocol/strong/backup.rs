@@ -11,7 +11,6 @@ pub use synod_api::cluster::BackupChunk;
 use synod_xmlrpc::Bytes;
 
 use super::Replica;
-pub use crate::compat::in_strong_backup::*;
 use crate::log::entries::Command;
 use crate::log::state::DurableState;
 use crate::service::reply::Position;
@@ -68,7 +67,6 @@ impl BackupSource {
 }
 
 /// The chunk of a stale backup at the cursor `from`; without a cursor, the first one.
-#[doc(hidden)]
 #[must_use]
 pub fn stale_chunk(strong: &Replica, from: Option<&[u8]>) -> Option<BackupChunk> {
     let state = replay(strong.services().clone(), strong.log().durable())?;
@@ -81,7 +79,6 @@ pub fn stale_chunk(strong: &Replica, from: Option<&[u8]>) -> Option<BackupChunk>
 
 /// Applies the rest of the log to `state`. This includes the entries beyond the commit index: that index lags, so they
 /// may have been acknowledged to clients. `None` if an entry is missing, or is of a later version.
-#[doc(hidden)]
 #[must_use]
 pub fn replay(mut state: Services, log: &DurableState) -> Option<Services> {
     for counter in state.applied().counter + 1..=log.length() {

@@ -10,8 +10,8 @@ use super::{Failure, Message, Replica, finish_call};
 use crate::Out;
 use crate::ask::{ClientResult, Run};
 use crate::log::members::Change;
+use crate::service::command::version;
 use crate::service::command::{Command, SessionKey, stamp};
-use crate::service::legacy::required_version;
 use crate::service::reply::{Refusal, Reply};
 use crate::service::sessions::SessionIds;
 use crate::types::{Ballot, NodeId, RequestId};
@@ -79,10 +79,10 @@ impl Call {
         matches!(self.submission, Submission::Change(_))
     }
 
-    /// The command version that all members must support for this call, given the cluster's version `cluster`.
-    fn version(&self, cluster: u8) -> u8 {
+    /// The command version that all members must support for this call.
+    fn version(&self) -> u8 {
         match &self.submission {
-            Submission::Command(command) => required_version(command, cluster),
+            Submission::Command(command) => version(command),
             Submission::Change(change) => change.version(),
         }
     }
@@ -272,10 +272,7 @@ impl Replica {
             // A call is forwarded only once per epoch, because the leader would drop a second attempt as a duplicate.
             let (id, first) = (request.0, call.first.map(|first| first.0));
             let message = match call.submission.clone() {
-                Submission::Command(command) => {
-                    let Some(command) = self.versions().encode_for(to, &command) else { return };
-                    Message::Forward { id, epoch: Some(epoch), first, command }
-                }
+                Submission::Command(command) => Message::Forward { id, epoch, first, command: command.to_vec() },
                 Submission::Change(change) => Message::Change { id, change },
             };
             out.send(to, message);
@@ -285,7 +282,7 @@ impl Replica {
 
     /// A member that does not support the call's version, so that the call must wait.
     fn outdated_member(&self, call: &Call) -> Option<NodeId> {
-        self.versions().too_old_for(call.version(self.services.version()))
+        self.versions().too_old_for(call.version())
     }
 
     fn request_read_index(&mut self, request: RequestId, out: &mut Out) {
@@ -335,10 +332,8 @@ impl Replica {
             Message::Forward { id, epoch, .. } if self.disk.is_full(&self.log) => {
                 self.refuse_forwarded(from, id, epoch, out)
             }
-            Message::Forward { id, epoch, command, .. }
-                if !self.versions().all_support(required_version(&command, self.services.version())) =>
-            {
-                self.return_call(Origin::Peer(from, id), epoch, out);
+            Message::Forward { id, epoch, command, .. } if !self.versions().all_support(version(&command)) => {
+                self.return_call(Origin::Peer(from, id), Some(epoch), out);
             }
             Message::Forward { id, epoch, command, .. } => {
                 let time_ms = self.time_ms();
@@ -346,7 +341,7 @@ impl Replica {
                 let command = with_log_time(command, time_ms);
                 match self.append_command(command) {
                     Some((epoch, slot)) => _ = self.slots.insert(slot, (epoch, Origin::Peer(from, id))),
-                    None => self.return_call(Origin::Peer(from, id), epoch, out),
+                    None => self.return_call(Origin::Peer(from, id), Some(epoch), out),
                 }
             }
             Message::Change { id, change } => self.begin_change(Origin::Peer(from, id), &change, out),
@@ -579,10 +574,10 @@ impl Replica {
 
     /// Refuses a forwarded call because the disk is nearly full. If another node may soon lead, the call is handed back
     /// for resubmission instead.
-    fn refuse_forwarded(&self, from: NodeId, id: u64, epoch: Option<Ballot>, out: &mut Out) {
+    fn refuse_forwarded(&self, from: NodeId, id: u64, epoch: Ballot, out: &mut Out) {
         let is_final = !self.disk.others_may_lead(&self.log, self.now_ticks);
         let reply = is_final.then(|| Reply::Refused(Refusal::NoRoom).encode());
-        out.send(from, Message::Answer { id, epoch, reply });
+        out.send(from, Message::Answer { id, epoch: Some(epoch), reply });
     }
 
     /// Fails a call that the leader refused for lack of disk space. The call is not forwarded again: if the refusal

@@ -193,7 +193,7 @@ mod tests {
 
         let (candidate, out) = &mut nodes[0];
         let heartbeat = Heartbeat {
-            quiet: None,
+            quiet: false,
             rank: Rank { epoch, counter: 1, id: node(2) },
             coordinator: None,
             hears_coordinator: false,

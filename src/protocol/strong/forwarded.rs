@@ -52,12 +52,10 @@ impl Forwarded {
 
 impl Forwarded {
     /// Whether the leader should append the forwarded call `id` of the run that began with the call `first`. The call must
-    /// be neither a duplicate nor overtaken, and must name either the current epoch or no epoch.
-    pub(super) fn is_new(&mut self, from: NodeId, first: u64, id: u64, epoch: Option<Ballot>) -> bool {
+    /// be neither a duplicate nor overtaken, and must name the current epoch.
+    pub(super) fn is_new(&mut self, from: NodeId, first: u64, id: u64, epoch: Ballot) -> bool {
         mutant!(ForwardsHeardTwice => return true);
-        (epoch.is_none() || epoch == self.epoch)
-            && !self.is_overtaken(from, first, id)
-            && self.insert((from, first, id))
+        Some(epoch) == self.epoch && !self.is_overtaken(from, first, id) && self.insert((from, first, id))
     }
 
     /// Whether a later call of the run has arrived already.
@@ -83,15 +81,12 @@ pub(crate) mod tests {
         let command = Command { request: None, time_ms: 0, author: 2, action }.encode();
         let mut length = alone.strong.log().durable().length();
         for (id, epoch, entries) in [
-            (7, Some(epoch), 1),
-            (7, Some(epoch), 0),
-            (8, Some(epoch), 1),
-            (7, Some(epoch), 0),
-            // From a node of an earlier version, which does not name the epoch.
-            (9, None, 1),
-            (9, None, 0),
+            (7, epoch, 1),
+            (7, epoch, 0),
+            (8, epoch, 1),
+            (7, epoch, 0),
             // This call was sent before the node restarted, so the node may already have appended it.
-            (10, Some(earlier), 0),
+            (10, earlier, 0),
         ] {
             let message = Message::Forward { id, epoch, first: None, command: command.clone() };
             alone.step(|strong, out| strong.on_call(peer, message, out));
@@ -103,7 +98,7 @@ pub(crate) mod tests {
     #[test]
     pub(crate) fn forwarded_call_is_dropped_after_a_later_call_of_its_run() {
         let mut alone = SingleNode::new();
-        let epoch = alone.strong.log().leads();
+        let epoch = alone.strong.log().leads().unwrap();
         let action = Action::KvPut { key: "k", value: "<int>1</int>", fence: None };
         let command = Command { request: None, time_ms: 0, author: 2, action }.encode();
         let mut length = alone.strong.log().durable().length();
@@ -126,8 +121,9 @@ pub(crate) mod tests {
 
     #[test]
     fn oldest_forwarded_call_is_evicted_at_limit() {
-        let (node, epoch) = (NodeId::new(2).unwrap(), None);
-        let mut forwarded = Forwarded::default();
+        let node = NodeId::new(2).unwrap();
+        let epoch = Ballot { round: 1, node };
+        let mut forwarded = Forwarded { epoch: Some(epoch), ..Forwarded::default() };
         for id in 0..=MAX_CALLS as u64 {
             assert!(forwarded.is_new(node, id, id, epoch) && !forwarded.is_new(node, id, id, epoch), "{id}");
         }

@@ -205,7 +205,6 @@ impl Replica {
     }
 
     /// Why the applied state rules a change out, if it does.
-    #[doc(hidden)]
     pub fn committed_refusal(&self, change: &Change) -> Option<ChangeRefusal> {
         let (members, learners) = (self.log.membership_at(self.applied), self.services.learners());
         match (change, members.after(change).err()) {
@@ -273,7 +272,7 @@ impl Replica {
     }
 
     /// Starts a campaign for a new epoch. In a new cluster, the epoch's first entry sets the cluster ID, unless a
-    /// member runs an earlier release.
+    /// member supports only older commands.
     pub(super) fn campaign(&mut self, out: &mut Out) {
         let id = self.master.candidate.filter(|_| !self.bully.has_older_peer());
         self.log.set_first_entry(id.map_or(Command::Noop, Command::Identify));
@@ -400,7 +399,6 @@ impl Replica {
 
 impl Replica {
     /// Whether the acceptor set tracks the membership, which requires that all members support the handoff.
-    #[doc(hidden)]
     pub fn acceptors_track_members(&self) -> bool {
         mutant!(AcceptorsStay => return false);
         (self.master.knows_initial || self.services.acceptors().number() > 0) && self.versions().all_support(V7)

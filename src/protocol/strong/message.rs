@@ -14,10 +14,9 @@ pub enum Message {
     Forward {
         /// The sender's number for the call.
         id: u64,
-        /// The epoch of the leader that the message is for; nodes of an earlier version leave it out.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        epoch: Option<Ballot>,
-        /// If the call follows others of one multicall: the number of the first. Nodes of an earlier version leave it out.
+        /// The epoch of the leader that the message is for.
+        epoch: Ballot,
+        /// If the call follows others of one multicall: the number of the first.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         first: Option<u64>,
         /// The command.
@@ -47,7 +46,7 @@ pub enum Message {
     Answer {
         /// The receiver's number for the call.
         id: u64,
-        /// For a refusal: the epoch for which the command was sent. Nodes of an earlier version leave it out.
+        /// For a refusal: the epoch for which the command was sent.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         epoch: Option<Ballot>,
         /// The encoded [`Reply`](crate::service::reply::Reply).
@@ -104,11 +103,11 @@ impl Message {
 
     /// Whether the transport must not resend this message when delivery is uncertain. A duplicate membership change
     /// would be refused, because the original is in progress or complete. A duplicate refusal could fail a later
-    /// attempt, because nodes of an earlier version ignore the refusal's epoch. A forwarded command may safely arrive
+    /// attempt, unless it names its epoch. A forwarded command may safely arrive
     /// twice: see `forwarded.rs`.
     #[must_use]
     pub const fn is_sent_once(&self) -> bool {
-        matches!(self, Self::Change { .. } | Self::Unchanged { .. } | Self::Answer { reply: None, .. })
+        matches!(self, Self::Change { .. } | Self::Unchanged { .. } | Self::Answer { reply: None, epoch: None, .. })
     }
 
     /// The size of this message's command, reply or session list, in bytes.

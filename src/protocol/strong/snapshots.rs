@@ -250,7 +250,7 @@ pub(super) mod tests {
         alone.put(EVERY);
         let due = alone.strong.take_due().unwrap();
         alone.step(|strong, out| _ = strong.snapshot_written(due, out));
-        let fetch = log::Message::Fetch { epoch: None, after: 0, offset: 0, rows: Some(Vec::new()) };
+        let fetch = log::Message::Fetch { epoch: None, after: 0, offset: 0, rows: Vec::new() };
         alone.step(|strong, out| strong.log.on_message(NodeId::new(2).unwrap(), fetch, out));
         alone.put(3 * EVERY);
         alone

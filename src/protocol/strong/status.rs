@@ -5,7 +5,6 @@ pub use synod_api::cluster::StrongStatus;
 use super::Replica;
 
 impl Replica {
-    #[doc(hidden)]
     pub fn status(&self) -> StrongStatus {
         let (status, durable) = (self.bully().status(), self.log().durable());
         let (leader, epoch) = self.leader().unzip();

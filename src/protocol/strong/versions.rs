@@ -15,15 +15,6 @@
 //! - Until the version is raised, any node may be downgraded. A node that is downgraded later, or joins with an older
 //!   version, finds entries that it does not support. It stores them and votes, but it does not apply them, serve
 //!   linearizable reads or lead until it is upgraded.
-//!
-//! # The first release
-//!
-//! It supports version 1 without the additions listed in `service::legacy`. While a member may run it, the leader
-//! appends commands in their legacy form, and `kv.incr`, which has none, waits. A retry always takes the form of its
-//! first attempt.
-//!
-//! *Caveat*: the first release does not check versions. If it is started again after the version was raised, it treats
-//! newer entries as malformed, and its state diverges.
 
 use std::sync::Arc;
 
@@ -110,12 +101,11 @@ impl Versions<'_> {
             && matches!(self.first_command(), FirstCommand::Pending)
     }
 
-    /// Converts a command before it is appended. The command gets its legacy form while a member needs that form. It
-    /// gets a newer version if it is to raise the cluster's version.
+    /// Converts a command before it is appended. A retry gets the form of its first attempt. The command gets a newer
+    /// version if it is to raise the cluster's version.
     pub(super) fn convert_for_log(&self, mut command: Arc<[u8]>) -> Arc<[u8]> {
-        if let Some(sent) = decode_non_legacy(&command) {
-            let for_legacy = !self.has_non_legacy_entry() && !self.all_support(ADDITIONS);
-            let logged = sent.compatible(for_legacy, |client| self.last_request(client));
+        if let Some(sent) = ServiceCommand::decode(&command).ok().filter(ServiceCommand::has_additions) {
+            let logged = sent.as_first_attempt(|client| self.last_request(client));
             if logged != sent {
                 command = logged.encode().into();
             }
@@ -124,23 +114,6 @@ impl Versions<'_> {
             raise(Arc::make_mut(&mut command));
         }
         command
-    }
-
-    /// Encodes a command for forwarding to `leader`; `None` while the leader's version is unknown. A leader that runs
-    /// Synod's first release appends commands unchanged, so the sender must convert them to their legacy form.
-    pub(super) fn encode_for(&self, leader: NodeId, command: &[u8]) -> Option<Vec<u8>> {
-        let sent = if self.all_support(ADDITIONS) { None } else { decode_non_legacy(command) };
-        Some(match sent {
-            Some(sent) if self.bully.version_of(leader)? < ADDITIONS => {
-                sent.compatible(true, |client| self.last_request(client)).encode()
-            }
-            _ => command.to_vec(),
-        })
-    }
-
-    /// Whether the log has a command that the first release cannot apply.
-    fn has_non_legacy_entry(&self) -> bool {
-        self.services.version() >= ADDITIONS || self.unapplied_commands().any(|command| version(command) >= ADDITIONS)
     }
 
     /// A client's last request in the log. Unapplied entries are searched only until the cluster's version is raised;
@@ -153,10 +126,6 @@ impl Versions<'_> {
     fn unapplied_commands(&self) -> impl Iterator<Item = &[u8]> {
         self.log.durable().commands_after(self.applied)
     }
-}
-
-fn decode_non_legacy(command: &[u8]) -> Option<ServiceCommand<'_>> {
-    ServiceCommand::decode(command).ok().filter(ServiceCommand::has_additions)
 }
 
 #[cfg(test)]
@@ -172,7 +141,6 @@ mod tests {
     use crate::quorum::Members;
     use crate::service::command::{Action, Command, RequestKey};
     use crate::service::kv::limits::KvLimitsChange;
-    use crate::service::legacy::required_version;
     use crate::strong::snapshots::tests::SingleNode;
     use crate::strong::{Failure, Message, Options, Replica};
     use crate::testing::cluster::node;
@@ -193,7 +161,7 @@ mod tests {
         let hears = [1, 2, 3].map(node).into();
         let epoch = Ballot { round: 1, node: node(3) };
         let beat = Heartbeat {
-            quiet: None,
+            quiet: false,
             rank,
             coordinator: Some(epoch),
             hears_coordinator: true,
@@ -315,18 +283,6 @@ mod tests {
     const TAKE: Action<'static> = Action::LockTake { name: "l", owner: "o", ttl_ms: 9, wait_ms: 0, token: None };
     const ACQUIRE: Action<'static> = Action::LockAcquire { name: "l", owner: "o", ttl_ms: 9, wait_ms: 0 };
     const INCR: Action<'static> = Action::KvIncr { key: "n", by: 1, fence: None };
-
-    #[test]
-    fn a_leader_of_the_first_release_gets_commands_in_their_legacy_form() {
-        let mut strong = follower(&[encoded(Action::Expire)], Some(0));
-        let sent = with_id(SCOPED, 1, TAKE).encode();
-        assert_eq!(strong.versions().encode_for(node(2), &sent), Some(with_id("me", 1, ACQUIRE).encode()));
-        assert_eq!(strong.versions().encode_for(node(3), &sent), Some(sent.clone()), "a newer leader decides itself");
-        let lacking = strong.versions().too_old_for(required_version(&encoded(INCR), 0));
-        assert_eq!(lacking, Some(node(2)), "it has no legacy form");
-        strong = follower(&[encoded(Action::Expire)], None);
-        assert_eq!(strong.versions().encode_for(node(2), &sent), None, "its release is not known yet");
-    }
 
     #[test]
     fn retry_of_legacy_request_is_logged_in_legacy_form() {

@@ -14,7 +14,6 @@ macro_rules! models {
         })+
 
         /// Defines a slow test for each model check.
-        #[doc(hidden)]
         #[macro_export]
         macro_rules! model_tests {
             () => {

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use log::warn;
 pub(super) use synod_api::tpc::Lost;
-use synod_base::warn;
 
 use super::state::{DurableState, MAX_ENDED};
 use super::{Message, Outcome, Tpc, TransactionId};
@@ -27,7 +27,6 @@ pub(super) fn lost_in(rows: &Rows) -> Lost {
 
 impl Tpc {
     /// The accounts that this node has lost.
-    #[doc(hidden)]
     pub const fn lost(&self) -> &Lost {
         &self.lost
     }
@@ -116,7 +115,6 @@ impl Tpc {
     }
 
     /// Applies or discards an orphan's changes on an operator's request, without recording an outcome.
-    #[doc(hidden)]
     pub fn resolve(&mut self, id: TransactionId, commits: bool, out: &mut Out) -> Result<(), &'static str> {
         if !self.is_orphaned(id) {
             return Err("its coordinator is a member and may still know the outcome; start or remove the coordinator");

@@ -19,7 +19,6 @@ mod schedule;
 
 use std::collections::BTreeMap;
 
-#[doc(hidden)]
 pub use order::arrange_in;
 pub use order::trace_in;
 use schedule::Schedule;
@@ -318,10 +317,6 @@ fn reset_if_used(
         (None, Some((node, ballot))) => format!("{node} had promised {ballot}"),
         (None, None) => return Ok(()),
     };
-    if let Some((node, _)) = statuses.iter().find(|(_, status)| status.resets.is_none()) {
-        let text = format!("{why}, and node {node} runs an older release that cannot reset one instance");
-        return Err(Error::Refused(format!("{text}; run 'restart' first")));
-    }
     let _: IgnoredAny = nodes.call(via, "lab.reset", &()).map_err(|error| Error::Call(via, error))?;
     agreed_statuses(nodes)?;
     observer.instance_reset(&format!("Reset the instance 'default' ({why}); all other data is kept."));

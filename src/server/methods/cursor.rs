@@ -12,19 +12,15 @@ pub(super) struct HistoryId {
     generation: u64,
     /// The random part of the cluster ID, once the node knows it.
     cluster: Option<u64>,
-    /// Whether some member runs a release that cannot parse a cluster ID in a position.
-    has_legacy_member: bool,
 }
 
 impl HistoryId {
     pub(super) fn from_host(host: &Host) -> Self {
-        let mut members = host.strong().into_iter().flat_map(|strong| strong.log().members().iter());
-        let has_legacy_member = members.any(|member| host.recovery().is_of_earlier_release(member));
-        Self { generation: host.generation(), has_legacy_member, cluster: host.cluster().id.map(|id| id.random) }
+        Self { generation: host.generation(), cluster: host.cluster().id.map(|id| id.random) }
     }
 
     /// Whether this is the same history as `earlier`. The two may differ in that the node has since learned the cluster
-    /// ID, or seen a member upgrade.
+    /// ID.
     pub(super) fn continues(self, earlier: Self) -> bool {
         self.generation == earlier.generation && (earlier.cluster.is_none() || self.cluster == earlier.cluster)
     }
@@ -42,11 +38,7 @@ pub(super) enum Relation {
 }
 
 /// Compares the position with this node's history.
-pub(super) fn relation(
-    since: WatchCursor,
-    strong: &Replica,
-    HistoryId { generation, cluster, .. }: HistoryId,
-) -> Relation {
+pub(super) fn relation(since: WatchCursor, strong: &Replica, HistoryId { generation, cluster }: HistoryId) -> Relation {
     if since.generation != 0 && since.generation != generation {
         return if since.generation > generation { Relation::Ahead } else { Relation::Foreign };
     }
@@ -89,8 +81,7 @@ pub(super) fn next_in_process(since: WatchCursor, nonce: u64, counter: u64) -> O
 /// The position string from which the watch resumes; `None` if the client uses plain revisions.
 pub(super) fn next_position(since: WatchCursor, strong: &Replica, history: HistoryId, counter: u64) -> Option<String> {
     let hash = strong.log().durable().entries.hash_at(counter);
-
-    let (generation, cluster) = (history.generation, history.cluster.filter(|_| !history.has_legacy_member));
+    let HistoryId { generation, cluster } = history;
     since.is_text.then(|| WatchCursor { counter, generation, hash, cluster, is_text: true }.to_string())
 }
 
@@ -99,9 +90,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn history_id_still_matches_after_learning_the_cluster_id_or_an_upgrade() {
-        let unnamed = HistoryId { generation: 1, cluster: None, has_legacy_member: true };
-        let named = HistoryId { generation: 1, cluster: Some(7), has_legacy_member: false };
+    fn history_id_still_matches_after_learning_the_cluster_id() {
+        let unnamed = HistoryId { generation: 1, cluster: None };
+        let named = HistoryId { generation: 1, cluster: Some(7) };
         assert!(named.continues(unnamed));
         assert!(!HistoryId { cluster: Some(8), ..named }.continues(named));
         assert!(!HistoryId { generation: 2, ..named }.continues(named));

@@ -6,7 +6,7 @@ use synod_api::calls::{Freshness, Wrote};
 use synod_api::faults::BAD_OPTION;
 use synod_api::history::{HistoryRow, KeyOptions, Revision};
 use synod_api::kv::{
-    AskLimits, Cas, Delete, DeletePrefix, EventRow, Get, Got, Incr, KeyRow, LimitsAnswer, List, Listed, NewLimits,
+    AskLimits, Cas, Delete, DeletePrefix, EventRow, Get, Got, Incr, KeyRow, LimitsAnswer, LimitsChange, List, Listed,
     PreviousRow, Put, SetLimits, Watch, Watched,
 };
 use synod_api::usage::KvUsage;
@@ -277,7 +277,8 @@ impl Method for SetLimits {
     type Node = NodeInfo;
 
     fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
-        let NewLimits { keys, bytes, value_bytes, history_ms, history_bytes, instances, instance_bytes } = self.limits;
+        let LimitsChange { keys, bytes, value_bytes, history_ms, history_bytes, instances, instance_bytes } =
+            self.limits;
         let limits = KvLimitsChange { keys, bytes, value_bytes };
         let history = history_ms.or(history_bytes).map(|_| HistoryChange { history_ms, history_bytes, compact: None });
         // Uses the oldest command version that can express the change, so that it need not wait for an upgrade.

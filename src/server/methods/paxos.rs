@@ -60,8 +60,8 @@ impl Method for Propose {
 /// The fault of a node that is not an acceptor for instances and registers.
 pub(super) fn no_acceptor(me: NodeId, outcome: &str) -> Fault {
     NO_MEMBER.fault(format!(
-        "{me} is not a member as far as it knows, or it joined after bootstrap and a current or initial member is not \
-         upgraded yet; {outcome}; call a node that status() lists under 'founders', or see 'synod help upgrading'"
+        "{me} is not a member as far as it knows, or it joined after bootstrap and the handoff from the initial \
+         members is pending; {outcome}; call a node that status() lists under 'founders', or see 'synod help upgrading'"
     ))
 }
 

@@ -21,8 +21,8 @@ use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use log::{error, warn};
 use parking_lot::Mutex;
-use synod_base::{error, warn};
 use synod_protocol::paxos::archive::Source;
 use synod_protocol::types::Instance;
 use synod_protocol::values::shown;

@@ -40,7 +40,8 @@ use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
 use std::time::{Duration, Instant};
 
-use synod_base::{clock, info, warn};
+use log::{info, warn};
+use synod_base::clock;
 use synod_lab::links::FaultAction;
 use synod_lab::trace::ring::Ring;
 use synod_lab::trace::{Era, Kind};
@@ -71,11 +72,12 @@ use super::latency::LatencyEstimator;
 use super::phases::{Class, Phases, Write};
 use super::reports::{self, Reports};
 use super::snapshot_writer::SnapshotWriter;
-use super::status::{self, Counters, InstanceStatus, RecoveryStatus, STATUS_BYTES, StrongStatus};
+use super::status::{self, Counters, InstanceStatus, RecoveryStatus, STATUS_BYTES};
 use super::tracer::{Tracer, concerns_leader};
 use super::watches::Watches;
 use super::{NodeError, Transport};
 use crate::methods::Topic;
+use synod_protocol::strong::status::StrongStatus;
 
 /// The length of a tick.
 pub const TICK: Duration = synod_protocol::method::TICK;
@@ -871,7 +873,7 @@ impl Driver {
         if write == Write::Unsynced {
             return Ok(Duration::ZERO);
         }
-        self.host.set_progress(self.store.progress());
+        self.host.on_sync();
         let sync_time = clock::since(began);
         self.counters.syncs.observe(sync_time);
         self.syncs.add(sync_time);
@@ -893,11 +895,10 @@ impl Driver {
         }
     }
 
-    /// Adds this node's mode and progress (its number of synced batches) to the identity in an outgoing message. This
+    /// Adds this node's progress (its number of synced batches) to the identity in an outgoing message. This
     /// happens at send time, so the progress includes the saves that the message depends on.
     fn with_progress(&self, mut identity: Arc<Identity>) -> Arc<Identity> {
-        let own = Arc::make_mut(&mut identity);
-        (own.progress, own.is_lab) = (Some(self.store.progress()), self.host.is_lab());
+        Arc::make_mut(&mut identity).progress = self.store.progress();
         identity
     }
 

@@ -5,7 +5,6 @@
 
 /// What an effect does, as far as its order is concerned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Class {
     /// A record that must be synced.
     Save,
@@ -29,7 +28,6 @@ pub enum Class {
 
 /// How urgent the write of a batch's records is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Write {
     /// They may stay buffered.
     Deferred,
@@ -41,7 +39,6 @@ pub enum Write {
 
 /// A batch of effects in five phases. If the write fails, the phases after it must not run.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Phases<T> {
     /// Phase 1: the messages that precede the first save.
     pub messages: Vec<T>,

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use synod_base::{error, info, warn};
+use log::{error, info, warn};
 use synod_protocol::cluster::Cluster;
 use synod_protocol::host::{Host, Problem};
 use synod_protocol::strong::Replica;

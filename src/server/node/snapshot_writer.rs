@@ -5,9 +5,9 @@ use std::io;
 use std::sync::Arc;
 use std::thread;
 
+use log::warn;
 #[cfg(target_os = "linux")]
 use rustix::process::setpriority_process;
-use synod_base::warn;
 use synod_protocol::log::entries::Compacted;
 use synod_protocol::log::state::Snapshot;
 use synod_protocol::strong::snapshots::Due;
@@ -76,7 +76,7 @@ pub(crate) fn thread_spawner(id: NodeId) -> Spawn {
             // affect the whole process.
             #[cfg(target_os = "linux")]
             if let Err(error) = setpriority_process(None, NICENESS) {
-                synod_base::debug!("cannot lower the priority of the snapshot thread: {error}");
+                log::debug!("cannot lower the priority of the snapshot thread: {error}");
             }
             run();
         };

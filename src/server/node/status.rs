@@ -13,11 +13,10 @@ use synod_protocol::log::Log;
 use synod_protocol::recovery::MissingResponses;
 use synod_protocol::recovery::state::{Corruption, Part};
 use synod_protocol::strong::Replica;
-pub use synod_protocol::strong::status::StrongStatus; // public for compatibility: see `compat`
+use synod_protocol::strong::status::StrongStatus;
 use synod_protocol::types::{Ballot, Instance, NodeId};
 
 use super::measure::Histogram;
-pub use crate::compat::in_node_status::*;
 
 /// The list of instances ends early when their values exceed this size.
 pub(crate) const STATUS_BYTES: usize = 8 << 20;
@@ -87,15 +86,15 @@ pub struct RecoveryStatus {
     pub incarnation: u64,
     /// How often the node has booted in this incarnation.
     pub start: u64,
-    /// Whether the node has its log, Paxos instances and registers. Absent before version 0.4.0.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub has_state: Option<bool>,
+    /// Whether the node has its log, Paxos instances and registers.
+    #[serde(default)]
+    pub has_state: bool,
     /// Whether it has these, and also its eventual board and overlays. It takes no part in the protocols whose state it
     /// may have lost.
     pub whole: bool,
-    /// How much data the node holds. Absent before version 0.4.0.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub holds: Option<Survivor>,
+    /// How much data the node holds.
+    #[serde(default)]
+    pub holds: Survivor,
     /// Whether the node is fetching log entries or a snapshot.
     #[serde(default)]
     pub fetching: bool,
@@ -150,13 +149,6 @@ pub struct DamageRow {
 }
 
 impl RecoveryStatus {
-    /// Whether the node actually sent a recovery status. The first release sends none, and a missing status decodes as
-    /// the default value. Later releases never send the default value, because they count their boots.
-    #[must_use]
-    pub fn is_reported(&self) -> bool {
-        *self != Self::default()
-    }
-
     pub(super) fn of(host: &Host) -> Self {
         let (status, memory) = (host.recovery_status(), host.recovery().durable());
         let log = host.strong().map(Replica::log);
@@ -178,9 +170,9 @@ impl RecoveryStatus {
         Self {
             incarnation: status.life.count(),
             start: status.life.start,
-            has_state: Some(host.has_state()),
+            has_state: host.has_state(),
             whole,
-            holds: Some(Survivor::running(host)),
+            holds: Survivor::running(host),
             fetching: log.is_some_and(Log::is_fetching),
             previous_acceptors: host.acceptors().previous.iter().flat_map(|previous| previous.iter()).collect(),
             forgotten,
@@ -193,7 +185,7 @@ impl RecoveryStatus {
 
     /// Accounts for a database that is no longer at its path, so that a restart would lose everything.
     pub(super) fn with_database(self, is_present: bool) -> Self {
-        if is_present { self } else { Self { has_state: Some(false), whole: false, ..self } }
+        if is_present { self } else { Self { has_state: false, whole: false, ..self } }
     }
 
     /// Describes the state that this node has lost, and how to recover it. The text is added to the faults of the calls

@@ -137,7 +137,7 @@ fn bully() -> Vec<Message> {
         asks: false,
         version: 2,
         time: None,
-        quiet: Some(true),
+        quiet: true,
     };
     let lonely = Heartbeat {
         rank: new,
@@ -148,7 +148,7 @@ fn bully() -> Vec<Message> {
         asks: true,
         version: 0,
         time: None,
-        quiet: None,
+        quiet: false,
     };
     let messages = [
         Bully::Answer(Answer { number, ok: Some(node()), coordinator: Some(epoch) }),
@@ -230,20 +230,15 @@ fn log() -> Vec<Message> {
 }
 
 fn log_chunks() -> Vec<Message> {
-    let (epoch, hash, offset, total, slot) = (Some(ballot()), u64::MAX - 5, 7, 900, 12);
-    let piece = |members| Piece::Snapshot { slot, hash, offset, total, bytes: vec![0, 255], members };
+    let (epoch, hash, offset, slot) = (Some(ballot()), u64::MAX - 5, 7, 12);
     let rows = |members, next| Piece::Rows { slot, hash, offset, rows: vec![0, 255], next, members };
     let messages = [
-        Log::Fetch { epoch, after: 4, offset, rows: None },
-        Log::Fetch { epoch: None, after: 4, offset, rows: None },
-        Log::Fetch { epoch, after: 4, offset, rows: Some(vec![12, 0]) },
-        Log::Fetch { epoch: None, after: 4, offset: 0, rows: Some(vec![]) },
+        Log::Fetch { epoch, after: 4, offset, rows: vec![12, 0] },
+        Log::Fetch { epoch: None, after: 4, offset: 0, rows: vec![] },
         Log::Fetched { epoch: None, piece: Piece::Entries { after: 4, entries: entries() } },
         Log::Fetched { epoch, piece: Piece::Entries { after: 4, entries: vec![] } },
         Log::Fetched { epoch, piece: rows(members(), Some(vec![12, 0])) },
         Log::Fetched { epoch: None, piece: rows(None, None) },
-        Log::Fetched { epoch, piece: piece(members()) },
-        Log::Fetched { epoch: None, piece: piece(None) },
     ];
     messages.map(Message::from).into()
 }
@@ -353,9 +348,8 @@ fn calls() -> Vec<Message> {
         Call::Change { id, change: Change::Learn { node, address: Arc::from("h:1") } },
         Call::Change { id, change: Change::Remove { node } },
         Call::Change { id, change: Change::Update { node, address: Arc::from("h:1") } },
-        Call::Forward { id, epoch: None, first: None, command: vec![9] },
-        Call::Forward { id, epoch: Some(Ballot { round: 7, node }), first: None, command: vec![9] },
-        Call::Forward { id, epoch: Some(Ballot { round: 7, node }), first: Some(3), command: vec![9] },
+        Call::Forward { id, epoch: Ballot { round: 7, node }, first: None, command: vec![9] },
+        Call::Forward { id, epoch: Ballot { round: 7, node }, first: Some(3), command: vec![9] },
         Call::Renew { id, sessions: SessionIds::One(12), caller: None },
         Call::Renew { id, sessions: SessionIds::One(12), caller: Some("ann".to_owned()) },
         Call::Renew { id, sessions: SessionIds::Many([12, 13].into()), caller: None },

@@ -50,7 +50,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use parking_lot::RwLock;
 use subtle::ConstantTimeEq;
-pub use synod_api::method::Role; // public for compatibility: see `compat`
+use synod_api::method::Role;
 pub use synod_client::node::basic;
 use synod_protocol::acl::Rules;
 use xxhash_rust::xxh64::xxh64;
@@ -61,7 +61,6 @@ pub use self::hashing::Counts;
 use self::hashing::Hashing;
 pub(super) use self::permit::Permit;
 use super::http::while_blocked;
-pub use crate::compat::in_rpc_access::*;
 use crate::methods::Caller;
 
 /// The name under which nodes call each other.

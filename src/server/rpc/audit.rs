@@ -19,9 +19,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
+use log::info;
 use parking_lot::Mutex;
 use serde::Serialize;
-use synod_base::info;
 use synod_protocol::acl::Object;
 use synod_protocol::faults::FaultKind;
 use synod_xmlrpc::Fault;

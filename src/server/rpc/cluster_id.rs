@@ -9,8 +9,6 @@
 //! | another | fault `OTHER_CLUSTER` |
 //! | not known yet | calls on the cluster's data wait briefly for it, and then get `UNAVAILABLE`; other calls are executed |
 //!
-//! Nodes of earlier releases ignore the header.
-//!
 //! A node also refuses calls on data about which it disagrees with its cluster, with or without the header. If its
 //! database is missing, it serves only diagnostics and backups.
 

@@ -9,7 +9,7 @@
 //!
 //! **A transfer that makes progress does not time out.** A call fails only after [`PEER_TIMEOUT`] without a byte from the
 //! peer. The sender of a large request cannot see its progress, because the kernel and any proxy buffer megabytes. So it
-//! asks the peer to report the progress with interim responses, which releases up to 0.5.0 do not send. During a slow
+//! asks the peer to report the progress with interim responses. During a slow
 //! transfer the protocols' timeouts for this peer stand still, and messages that are already pending are not queued again.
 
 mod http;
@@ -27,10 +27,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
+use log::{debug, warn};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use rustls::ClientConfig;
 use serde::Serialize;
-use synod_base::{clock, debug, warn};
+use synod_api::release::Release;
+use synod_base::clock;
 use synod_lab::links::{Late, Links};
 use synod_lab::trace::Kind as TraceKind;
 use synod_lab::trace::MessageId;
@@ -50,6 +52,7 @@ use self::queue::SendQueue;
 pub(super) use self::reachability::Reachability;
 use self::stream::Stream;
 use super::client::{CallError, Calling, PEER_TIMEOUT, decode};
+use super::release_gate::Evidence;
 use super::wire::{self, Envelope, Item};
 use crate::node::Transfer;
 use crate::node::combining_queue::{CombiningQueue, Ended};
@@ -243,8 +246,12 @@ impl PeerConnection {
         Some(request)
     }
 
-    /// Moves queued messages into a pending call, and returns its body.
+    /// Moves queued messages into a pending call, and returns its body. Drops them instead if the peer is refused.
     fn begin_call(&self, state: &mut State) -> Option<Vec<u8>> {
+        if self.peer.release_gate().is_closed() {
+            state.messages = SendQueue::default();
+            return None;
+        }
         let mut request = state.take();
         let mut body = Vec::with_capacity(512 * request.messages.len());
         if let Err(error) = self.encode(&request.messages, &mut body) {
@@ -317,11 +324,11 @@ impl PeerConnection {
         let Outgoing { generation, clock, identity, .. } = outgoing;
         let (generation, clock, life) = (*generation, Some(clock.clone()), Some(identity.clone()));
         let (from, to, cluster) = (self.shared.me, self.peer.peer(), wire::cluster_of(identity));
-        let (alone, progress, lab) = (identity.lacks_contacts, identity.progress, identity.is_lab);
-        let pre_vote = outgoing.identity.pre_vote;
+        let (alone, progress, lab) = (identity.lacks_contacts, Some(identity.progress), identity.is_lab);
+        let (release, pre_vote) = (Some(Release::CURRENT), identity.pre_vote);
         wire::call(
             &outgoing.message,
-            Envelope { from, to, generation, clock, life, cluster, alone, progress, lab, pre_vote },
+            Envelope { from, to, release, generation, clock, life, cluster, alone, progress, lab, pre_vote },
         )
     }
 
@@ -352,6 +359,7 @@ impl PeerConnection {
         if answer.from.is_some_and(|from| from != self.peer.peer()) {
             return None;
         }
+        let (release, is_complete) = (answer.release, answer.life.is_some() && answer.progress.is_some());
         let identity = wire::identity(
             answer.life.take(),
             answer.cluster.take(),
@@ -373,6 +381,15 @@ impl PeerConnection {
         let elsewhere =
             (generation != request.generation || identity.as_ref().is_some_and(is_news)).then_some(Message::Elsewhere);
         let message = answer.understood(&request.message).or(elsewhere);
+        let boot_id = identity.as_ref().map(|identity| identity.life);
+        if !self.peer.release_gate().admits_response(Evidence {
+            release,
+            boot_id,
+            is_complete,
+            message: message.as_ref(),
+        }) {
+            return None;
+        }
         self.resend_if_refused(request, message.as_ref());
         let message = message?;
         let sender = Sender { from: self.peer.peer(), generation: Some(generation), identity };
@@ -546,6 +563,7 @@ impl Thread<'_> {
         for Outgoing { clock, message, .. } in messages {
             shared.ring.message(TraceKind::Lose, clock, Some(MessageId::of(shared.me, clock)), peer.peer(), message);
         }
+        peer.release_gate().on_exit();
         // The peer's process has ended. The driver learns this at once instead of after a timeout.
         shared.inputs.send(Input::Disconnected(peer.peer()))
     }

@@ -6,8 +6,8 @@
 
 use std::sync::LazyLock;
 
+use log::warn;
 use rayon::{ThreadPool, ThreadPoolBuilder};
-use synod_base::warn;
 
 const THREADS: usize = 2;
 

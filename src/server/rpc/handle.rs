@@ -29,7 +29,6 @@ use crate::node::status::Snapshot;
 
 /// A node's identity, its shared state, and the queues to its driver. Each method sends the driver a request with a
 /// callback for the result. A driver that stops drops the callback, which wakes the waiting thread.
-#[doc(hidden)]
 pub struct Handle {
     pub(crate) node_info: NodeInfo,
     pub(crate) access: Access,

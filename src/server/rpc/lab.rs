@@ -497,9 +497,8 @@ pub struct TracePage {
     pub lost: u64,
     /// The node's current time, in microseconds since its start.
     pub now_us: u64,
-    /// The node's start, in microseconds since 1970 by its wall clock. Absent before version 0.5.0.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub started_us: Option<u64>,
+    /// The node's start, in microseconds since 1970 by its wall clock.
+    pub started_us: u64,
     /// The events.
     pub events: Vec<Row>,
 }
@@ -514,7 +513,7 @@ impl TracePage {
             last: handle.ring.next(),
             lost: page.lost,
             now_us: page.now_us,
-            started_us: Some(handle.ring.started_us()),
+            started_us: handle.ring.started_us(),
             events: page.rows,
         }
     }
@@ -523,13 +522,12 @@ impl TracePage {
     ///
     /// Vector clocks do not order a client's calls to different nodes, so a merged trace orders those calls by time.
     /// The wall clock is exact for nodes on this machine. For other nodes, the round trip bounds the error.
-    #[doc(hidden)]
     #[must_use]
     pub fn start_after(&self, origin: Instant, asked: Instant) -> i64 {
         let start_if_read_at = |time: Instant| (time - origin).as_micros() as i128 - i128::from(self.now_us);
         let (earliest, latest) = (start_if_read_at(asked), start_if_read_at(Instant::now()));
-        let by_wall_clock = self.started_us.map(|us| i128::from(us) - i128::from(clock::unix_us_at(origin)));
-        i64::try_from(by_wall_clock.map_or(latest, |start| start.max(earliest).min(latest))).unwrap_or(i64::MIN)
+        let by_wall_clock = i128::from(self.started_us) - i128::from(clock::unix_us_at(origin));
+        i64::try_from(by_wall_clock.max(earliest).min(latest)).unwrap_or(i64::MIN)
     }
 }
 

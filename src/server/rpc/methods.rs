@@ -39,7 +39,6 @@ use super::system::SystemMethods;
 use super::topics::TopicMethods;
 use super::validator1::ValidatorMethods;
 use super::wire::Envelope;
-pub use crate::compat::in_rpc_methods::*;
 use crate::methods::{Caller, NodeInfo, Plan, Runner, Starter};
 use crate::rpc::handle::Handle;
 

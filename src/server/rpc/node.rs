@@ -21,6 +21,7 @@ use synod_protocol::types::{Ballot, Instance, NodeId, Value};
 use synod_xmlrpc::Fault;
 
 use super::http::ServerCertificate;
+use super::release_gate;
 pub use super::restart::{RestartOptions, Restarted};
 use super::run::stopped;
 use crate::formats::{self, Versions};
@@ -96,9 +97,9 @@ pub struct Status {
     /// How often the lab has deleted all Paxos instances with `restart` in this generation.
     #[serde(default)]
     pub restarts: u64,
-    /// How often the lab has reset the instance `default` since the last restart. Absent before version 0.2.0.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub resets: Option<u64>,
+    /// How often the lab has reset the instance `default` since the last restart.
+    #[serde(default)]
+    pub resets: u64,
     /// Milliseconds since the process started.
     pub uptime_ms: u64,
     /// `reserve` if the node refuses clients' writes because only the disk's reserve is left, `full` if it can save
@@ -110,7 +111,7 @@ pub struct Status {
     pub certificate_expiry_s: Option<i64>,
     /// The state of the requested instance, or of the first hundred.
     pub instances: Vec<InstanceRow>,
-    /// The size of the learned values, and its limit. Absent before version 0.3.0.
+    /// The size of the learned values, and its limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instance_bytes: Option<ByteUsage>,
     /// Statistics, by name.
@@ -126,13 +127,13 @@ pub struct Status {
     pub memory: RecoveryStatus,
     /// The logical clocks.
     pub clock: ClockRow,
-    /// The versions of the stored formats that the node reads and writes. Empty before version 0.2.0.
+    /// The versions of the stored formats that the node reads and writes.
     #[serde(default)]
     pub formats: BTreeMap<String, Versions>,
     /// Problems that need an operator.
     #[serde(default)]
     pub problems: Vec<Problem>,
-    /// The data directory. Absent before version 0.3.0, and for a user with access rules.
+    /// The data directory. Absent for a user with access rules.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_dir: Option<String>,
     /// The seal's directory, if it differs from the data directory.
@@ -204,16 +205,12 @@ impl Method for AskStatus {
 
 impl Status {
     /// Whether the node has its log, Paxos instances and registers.
-    #[doc(hidden)]
     #[must_use]
-    pub fn has_state(&self) -> bool {
-        self.memory
-            .has_state
-            .unwrap_or_else(|| [Part::Log, Part::Single, Part::Register].iter().all(|it| self.has(*it)))
+    pub const fn has_state(&self) -> bool {
+        self.memory.has_state
     }
 
     /// Whether this part of the node's state is intact.
-    #[doc(hidden)]
     #[must_use]
     pub fn has(&self, part: Part) -> bool {
         let RecoveryStatus { blank_until, forgotten, gaps, .. } = &self.memory;
@@ -275,7 +272,7 @@ fn status(handle: &Handle, snapshot: Snapshot) -> Status {
         mode: if handle.node_info.lab { "lab" } else { "service" }.to_owned(),
         generation: snapshot.generation,
         restarts: snapshot.restarts,
-        resets: Some(snapshot.resets),
+        resets: snapshot.resets,
         uptime_ms: Instant::now().saturating_duration_since(handle.since).as_millis() as u64,
         disk: snapshot.disk.map(str::to_owned),
         certificate_expiry_s: handle.tls.as_ref().map(ServerCertificate::expires_in),
@@ -286,7 +283,11 @@ fn status(handle: &Handle, snapshot: Snapshot) -> Status {
         memory: snapshot.memory,
         clock: ClockRow::from(&snapshot.clock),
         formats: formats::all(),
-        problems: snapshot.problems,
+        problems: snapshot
+            .problems
+            .into_iter()
+            .chain(handle.peers.refused().into_iter().map(release_gate::problem))
+            .collect(),
         data_dir: absolute_path(&handle.data),
         seal_dir: handle.seal.as_deref().and_then(absolute_path),
         counters: [

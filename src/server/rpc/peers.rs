@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use log::{debug, info, warn};
 use parking_lot::{Mutex, RwLock};
-use synod_base::{debug, info, warn};
 use synod_lab::gates::Gates;
 use synod_lab::links::{FaultAction, Late, Links};
 use synod_lab::trace::Kind as TraceKind;
@@ -15,14 +15,14 @@ use synod_lab::trace::MessageId;
 use synod_lab::trace::ring::Ring;
 use synod_protocol::Message;
 use synod_protocol::delivery::Arrival;
-pub use synod_protocol::delivery::{Kind, Outgoing}; // public for compatibility: see `compat`
+use synod_protocol::delivery::{Kind, Outgoing};
 use synod_protocol::host::Sender;
 use synod_protocol::types::NodeId;
 
 use super::client::{Calling, Traffic};
 use super::connection::stepped::PeerRequest;
 use super::connection::{PeerConnection, Reachability, Shared};
-pub use crate::compat::in_rpc_peers::*;
+use super::release_gate::Evidence;
 use crate::node::combining_queue::CombiningQueue;
 use crate::node::input::Input;
 use crate::node::{Transfer, Transport};
@@ -124,6 +124,20 @@ impl Peers {
     /// Whether this node has a connection to `node`, or is that node.
     pub(crate) fn knows(&self, node: NodeId) -> bool {
         node == self.shared.me || self.connections.read().contains_key(&node)
+    }
+
+    /// Whether the release of a caller is supported, as far as this node knows.
+    pub(super) fn admits_call(&self, from: NodeId, evidence: Evidence<'_>) -> bool {
+        match self.connections.read().get(&from) {
+            Some(both) => both.peer.release_gate().admits_call(evidence),
+            None => evidence.is_supported() != Some(false),
+        }
+    }
+
+    /// The peers that this node refuses because of their release.
+    pub(super) fn refused(&self) -> Vec<NodeId> {
+        let connections = self.connections.read();
+        connections.iter().filter(|(_, both)| both.peer.release_gate().is_closed()).map(|(peer, _)| *peer).collect()
     }
 
     /// The peers and their addresses.

@@ -6,7 +6,6 @@
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
-use std::panic::AssertUnwindSafe;
 use std::path::Path;
 use std::time::Duration;
 
@@ -40,8 +39,8 @@ pub struct RawReply<'a> {
 #[derive(Debug)]
 pub struct RawConnection {
     stream: TcpStream,
-    /// The TLS session. `AssertUnwindSafe` keeps the public type `RawConnection` unwind safe.
-    session: Option<AssertUnwindSafe<Box<Session>>>,
+    /// The TLS session.
+    session: Option<Box<Session>>,
     buffer: Vec<u8>,
     /// Whether the last reply had `Connection: close`.
     closing: bool,
@@ -67,10 +66,9 @@ impl RawConnection {
     }
 
     /// Makes the TLS handshake with `HOST:PORT`, if these options use TLS.
-    #[doc(hidden)]
     pub fn secured(mut self, address: &str, calling: &Calling) -> io::Result<Self> {
         if let Some(config) = calling.tls_config()? {
-            self.session = Some(AssertUnwindSafe(Session::connect(&config, address, &self.stream)?.into()));
+            self.session = Some(Session::connect(&config, address, &self.stream)?.into());
         }
         Ok(self)
     }

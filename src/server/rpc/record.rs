@@ -45,7 +45,6 @@ method! {
 
 /// The result of `lab.record`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct RecordPage {
     pub(crate) id: u64,
     pub(crate) storage: Storage,
@@ -70,7 +69,7 @@ pub(crate) enum Storage {
 impl RecordPage {
     /// Converts the events in a node's memory, which were requested from the number `since` on.
     fn of_memory(page: TracePage, process: u64, since: u64) -> Self {
-        let started_us = page.started_us.unwrap_or_else(|| unix_us().saturating_sub(page.now_us));
+        let started_us = page.started_us;
         let events = page.events.into_iter().map(|row| Row { us: started_us.saturating_add(row.us), ..row }).collect();
         let (first, now_us) =
             (if page.lost > 0 { since + page.lost } else { 0 }, started_us.saturating_add(page.now_us));

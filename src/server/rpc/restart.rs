@@ -52,7 +52,7 @@ method! {
     /// true wipes everything and starts a new generation), only_default (boolean: true does what lab.reset does). Returns
     /// generation (int), message, restarted (the nodes that were reached) and unreached (the others, which follow when
     /// another node contacts them).
-    lab admin "restart" as Restart(; options: ExtentOptions) -> Restarted
+    lab admin "restart" as Restart(; options: RestartOptions) -> Restarted
 }
 
 /// The argument of `restart`.
@@ -61,19 +61,12 @@ method! {
 pub struct RestartOptions {
     /// Whether keys, files, boards, locks and the rest are deleted, too.
     pub all: bool,
+    /// Whether only the instance `default` is deleted.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub only_default: bool,
 }
 
 impl Options for RestartOptions {}
-
-/// [`RestartOptions`] plus `only_default`. Programs build that public struct with literals, so it cannot gain a field.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct ExtentOptions {
-    all: bool,
-    only_default: bool,
-}
-
-impl Options for ExtentOptions {}
 
 /// The result of `restart`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,7 +75,7 @@ pub struct Restarted {
     pub generation: u64,
     /// A human-readable confirmation.
     pub message: String,
-    /// The nodes that have discarded their state. Empty before version 0.5.0, which restarts only the called node.
+    /// The nodes that have discarded their state.
     #[serde(default)]
     pub restarted: Vec<NodeId>,
     /// The other nodes. They follow when another node contacts them.

@@ -9,10 +9,10 @@ use std::panic::{self, AssertUnwindSafe};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use log::{debug, error, info};
 use oneshot::{Receiver, RecvTimeoutError, Sender};
 use parking_lot::Mutex;
 use serde::Serialize;
-use synod_base::{debug, error, info};
 use synod_client::node::HEAL;
 use synod_protocol::ask::{ClientRequest, Run};
 use synod_protocol::faults::{

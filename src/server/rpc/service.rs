@@ -7,9 +7,10 @@ use std::panic::{self, AssertUnwindSafe};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use log::error;
 use parking_lot::{Mutex, MutexGuard};
 use synod_api::method::Role;
-use synod_base::error;
+use synod_api::release::{Release, UPGRADE_PROCEDURE};
 use synod_lab::links::FaultAction;
 use synod_protocol::Message;
 use synod_protocol::acl;
@@ -29,6 +30,7 @@ use super::json;
 use super::methods::{Method, Request};
 use super::multicall;
 use super::problem::problem;
+use super::release_gate::{self, Evidence};
 use super::run::{
     Defer, MethodResult, Planned, Recipient, Share, Start, Started, Waiter, cannot_encode, outcome, panic_message,
 };
@@ -373,7 +375,10 @@ impl Service {
                 );
                 return Err(IGNORED.fault(text));
             }
-            Some(envelope) => envelope.into_sender(),
+            Some(envelope) => {
+                self.check_release(&envelope, &message)?;
+                envelope.into_sender()
+            }
             None if self.handle.node_info.lab => Sender::GUEST,
             None => {
                 let text = format!(
@@ -385,6 +390,18 @@ impl Service {
         };
         let refusal = answer::refusal(&message);
         Ok(PeerMessage { arrival: Arrival { sender, message, clock }, refusal, is_peer })
+    }
+
+    /// Refuses a message from a release that is too old.
+    fn check_release(&self, envelope: &wire::Envelope, message: &Message) -> Result<(), Fault> {
+        let boot_id = envelope.life.as_ref().map(|identity| identity.life);
+        let is_complete = if boot_id.is_some() { envelope.progress.is_some() } else { self.handle.node_info.lab };
+        let evidence = Evidence { release: envelope.release, boot_id, is_complete, message: Some(message) };
+        if self.handle.peers.admits_call(envelope.from, evidence) {
+            return Ok(());
+        }
+        Err(UNAVAILABLE
+            .fault(format!("{}; nothing was changed; {UPGRADE_PROCEDURE}", release_gate::refusal(envelope.from))))
     }
 }
 
@@ -408,7 +425,8 @@ pub(super) fn wire_response(refusal: Refusal, is_peer: bool, response: PeerRespo
         answer.clock = Some(response.clock);
         (answer.from, answer.cluster) = (Some(response.from), wire::cluster_of(&response.identity));
         (answer.lab, answer.pre_vote) = (response.identity.is_lab, response.identity.pre_vote);
-        (answer.progress, answer.life) = (response.identity.progress, Some(response.identity));
+        (answer.progress, answer.life) = (Some(response.identity.progress), Some(response.identity));
+        answer.release = Some(Release::CURRENT);
         answer.ignored = response.ignored.map(str::to_owned);
         match response.link_fault {
             FaultAction::Passes => {}

@@ -63,7 +63,6 @@ method! {
 
 /// The result of `lab.replay`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct LastScenario {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trace: Option<String>,

@@ -9,7 +9,8 @@ use std::sync::Arc;
 
 use serde::de::{self, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize};
-pub use synod_protocol::answer::Answer; // public for compatibility: see `compat`
+use synod_api::release::Release;
+use synod_protocol::answer::Answer;
 use synod_protocol::clock::Stamp;
 use synod_protocol::cluster::Cluster;
 use synod_protocol::host::Sender;
@@ -18,8 +19,6 @@ use synod_protocol::types::NodeId;
 use synod_protocol::{Members, Message, paxos};
 use synod_xmlrpc as xmlrpc;
 
-pub use crate::compat::in_rpc_wire::*;
-
 /// The sender and the receiver of a message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Envelope {
@@ -27,30 +26,31 @@ pub struct Envelope {
     pub from: NodeId,
     /// The receiver, so that a node notices a call that was meant for another node.
     pub to: NodeId,
+    /// The sender's release. 0.6.0 names none: see `release_gate`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub release: Option<Release>,
     /// The sender's generation.
     pub generation: u64,
     /// The sender's logical clocks when it sent the message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock: Option<Stamp>,
-    /// The sender's incarnation and boot count, and the incarnations of other nodes that it knows. Earlier releases
-    /// omit it.
+    /// The sender's incarnation and boot count, and the incarnations of other nodes that it knows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub life: Option<Arc<Identity>>,
-    /// The sender's view of its cluster. Earlier releases omit it.
+    /// The sender's view of its cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<Cluster>,
     /// Whether the sender was started without the address of any other node.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub alone: bool,
-    /// How many batches the sender has synced. A node of an earlier release leaves it out.
+    /// How many batches the sender has synced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<u64>,
-    /// Whether the sender is a lab node. Earlier releases omit this member.
+    /// Whether the sender is a lab node.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lab: bool,
-    /// Set until the members have accepted the sender's data directory. Earlier releases omit this member.
+    /// Set until the members have accepted the sender's data directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub pre_vote: Option<PreVote>,
 }
 
@@ -79,7 +79,7 @@ pub(super) fn identity(
 ) -> Option<Arc<Identity>> {
     let mut identity = life?;
     let whole = Arc::make_mut(&mut identity);
-    (whole.cluster, whole.lacks_contacts, whole.progress) = (cluster.unwrap_or_default(), alone, progress);
+    (whole.cluster, whole.lacks_contacts, whole.progress) = (cluster.unwrap_or_default(), alone, progress.unwrap_or(0));
     (whole.is_lab, whole.pre_vote) = (lab, pre_vote);
     Some(identity)
 }

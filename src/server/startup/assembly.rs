@@ -7,8 +7,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Instant, SystemTime};
 
+use log::{debug, warn};
 use parking_lot::Mutex;
-use synod_base::{debug, warn};
 use synod_lab::links;
 use synod_lab::trace::record::Files;
 use synod_lab::trace::ring::Ring;
@@ -49,13 +49,11 @@ pub(super) struct Platform<'a> {
 /// Checks the settings, opens the store and records the start. The caller runs the driver and serves the handle.
 pub(super) fn assemble(
     settings: Settings,
-    format: DecidedFormat,
-    zero: Option<NodeId>,
     address: SocketAddr,
     platform: Platform<'_>,
 ) -> Result<(Arc<Handle>, Driver), NodeError> {
     let Settings { id, members, join, new, generation, data, seal, lab, parent, .. } = settings;
-    let Settings { trace, decided_files, access, tls, calling, paxos, strong, .. } = settings;
+    let Settings { trace, decided_files, decided_format, zero, access, tls, calling, paxos, strong, .. } = settings;
     // A node that has state and is missing from its own member list is treated as joining, because it uses the list
     // only for addresses. An empty node must pass `--join` explicitly to skip the bootstrap.
     let join = join || !new && !members.contains_key(&id) && data.join("node.db").exists();
@@ -95,7 +93,7 @@ pub(super) fn assemble(
     let contacts = identity::without_self_if_joined(id, contacts, &durable);
     debug!("node {id}: generation {}, {} instances", durable.generation, durable.instances.len());
     let file_writer = if decided_files {
-        let has_journal = match format {
+        let has_journal = match decided_format {
             DecidedFormat::Files => {
                 _ = std::fs::remove_file(dir.join(journal::MARKER));
                 false
@@ -105,7 +103,7 @@ pub(super) fn assemble(
             DecidedFormat::Auto | DecidedFormat::Unchanged => dir.join(journal::MARKER).exists(),
         };
         let files = DecidedFiles::open(&dir).map_err(io("creating the directory of decided files"))?;
-        let lines = match format {
+        let lines = match decided_format {
             DecidedFormat::Journal1 => Some(journal::Format::Plain),
             DecidedFormat::Journal2 => Some(journal::Format::Exact),
             _ => None,

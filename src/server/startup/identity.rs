@@ -16,7 +16,7 @@ use synod_protocol::types::NodeId;
 
 use crate::node::NodeError;
 
-/// The file in which the previous release kept the initial members, or the word `joined`.
+/// The file in which a directory of late 0.1.0 has the initial members, or the word `joined`.
 const LEGACY_FILE: &str = "founders";
 
 /// How the node was started.

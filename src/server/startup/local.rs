@@ -87,7 +87,7 @@ impl Drop for SocketFile {
         if fs::symlink_metadata(&self.path).is_ok_and(|file| identity(&file) == self.identity)
             && let Err(error) = fs::remove_file(&self.path)
         {
-            synod_base::warn!("cannot remove {}: {error}", self.path.display());
+            log::warn!("cannot remove {}: {error}", self.path.display());
         }
     }
 }

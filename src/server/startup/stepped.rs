@@ -65,7 +65,7 @@ impl SteppedNode {
             }),
         };
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        let (handle, mut driver) = assemble(settings, super::DecidedFormat::Files, None, address, platform)?;
+        let (handle, mut driver) = assemble(settings, address, platform)?;
         driver.begin();
         let caller = handle.access.local(address.ip());
         Ok(Self {

@@ -39,7 +39,6 @@ impl ToHtml for Scene<'_> {
 impl Scene<'_> {
     /// Renders the scene with `labels[i]` on wire `i`. The arcs are drawn higher than usual, and a response is drawn
     /// below its request.
-    #[doc(hidden)]
     #[must_use]
     pub fn labelled(&self, labels: &[&str]) -> Html {
         self.draw(Some(labels))
@@ -237,7 +236,6 @@ pub fn prose(text: &str, nodes: &[u32]) -> Html {
 }
 
 /// A space-time diagram with one row marked. It has two layouts; the style sheet shows the one that fits the screen.
-#[doc(hidden)]
 #[must_use]
 pub fn diagram(picture: &Picture, marked: Option<usize>) -> Html {
     let layouts = [("wide", (svg::lane_names(picture), svg::embedded(picture))), ("narrow", svg::narrow(picture))];

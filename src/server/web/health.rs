@@ -53,7 +53,7 @@ pub(super) fn is_ready(nodes: &Nodes) -> Result<(), String> {
     if let Some(problem) = problems.iter().find(|problem| problem.refuses) {
         return Err(format!("this node refuses calls ({}); run 'synod doctor'", problem.name));
     }
-    if memory.has_state != Some(true) {
+    if !memory.has_state {
         return Err("this node's state is empty or corrupt, and not yet recovered".to_owned());
     }
     if !has_copies {
@@ -79,8 +79,7 @@ pub(super) fn is_ready(nodes: &Nodes) -> Result<(), String> {
         Err(_) => Err("the node is stopping, or its driver is stuck".to_owned()),
     }?;
     // A read needs no new log entry, so it succeeds even while writes are stuck. Only the leader knows whether its
-    // entries fail to reach the followers, so ask it how long commits have stalled. Older releases do not report that;
-    // for them the successful read has to suffice.
+    // entries fail to reach the followers, so ask it how long commits have stalled.
     let reported = || nodes.fetch(leader, &format!("/readyz?{STALL_QUERY}"))?.trim().parse().ok();
     let stall =
         if leader == handle.node_info.id { commit_stall } else { Duration::from_millis(reported().unwrap_or(0)) };

@@ -24,7 +24,6 @@ use synod_xmlrpc::Fault;
 use super::html::serialize;
 use super::nodes::{Caller, Nodes};
 use super::panels::{self, Panel};
-use super::trace_feed::{Event, TraceFeed};
 use super::view::{BoardStatus, Eventual, Services, View};
 use crate::api::LinkRow;
 use crate::api::{InstanceRow, RingAnswer, Status};
@@ -54,7 +53,6 @@ pub(super) struct LiveView {
     peers: Mutex<Peers>,
     polling: Mutex<()>,
     streams: AtomicUsize,
-    trace_feed: TraceFeed,
 }
 
 /// The data that one refresh of the view keeps for the next refresh.
@@ -100,25 +98,6 @@ pub(super) struct Updates {
     pub(super) id: String,
     /// The changed panels, with their HTML.
     pub(super) panels: Vec<PanelUpdate>,
-    trace: Trace,
-}
-
-/// New events of the [`TraceFeed`]. Empty unless an administrator requests them.
-#[derive(Serialize)]
-struct Trace {
-    /// Identifies this process; event numbers are valid only within it.
-    #[serde(rename = "life")]
-    boot_id: String,
-    events: Vec<Arc<Event>>,
-}
-
-/// A client's position in the updates, as encoded in an event ID.
-#[derive(Clone, Copy, Default)]
-struct Cursor {
-    /// The highest panel version that the client has received.
-    version: u64,
-    /// The number of the last trace event, or 0.
-    traced: u64,
 }
 
 /// A panel that has changed.
@@ -141,7 +120,6 @@ impl LiveView {
             peers: Mutex::default(),
             polling: Mutex::default(),
             streams: AtomicUsize::new(0),
-            trace_feed: TraceFeed::new(),
         }
     }
 
@@ -156,14 +134,9 @@ impl LiveView {
     }
 
     /// The changes since an id, or everything if the id comes from an earlier start of the node.
-    pub(super) fn updates(self: &Arc<Self>, caller: &Caller, after: &str, with_trace: bool) -> Updates {
+    pub(super) fn updates(self: &Arc<Self>, caller: &Caller, after: &str) -> Updates {
         self.refresh(caller);
-        let Cursor { version: after, traced } = self.parse_id(after);
-        let events = match with_trace && caller.principal.grant.includes(Role::Admin) {
-            true => self.trace_feed.since(&self.nodes, caller, traced),
-            false => Vec::new(),
-        };
-        let traced = events.last().map_or(traced, |event| event.number);
+        let after = self.version_in(after);
         let panels = self.panels.lock();
         let is_for_caller = |panel: &Panel| caller.principal.grant.includes(panel.role());
         let changed = panels.all.iter().filter(|(panel, (version, _))| *version > after && is_for_caller(panel));
@@ -177,21 +150,20 @@ impl LiveView {
         // Send the panels in version order. If the connection breaks between two panels, the page has then received
         // every change up to its last event ID.
         changed.sort_unstable_by_key(|update| update.version);
-        let id = self.id(Cursor { version: panels.version.max(after), traced });
-        Updates { id, panels: changed, trace: Trace { boot_id: self.boot_id.clone(), events } }
+        Updates { id: self.id(panels.version.max(after)), panels: changed }
     }
 
     /// The id of the current state.
     pub(super) fn current_id(&self) -> String {
-        self.id(Cursor { version: self.panels.lock().version, traced: 0 })
+        self.id(self.panels.lock().version)
     }
 
     /// Opens a stream of the changes since an id; returns `None` if [`MAX_STREAMS`] are open.
-    pub(super) fn stream(self: &Arc<Self>, caller: Caller, after: &str, with_trace: bool) -> Option<Events> {
+    pub(super) fn stream(self: &Arc<Self>, caller: Caller, after: &str) -> Option<Events> {
         let open = |open: usize| (open < MAX_STREAMS).then_some(open + 1);
         self.streams.try_update(Ordering::AcqRel, Ordering::Acquire, open).ok()?;
         let (now, after) = (Instant::now(), after.to_owned());
-        Some(Events { live_view: Arc::clone(self), caller, after, with_trace, opened: now, last_write: None })
+        Some(Events { live_view: Arc::clone(self), caller, after, opened: now, last_write: None })
     }
 
     /// The number of open streams.
@@ -204,21 +176,14 @@ impl LiveView {
         self.peers.lock().at = None;
     }
 
-    fn id(&self, Cursor { version, traced }: Cursor) -> String {
-        match traced {
-            0 => format!("{}.{version}", self.boot_id),
-            _ => format!("{}.{version}.{traced}", self.boot_id),
-        }
+    fn id(&self, version: u64) -> String {
+        format!("{}.{version}", self.boot_id)
     }
 
-    /// Decodes an ID. An ID from an earlier process yields the initial cursor.
-    fn parse_id(&self, id: &str) -> Cursor {
-        let mut parts = id.split('.');
-        if parts.next() != Some(&self.boot_id) {
-            return Cursor::default();
-        }
-        let mut number = || parts.next().and_then(|part| part.parse().ok()).unwrap_or(0);
-        Cursor { version: number(), traced: number() }
+    /// The highest panel version that the client with this ID has received; 0 for an ID from an earlier process.
+    fn version_in(&self, id: &str) -> u64 {
+        let own = id.split_once('.').filter(|(boot_id, _)| *boot_id == self.boot_id);
+        own.and_then(|(_, version)| version.parse().ok()).unwrap_or(0)
     }
 
     /// Refreshes the panels, unless they are recent or another request is refreshing them.
@@ -277,7 +242,7 @@ impl LiveView {
         let (live_view, caller) = (Arc::clone(self), caller.clone());
         let poll = move || live_view.poll_peers(&caller);
         if let Err(error) = thread::Builder::new().name("page-poll".to_owned()).spawn(poll) {
-            synod_base::warn!("cannot start the thread that polls peers for the web page: {error}");
+            log::warn!("cannot start the thread that polls peers for the web page: {error}");
         }
     }
 
@@ -341,7 +306,6 @@ pub(super) struct Events {
     live_view: Arc<LiveView>,
     caller: Caller,
     after: String,
-    with_trace: bool,
     opened: Instant,
     /// The time of the last bytes sent.
     last_write: Option<Instant>,
@@ -364,21 +328,16 @@ impl Stream for Events {
         if self.last_write.is_none() {
             out.push_str("retry: 1000\n\n");
         }
-        let updates = self.live_view.updates(&self.caller, &self.after, self.with_trace);
+        let updates = self.live_view.updates(&self.caller, &self.after);
         // Check again, because the updates may include changes made after the credentials were reloaded.
         if self.is_revoked() {
             return None;
         }
-        let Cursor { traced, .. } = self.live_view.parse_id(&self.after);
         for update in &updates.panels {
-            let id = self.live_view.id(Cursor { version: update.version, traced });
+            let id = self.live_view.id(update.version);
             // Encoded JSON contains no line ends, so it fits into one `data` line.
             let data = serde_json::to_string(update).unwrap_or_default();
             out.push_str(&format!("id: {id}\nevent: panel\ndata: {data}\n\n"));
-        }
-        if !updates.trace.events.is_empty() {
-            let data = serde_json::to_string(&updates.trace).unwrap_or_default();
-            out.push_str(&format!("id: {}\nevent: trace\ndata: {data}\n\n", updates.id));
         }
         self.after = updates.id;
         if out.is_empty() && self.last_write.is_some_and(|last_write| last_write.elapsed() > KEEP_ALIVE) {

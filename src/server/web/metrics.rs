@@ -163,7 +163,7 @@ fn access(out: &mut Exposition, counts: Counts) {
 fn recovery(out: &mut Exposition, snapshot: &Snapshot) {
     let memory = &snapshot.memory;
     let damaged = memory.damage.iter().filter(|row| row.table != Corruption::BY_HAND).count() as u64;
-    let has_state = u64::from(memory.has_state == Some(true));
+    let has_state = u64::from(memory.has_state);
     let missing: u64 = memory.gaps.iter().map(|gap| gap.last + 1 - gap.first).sum();
     for (name, kind, help, value) in [
         ("has_state", GAUGE, "Whether the node has its log, Paxos instances and registers.", has_state),

@@ -18,7 +18,7 @@ pub const EXPLORER: &str = "/explore";
 pub const MUSEUM: &str = "/museum";
 
 /// Further pages for the administrators of a lab node.
-pub trait Lessons: Send + Sync {
+pub trait Lessons: std::fmt::Debug + Send + Sync {
     /// The response; `None` for a path that is not a lesson's.
     fn respond(&self, request: &Request<'_>) -> Option<Reply>;
 

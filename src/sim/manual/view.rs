@@ -180,7 +180,6 @@ impl Session {
 
     /// The ID and text of each post on a node's board: the eventual board if that is the protocol, or else the strong
     /// board.
-    #[doc(hidden)]
     #[must_use]
     pub fn posts(&self, node: u32) -> Vec<(String, String)> {
         let host = self.host(node);
@@ -194,7 +193,6 @@ impl Session {
     }
 
     /// The coordinator according to `node`.
-    #[doc(hidden)]
     #[must_use]
     pub fn coordinator(&self, node: u32) -> Option<u32> {
         self.host(node)?.strong()?.bully().elected().map(NodeId::number)

@@ -8,7 +8,6 @@ use synod_protocol::types::{NodeId, RequestId};
 
 use super::net::Outcome;
 use super::run::{KEYS, Run, has_value, name};
-pub use crate::compat::in_overlay_churn::*;
 
 /// The percentage of nodes that are replaced.
 pub const PERCENT: u32 = 20;

@@ -63,7 +63,7 @@ impl World {
         let paxos = PaxosOptions { max_instances: 100, ..PaxosOptions::default() };
         // The options that `synod serve` uses.
         let paxos = if lab { paxos } else { paxos.for_service() };
-        // A third of the seeds disable fast ballots and archiving, as in earlier releases, so that `explain` can follow
+        // A third of the seeds disable fast ballots and archiving, so that `explain` can follow
         // their traces.
         let is_current = !lab && !self.seed.is_multiple_of(3);
         let paxos = PaxosOptions { fast: is_current, archive: is_current, ..paxos };

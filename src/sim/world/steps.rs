@@ -252,9 +252,8 @@ impl World {
                     if self.manual.as_ref().is_some_and(|manual| manual.interrupts) {
                         return Ok(());
                     }
-                    let disk = &mut self.nodes[at].disk;
-                    let (kept, progress) = (disk.sync(), disk.progress());
-                    self.nodes[at].host.iter_mut().for_each(|host| host.set_progress(progress));
+                    let kept = self.nodes[at].disk.sync();
+                    self.nodes[at].host.iter_mut().for_each(Host::on_sync);
                     self.note(Some(at), Kind::Sync, || About::text(format!("{} records", kept.len())));
                     self.subjects.check(|subject| subject.on_save(id, &kept))?;
                 }

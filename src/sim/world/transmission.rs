@@ -1,5 +1,7 @@
 //! Sends messages and determines when they arrive.
 
+use std::sync::Arc;
+
 use rand::RngExt;
 use synod_protocol::Message;
 use synod_protocol::types::NodeId;
@@ -44,7 +46,8 @@ impl World {
     }
 
     pub(super) fn send(&mut self, from: usize, origin: SenderIdentity, to: NodeId, message: Message) -> Verdict {
-        let SenderIdentity { who, identity } = origin;
+        let SenderIdentity { who, mut identity } = origin;
+        Arc::make_mut(&mut identity).progress = self.nodes[from].disk.progress();
         let disk = self.nodes[from].disk.durable();
         self.subjects.check(|subject| subject.on_send(who, &message, disk))?;
         let to = index(to);

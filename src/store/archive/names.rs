@@ -8,9 +8,6 @@
 //! The rows with higher numbers show how far the sweep has come. So loading knows which names the table must have, and
 //! compares a sum over its rows, which have no checksums, with the same sum over `archive`.
 //!
-//! Releases up to 0.3.0 rebuild a table that has a marker or lacks more than [`MAX_UNINDEXED_AT_CLOSE`] names, and
-//! report it as corrupt. Closing the store avoids both.
-//!
 //! *Caveat*: a value is verified whenever it is read, but a name only at a start. Until then, a name that the disk has
 //! lost hides its value from this node.
 
@@ -23,7 +20,6 @@ pub(crate) const TABLE: &str = "archive_names";
 
 /// The maximum number of names that wait in memory after a transaction. They take at most 5 MiB.
 pub(crate) const MAX_UNINDEXED: usize = if cfg!(test) { 3000 } else { 32 << 10 };
-pub(crate) const MAX_UNINDEXED_AT_CLOSE: usize = 2047;
 /// The number of names in one step of a sweep, which bounds the pages that the step writes.
 pub(super) const STEP: usize = 1024;
 

@@ -69,7 +69,6 @@ impl ArchiveReader {
     }
 
     /// The numbers of the values that are only in the vote file so far.
-    #[doc(hidden)]
     #[must_use]
     pub fn buffered(&self) -> Range<u64> {
         self.buffered.lock().clone()
@@ -84,7 +83,6 @@ impl ArchiveReader {
     }
 
     /// The decision of an instance.
-    #[doc(hidden)]
     #[must_use]
     pub fn decision(&self, name: &str) -> Option<Decision> {
         let Stored { known, at, .. } = self.numbered_after(self.number_of(name)?.checked_sub(1)?, 1).pop()?;
@@ -93,7 +91,6 @@ impl ArchiveReader {
     }
 
     /// The local times at which this node learned the instances among the rows of a backup.
-    #[doc(hidden)]
     #[must_use]
     pub fn times_of(&self, rows: &[leaderless::Row]) -> BTreeMap<String, String> {
         let names =

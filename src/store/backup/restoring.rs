@@ -38,7 +38,6 @@ type Decisions = BTreeMap<String, Vec<Record>>;
 
 /// The options of a restore.
 #[derive(Debug, Clone, Default)]
-#[non_exhaustive]
 pub struct RestoreOptions {
     /// All members of the new cluster; empty if they are the nodes whose directories are restored.
     pub members: BTreeSet<NodeId>,
@@ -48,7 +47,6 @@ pub struct RestoreOptions {
 
 /// The result of a restore.
 #[derive(Debug, Clone, Copy)]
-#[non_exhaustive]
 pub struct Restored {
     /// The generation of the new cluster.
     pub generation: u64,

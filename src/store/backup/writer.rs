@@ -48,7 +48,6 @@ impl Writer {
     }
 
     /// Records that no majority has confirmed the state.
-    #[doc(hidden)]
     pub const fn mark_possibly_stale(&mut self) {
         self.may_be_stale = true;
     }

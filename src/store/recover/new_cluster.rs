@@ -25,7 +25,6 @@ use crate::{Store, StoreError, journal, seal};
 
 /// A cluster that is made from one node's state.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct NewCluster {
     /// The node.
     pub node: NodeId,

@@ -122,14 +122,12 @@ impl Sqlite {
     }
 
     /// Whether every batch so far is durable in the database; for simulations.
-    #[doc(hidden)]
     #[must_use]
     pub const fn is_synced(&self) -> bool {
         self.votes.is_database_synced && self.votes.lap.is_empty()
     }
 
     /// Makes dropping the store leave the vote file as a killed process does; for simulations.
-    #[doc(hidden)]
     pub const fn abandon_votes(&mut self) {
         self.is_loaded = false;
     }

@@ -328,17 +328,6 @@ fn a_full_disk_undoes_a_step_of_a_sweep() {
 }
 
 #[test]
-fn closing_leaves_the_index_as_earlier_releases_expect_it() {
-    for (end, indexed) in [(3500, 3300), (6000, 5999)] {
-        let (dir, mut store) = sweeping();
-        store.write(&archive_all(3400..end), "now", true).unwrap();
-        drop(store);
-        let prefix = format!("archive_names WHERE seq <= {indexed}");
-        assert_eq!([MARKER, "archive_names", &prefix].map(|rows| count_rows(&dir, rows)), [0, indexed, indexed]);
-    }
-}
-
-#[test]
 fn bulk_writes_replace_and_delete_exactly_their_own_votes() {
     let in_round = |round, number| Known { ballot: Ballot { round, node: id(8001) }, ..known(number) };
     let promise = |Known { instance, ballot, .. }| Record::Promise { instance, ballot };

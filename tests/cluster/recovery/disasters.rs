@@ -145,11 +145,11 @@ fn fencing_tokens_never_decrease_across_restores() {
     }
 }
 
-/// Each set of acceptors has a number, which is part of its fast ballot. That number was once the log index of the
-/// membership change, which after a restore is too large for a ballot.
+/// Each set of acceptors has a number, which is part of its fast ballot. The log index of the membership change
+/// would be too large for that after a restore.
 #[test]
 fn the_fast_ballot_resumes_after_a_restore_and_a_replacement() {
-    // Releases up to 0.5.0 number a set of acceptors by its log index.
+    // The directories of 0.5.0 number a set of acceptors by its log index.
     for restorer in [SYNOD.into(), binary_of("57fec12")] {
         let mut cluster = Cluster::new(4);
         cluster.program = restorer;

@@ -23,7 +23,7 @@ impl Cluster {
         cluster
     }
 
-    pub(super) fn fill(&self) {
+    pub(crate) fn fill(&self) {
         self.wait_until_voting(&THREE);
         self.put(1, "k", "kept");
         for node in THREE {
@@ -106,7 +106,7 @@ impl Cluster {
 
     /// Asserts that each machine has the data written by [`Cluster::with_data`], and that every service works.
     #[track_caller]
-    pub(super) fn assert_intact(&self, machines: &[u32]) {
+    pub(crate) fn assert_intact(&self, machines: &[u32]) {
         for &machine in machines {
             assert_eq!(self.get(machine, "k").as_deref(), Some("kept"), "{machine}");
             assert_eq!(self.propose(machine, "i", "other"), "kept", "{machine}");

@@ -4,8 +4,6 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use synod_testkit::sample_or_full;
-
 use crate::support::cluster::{Cluster, THREE};
 use crate::support::nodes::SYNOD;
 use crate::support::releases::{binary_of, earlier_binary};
@@ -65,17 +63,18 @@ fn a_misplaced_seal_is_refused_after_an_upgrade() {
 }
 
 /// In a directory of 0.4.0, the file `seal.external` is empty, and so tells nothing about the seal that belongs to it.
+/// The other files are as 0.5.0 writes them.
 #[test]
 fn a_misplaced_seal_is_refused_after_an_upgrade_from_0_4_0() {
-    assert_misplaced_seals_are_refused(stopped(binary_of("5aef14b")));
+    let cluster = stopped(binary_of("57fec12"));
+    cluster.run("for mark in */seal.external; do : >$mark; done");
+    assert_misplaced_seals_are_refused(cluster);
 }
 
-/// That release did not mark a directory whose seal is external.
+/// A directory of 0.3.0 has no mark that its seal is external.
 #[test]
 fn a_misplaced_seal_is_refused_after_an_upgrade_from_0_3_0() {
-    // Only the tests at full size build 0.3.0. Otherwise this test uses 0.4.0, which wrote the same files, apart from
-    // the marker.
-    let cluster = stopped(binary_of(sample_or_full("5aef14b", "d66019c")));
+    let cluster = stopped(binary_of("57fec12"));
     cluster.run("rm -f */seal.external");
     assert_misplaced_seals_are_refused(cluster);
 }

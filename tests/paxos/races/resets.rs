@@ -72,7 +72,7 @@ fn other_instances_keys_and_files_survive_a_reset_and_a_crash() {
         nodes.start_stopped_nodes();
     }
     for status in nodes.all().map(|node| nodes.status(node)) {
-        assert_eq!((status.restarts, status.resets, status.memory.incarnation), (0, Some(1), 0));
+        assert_eq!((status.restarts, status.resets, status.memory.incarnation), (0, 1, 0));
     }
 }
 
@@ -123,7 +123,7 @@ fn accepts_from_before_a_reset_are_ignored() {
     nodes.wait_held(0, "accept", 0..3);
     let _: u64 = nodes.call(1, "lab.reset", &());
     assert_eq!(fault(call.join().unwrap()).code, RESTARTED.code);
-    wait_for("all to follow", || nodes.all().all(|node| nodes.status(node).resets == Some(1)));
+    wait_for("all to follow", || nodes.all().all(|node| nodes.status(node).resets == 1));
     assert!(nodes.release(0, "accept", 0..3) >= 3);
     // Links are FIFO, so this proposal's messages arrive after the released Accepts.
     nodes.propose(0, "new", "later");

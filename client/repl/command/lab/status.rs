@@ -114,7 +114,7 @@ fn disagreement(statuses: &[StatusResponse]) -> Option<String> {
     let learned = statuses.iter().filter_map(|(port, status)| {
         let status = status.as_ref().ok()?;
         let row = status.instances.iter().find(|row| row.instance == Instance::default())?;
-        Some((port, (status.generation, status.restarts, status.resets.unwrap_or(0)), row.value.as_ref()?))
+        Some((port, (status.generation, status.restarts, status.resets), row.value.as_ref()?))
     });
     learned.clone().find_map(|(port, run, value)| {
         let (other, _, differing) = learned.clone().find(|(_, of, other)| *of == run && *other != value)?;

@@ -70,7 +70,6 @@ fn colours(theme: Theme) -> String {
     rules.concat()
 }
 
-#[doc(hidden)]
 pub const fn class_of(tone: Tone) -> &'static str {
     match tone {
         Tone::Prepare => "prepare",

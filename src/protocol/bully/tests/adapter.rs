@@ -47,8 +47,8 @@ pub(super) struct BullyAdapter {
     pub(super) sent: BTreeMap<&'static str, u64>,
     /// The heartbeats sent so far, including responses.
     pub(super) heartbeats: u64,
-    /// A node whose heartbeats look like those of 0.3.0.
-    pub(super) earlier_release: Option<NodeId>,
+    /// Whether every heartbeat unsettles its sender, so that no node becomes quiet.
+    pub(super) always_broadcasts: bool,
     /// The number of each node's last election, and of the one before.
     pub(super) numbers: BTreeMap<NodeId, (u64, u64)>,
     pub(super) transitions: Vec<(NodeId, Transition)>,
@@ -153,9 +153,11 @@ impl Adapter for BullyAdapter {
         if kind != "heartbeat" || !cluster.adapter.is_periodic {
             *cluster.adapter.sent.entry(kind).or_default() += 1;
         }
-        if let AnyMessage::Bully(Message::Heartbeat(beat)) = &mut envelope.message {
+        if let AnyMessage::Bully(Message::Heartbeat(_)) = &envelope.message {
             cluster.adapter.heartbeats += 1;
-            beat.quiet.take_if(|_| [Some(from), Some(to)].contains(&cluster.adapter.earlier_release));
+            if cluster.adapter.always_broadcasts {
+                cluster.nodes.get_mut(&from).into_iter().for_each(Bully::unsettle);
+            }
         }
         if let AnyMessage::Bully(Message::Election(election)) = &envelope.message {
             let numbers = cluster.adapter.numbers.entry(from).or_default();
@@ -230,7 +232,7 @@ impl BullyCluster {
             epochs: Vec::new(),
             sent: BTreeMap::new(),
             heartbeats: 0,
-            earlier_release: None,
+            always_broadcasts: false,
             numbers: BTreeMap::new(),
             transitions: Vec::new(),
         };

@@ -169,7 +169,7 @@ fn greeting(from: NodeId) -> HostMessage {
         asks: false,
         version: 2,
         time: None,
-        quiet: Some(false),
+        quiet: false,
     }))
 }
 

@@ -4,10 +4,10 @@ use super::super::{Bully, Options};
 use super::adapter::BullyCluster;
 use super::node;
 
-/// A cluster that the highest ID has led for a while. Unless it `is_quiet`, node 8000 runs an earlier release.
+/// A cluster that the highest ID has led for a while. Unless it `is_quiet`, all nodes keep broadcasting.
 fn idle_cluster(count: u32, is_quiet: bool) -> BullyCluster {
     let mut cluster = BullyCluster::create(count, Options::default(), 1);
-    cluster.adapter.earlier_release = (!is_quiet).then_some(node(8000));
+    cluster.adapter.always_broadcasts = !is_quiet;
     cluster.start_all();
     cluster.run(200);
     assert!(cluster.nodes.values().all(|bully| bully.is_quiet() == is_quiet), "{}", cluster.output);
@@ -25,19 +25,7 @@ pub(crate) fn each_follower_costs_22_exchanges_a_second() {
     for count in [2, 3, 5, 9] {
         assert_eq!(heartbeats_per_second(&mut idle_cluster(count, true)), 2 * 22 * u64::from(count - 1));
     }
-}
-
-#[test]
-pub(crate) fn all_nodes_broadcast_while_one_runs_an_earlier_release() {
     assert_eq!(heartbeats_per_second(&mut idle_cluster(5, false)), 5 * 4 * 20);
-
-    let mut downgraded = idle_cluster(5, true);
-    downgraded.kill(node(8000), true);
-    downgraded.adapter.earlier_release = Some(node(8000));
-    downgraded.start(node(8000));
-    downgraded.run(20);
-    assert_eq!(heartbeats_per_second(&mut downgraded), 5 * 4 * 20);
-    assert_eq!(downgraded.adapter.epochs.len(), 1);
 }
 
 #[test]

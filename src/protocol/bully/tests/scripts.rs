@@ -179,7 +179,7 @@ fn forged(cluster: &BullyCluster, from: NodeId, to: NodeId, args: &mut Args<'_>)
             asks: false,
             version: 2,
             time: None,
-            quiet: None,
+            quiet: false,
         }),
         _ => return Err(format!("there is no message '{kind}'").into()),
     })

@@ -18,7 +18,6 @@
 //!   its inquiries end the pre-vote of the other members.
 //! - A cluster that was never used bootstraps again only if every node has saved the new incarnations. So an initial
 //!   member that knows of no client data disregards the mark `StateLoss`.
-//! - Releases up to 0.5.0 disregard both marks. Their responses count like any other.
 
 use std::collections::{BTreeMap, BTreeSet};
 

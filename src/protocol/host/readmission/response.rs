@@ -58,7 +58,7 @@ fn referral(host: &Host) -> Box<Referral> {
 
 fn page(host: &Host, to: NodeId, part: Part, after: Option<&str>, omits_learned: bool) -> Option<Page> {
     match part {
-        Part::Single => Some(instance_page(host, to, after, omits_learned)),
+        Part::Single => Some(instance_page(host, after, omits_learned)),
         Part::Log => host.log().map_or(Some(Page::Nothing), |log| log.report().map(|log| Page::Log(Box::new(log)))),
         Part::Overlay => {
             let share = |overlay: &Overlay| overlay.chord().share(to, &host.acceptors().members, after);
@@ -90,17 +90,16 @@ fn is_intact(host: &Host, part: Part) -> bool {
 
 /// Builds a page with the promises and acceptances of the instances. Decided instances are left out if their values
 /// are sent separately.
-fn instance_page(host: &Host, to: NodeId, after: Option<&str>, omits_learned: bool) -> Page {
+fn instance_page(host: &Host, after: Option<&str>, omits_learned: bool) -> Page {
     mutant!(AcceptancesUntold => return Page::Single { rows: Vec::new(), more: false });
     let first = after.map_or(Unbounded, Excluded);
     let weight = |_: &Instance, state: &InstanceState| state.weight();
-    let (mut rows, more) = if omits_learned {
+    let (rows, more) = if omits_learned {
         let all = host.paxos.instances().range::<str, _>((first, Unbounded));
         Page::of(all.filter(|(_, state)| state.decided.is_none()), weight)
     } else {
         Page::of(host.paxos.states_from(first), weight)
     };
-    rows.iter_mut().for_each(|(_, state)| host.paxos.withhold_from(to, state));
     Page::Single { rows, more }
 }
 

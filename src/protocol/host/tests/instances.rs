@@ -120,21 +120,6 @@ pub(crate) fn the_first_decision_raises_the_version_and_starts_the_fixed_quorum(
 }
 
 #[test]
-pub(crate) fn a_vote_of_the_fixed_quorum_is_sent_only_to_that_quorum() {
-    let mut durable = Durable::default();
-    durable.recovery.heard = THREE.map(|id| (node(id), PeerState::default())).into();
-    let mut lost = durable.clone();
-    lost.recovery.forgotten.insert(recovery::state::Part::Single);
-    durable.apply(&Record::Accept { instance: name_of(1), ballot: ballot(0, 1), value: Value::new("unchosen") });
-    for (id, is_sent) in [(1, false), (2, true)] {
-        let mut recovering = production(id, lost.clone(), 2);
-        let inquiries = effects(&mut recovering, Host::on_tick);
-        let response = format!("{:?}", deliver(&recovering, inquiries, &mut production(3, durable.clone(), 1)));
-        assert!(response.contains("i1") && response.contains("unchosen") == is_sent, "{response}");
-    }
-}
-
-#[test]
 fn fast_ballot_resumes_in_a_new_view_once_instances_are_copied() {
     let mut cluster = HostCluster::of(&THREE, 1);
     cluster.run(300);

@@ -183,8 +183,8 @@ fn empty_node_that_calls_with_a_members_id_is_refused() {
     for is_running in [true, false] {
         let (mut cluster, mut other) = (HostCluster::of(&THREE, 1), HostCluster::empty(2));
         other.boot(3, &[1]);
-        let identity = Identity { progress: Some(1), ..Identity::clone(other.host(3).identity()) };
-        let (life, sender) = (identity.life, Sender { identity: Some(Arc::new(identity)), ..sent_by(3, 1) });
+        let identity = other.host(3).identity().clone();
+        let (life, sender) = (identity.life, Sender { identity: Some(identity), ..sent_by(3, 1) });
         if !is_running {
             cluster.stop(&[3]);
         }

@@ -167,7 +167,6 @@ fn a_minority_that_starts_early_keeps_its_state() {
     let mut cluster = cluster_with_data(&FIVE);
     cluster.stop(&FIVE);
     [1, 2].into_iter().for_each(|id| cluster.boot(id, &FIVE));
-    cluster.step(node(1), |host, _| host.set_progress(10));
     cluster.run(1000);
     [3, 4, 5].into_iter().for_each(|id| cluster.boot(id, &FIVE));
     assert!(cluster.put(1, "later"));

@@ -298,7 +298,7 @@ fn unflushed_entries_are_neither_served_nor_reported() {
     let epoch = one.log.leads().unwrap();
     let fetched = |one: &mut TestNode| {
         one.sent.clear();
-        one.receive(2, Message::Fetch { epoch: Some(epoch), after: 0, offset: 0, rows: None });
+        one.receive(2, Message::Fetch { epoch: Some(epoch), after: 0, offset: 0, rows: Vec::new() });
         match one.sent.pop() {
             Some((_, Message::Fetched { piece: Piece::Entries { entries, .. }, .. })) => entries.len(),
             other => panic!("{other:?}"),

@@ -179,7 +179,7 @@ fn fetch_does_not_return_unsent_entries() {
     let mut leader = Leader::new(Options::default());
     leader.append(1);
     leader.append(2);
-    let fetch = Message::Fetch { epoch: Some(leader.epoch), after: 1, offset: 0, rows: None };
+    let fetch = Message::Fetch { epoch: Some(leader.epoch), after: 1, offset: 0, rows: Vec::new() };
     // Only the flushed entry is served. The leader may still discard the others, so no follower may have them.
     let [Message::Fetched { piece, .. }] = &deliver(&mut leader.log, 1, fetch)[..] else { panic!() };
     assert_matches!(piece, Piece::Entries { after: 1, entries } if entries.len() == 1);

@@ -31,22 +31,17 @@ fn fetch_message(mut out: Out) -> Option<Message> {
 
 /// Transfers a snapshot to a node with a gap, and returns the installed snapshot and the number of chunks. If `later`
 /// is set, it holds a chunk number and a second source, which replaces the first source from that chunk on.
-fn transfer(mut source: Log, mut later: Option<(usize, Log)>, is_old: bool) -> (Snapshot, usize) {
+fn transfer(mut source: Log, mut later: Option<(usize, Log)>) -> (Snapshot, usize) {
     let original = chain(Ballot { round: 1, node: node(2) }, 9);
     let mut log = log_with_gap(&original[..4]);
-    let mut request = Some(Message::Fetch { epoch: None, after: 0, offset: 0, rows: Some(Vec::new()) });
+    let mut request = Some(Message::Fetch { epoch: None, after: 0, offset: 0, rows: Vec::new() });
     let mut count = 0;
-    while let Some(mut message) = request {
+    while let Some(message) = request {
         count += 1;
         if later.as_ref().is_some_and(|(from, _)| *from == count) {
             source = later.take().unwrap().1;
         }
-        if let (Message::Fetch { rows, .. }, true) = (&mut message, is_old) {
-            // A node of an earlier version sends no cursor, and gets the legacy format.
-            *rows = None;
-        }
         let piece = fetch_exchange(&mut source, node(1), message).unwrap();
-        assert!(matches!(&piece, Message::Fetched { piece: Piece::Snapshot { .. }, .. }) == is_old, "{piece:?}");
         assert!(piece.weight() < 100, "{piece:?}");
         request = fetch_exchange(&mut log, node(2), piece);
     }
@@ -54,25 +49,21 @@ fn transfer(mut source: Log, mut later: Option<(usize, Log)>, is_old: bool) -> (
 }
 
 #[test]
-fn snapshot_transfer_completes_in_row_and_legacy_format() {
+fn snapshot_transfer_completes_in_chunks() {
     let original = chain(Ballot { round: 1, node: node(2) }, 9);
-    for is_old in [false, true] {
-        let (snapshot, count) = transfer(snapshot_source(&original, 6, "a text"), None, is_old);
-        assert_eq!((snapshot.slot, snapshot.state), (6, state("a text")));
-        assert!(count > 3, "{count}");
-    }
+    let (snapshot, count) = transfer(snapshot_source(&original, 6, "a text"), None);
+    assert_eq!((snapshot.slot, snapshot.state), (6, state("a text")));
+    assert!(count > 3, "{count}");
 }
 
 /// The rows already received of the older snapshot must be discarded.
 #[test]
 fn newer_snapshot_replaces_partly_transferred_one() {
     let original = chain(Ballot { round: 1, node: node(2) }, 9);
-    for is_old in [false, true] {
-        for from in 2..6 {
-            let later = (from, snapshot_source(&original, 8, "another text"));
-            let (snapshot, _) = transfer(snapshot_source(&original, 6, "a text"), Some(later), is_old);
-            assert_eq!((snapshot.slot, snapshot.state), (8, state("another text")));
-        }
+    for from in 2..6 {
+        let later = (from, snapshot_source(&original, 8, "another text"));
+        let (snapshot, _) = transfer(snapshot_source(&original, 6, "a text"), Some(later));
+        assert_eq!((snapshot.slot, snapshot.state), (8, state("another text")));
     }
 }
 
@@ -83,7 +74,7 @@ fn received_rows_can_be_written_during_transfer() {
     let original = chain(Ballot { round: 1, node: node(2) }, 9);
     let (mut source, mut log) = (snapshot_source(&original, 6, &"a text".repeat(200)), log_with_gap(&original[..4]));
     log.options.batch_bytes = 20;
-    let mut request = Some(Message::Fetch { epoch: None, after: 0, offset: 0, rows: Some(Vec::new()) });
+    let mut request = Some(Message::Fetch { epoch: None, after: 0, offset: 0, rows: Vec::new() });
     let mut taken = Vec::new();
     while let Some(message) = request {
         let piece = fetch_exchange(&mut source, node(1), message).unwrap();
@@ -99,7 +90,7 @@ fn received_rows_can_be_written_during_transfer() {
 fn repair_resumes_after_lost_chunk() {
     let original = chain(Ballot { round: 1, node: node(2) }, 9);
     let (mut source, mut log) = (snapshot_source(&original, 6, &"x".repeat(800_000)), log_with_gap(&original[..4]));
-    let mut request = Message::Fetch { epoch: None, after: 0, offset: 0, rows: Some(Vec::new()) };
+    let mut request = Message::Fetch { epoch: None, after: 0, offset: 0, rows: Vec::new() };
     let after_silence = |log: &mut Log| loop {
         let mut out = Out::default();
         log.on_tick(&mut out);

@@ -1,7 +1,7 @@
 //! Lookups find the owners of a position on the ring, and record the route.
 
+use log::debug;
 use rand::seq::SliceRandom;
-use synod_base::debug;
 
 use super::table::{MAX_LIST, VirtualNode};
 use super::{Chord, Message, Phase, TIMEOUT_TICKS};

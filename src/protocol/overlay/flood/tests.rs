@@ -156,7 +156,7 @@ pub(crate) fn a_later_set_replaces_an_earlier_one() {
     assert_eq!(net.running().filter(|(_, node)| !node.items().is_empty()).count(), 1, "older copies are forgotten");
 }
 
-/// An origin of 0.5.0 would count a hit with a route as a second copy, and a second value would slow down the first.
+/// A second value would slow down the first.
 #[test]
 fn a_holder_announces_a_large_hit_in_response_to_a_direct_query_that_was_overtaken() {
     for (bytes, route, announcements) in

@@ -63,14 +63,12 @@ pub trait Source: fmt::Debug + Send + Sync {
 
     /// The sum of [`hash_of_value`] over all values that the archive held at load time. `None` if computing the sum
     /// would require reading the archive.
-    #[doc(hidden)]
     fn digest_of_values(&self) -> Option<u64> {
         None
     }
 
     /// The total length of the names and values that the archive held at load time. `None` if computing it would
     /// require reading the archive.
-    #[doc(hidden)]
     fn bytes(&self) -> Option<u64> {
         None
     }
@@ -82,7 +80,6 @@ pub trait Source: fmt::Debug + Send + Sync {
 }
 
 /// An instance's contribution to the digest of the learned values.
-#[doc(hidden)]
 #[must_use]
 pub fn hash_of_value(instance: &str, value: &[u8]) -> u64 {
     xxh3_64_with_seed(value, xxh3_64(instance.as_bytes()))
@@ -113,7 +110,6 @@ impl Summary {
     }
 
     /// Subtracts the instances that `removed` summarises. The remaining instances keep their sequence numbers.
-    #[doc(hidden)]
     pub const fn remove(&mut self, removed: Self) {
         self.count = self.count.saturating_sub(removed.count);
         self.digest = self.digest.wrapping_sub(removed.digest) & (u64::MAX >> 1);
@@ -340,7 +336,6 @@ impl Paxos {
     }
 
     /// Whether this node has learned the instance's value. Does not load the value.
-    #[doc(hidden)]
     pub fn is_learned(&self, instance: &Instance) -> bool {
         match self.instances.get(instance) {
             Some(state) => state.decided.is_some(),

@@ -9,7 +9,7 @@
 //!
 //! A peer gets batches only after its Learn or Learned has shown that it understands them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 
 use serde::{Deserialize, Serialize};
@@ -32,15 +32,15 @@ const COMMIT_TICKS: u64 = 5;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Batches {
-    /// The peers that support batches. The flag is whether the peer also supports the Chosen message.
-    peers: BTreeMap<NodeId, bool>,
+    /// The peers that take batches and the Chosen message.
+    peers: BTreeSet<NodeId>,
     /// The requests that wait for the next flush, by receiver.
     outbox: BTreeMap<NodeId, Vec<Message>>,
 }
 
 impl Batches {
     pub(super) fn are_supported_by(&self, peer: NodeId) -> bool {
-        self.peers.contains_key(&peer)
+        self.peers.contains(&peer)
     }
 
     pub(super) fn discard(&mut self) {
@@ -57,7 +57,7 @@ impl Paxos {
             return;
         }
         let is_batched =
-            |to, message: &Message| message.is_request() && (to == self.id || self.ext.batches.peers.contains_key(&to));
+            |to, message: &Message| message.is_request() && (to == self.id || self.ext.batches.peers.contains(&to));
         for (to, message) in take_sends(out, before, is_batched) {
             self.ext.batches.outbox.entry(to).or_default().push(message);
         }
@@ -118,7 +118,7 @@ impl Paxos {
         let (instance, bytes) = (instance.clone(), value.as_str().as_bytes());
         if self.options.fast
             && voters.contains(to)
-            && self.ext.batches.peers.get(&to) == Some(&true)
+            && self.ext.batches.peers.contains(&to)
             && bytes.len() > size_of::<u128>()
         {
             Message::Chosen { instance, ballot, hash: xxh3_128(bytes) }
@@ -139,9 +139,9 @@ impl Paxos {
     }
 
     /// Records whether a peer supports batches, and Chosen.
-    pub(in crate::paxos) fn set_batching(&mut self, peer: NodeId, batches: bool, hashes: bool) {
+    pub(in crate::paxos) fn set_batching(&mut self, peer: NodeId, batches: bool) {
         if batches && self.members.contains(peer) {
-            self.ext.batches.peers.insert(peer, hashes);
+            self.ext.batches.peers.insert(peer);
         } else {
             self.ext.batches.peers.remove(&peer);
         }

@@ -69,8 +69,7 @@ struct Position {
     /// The peer's incarnation when it sent the last page; `None` for a cursor loaded from disk.
     incarnation: Option<u64>,
     number: u64,
-    /// The digest of the peer's instances up to `number`. `None` if the peer runs an earlier release, which sends no
-    /// digest.
+    /// The digest of the peer's instances up to `number`. `None` before its first page.
     digest: Option<u64>,
     /// The number of consecutive pages that announced further pages, but contained no new value.
     futile_pages: u32,
@@ -293,10 +292,9 @@ impl Paxos {
     }
 
     /// Whether a page responds to a request from an earlier incarnation of this node. Such a page may skip values that
-    /// the node has lost since. A peer of an earlier release returns no nonce, so its pages cannot be checked. That is
-    /// safe, because the cursor for such a peer is neither saved nor used for recovery.
+    /// the node has lost since.
     pub(crate) fn is_stale(&self, page: &Answer) -> bool {
         mutant!(LatePageCounts => return false);
-        page.upto_digest.is_some() && page.nonce != self.nonce()
+        page.nonce != self.nonce()
     }
 }

@@ -166,10 +166,6 @@ impl Paxos {
         if !self.options.fast || !self.members.contains(peer) {
             return;
         }
-        if !self.ext.fast.is_fixed {
-            // The peer may return with a release that has no batches.
-            self.set_batching(peer, false, false);
-        }
         self.ext.fast.mark_silent([peer]);
         let needs_peer = |phase: &Phase| matches!(phase, Phase::Offering { quorum, .. } if quorum.contains(peer));
         let offering = self.proposers.iter().filter(|(_, proposer)| needs_peer(&proposer.phase));

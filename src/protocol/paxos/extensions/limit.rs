@@ -33,7 +33,6 @@ fn is_alarming(used: u64, limit: u64) -> bool {
 
 /// The size of a node's learned values, and the limit on it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ByteUsage {
     /// The bytes of the names, and of the values as XML-RPC.
     #[serde(deserialize_with = "any_u64")]
@@ -159,7 +158,6 @@ impl Paxos {
 
     /// The number of instances that must stay in memory, with the limit. An instance counts even if a failed proposal
     /// has left only a promise in it.
-    #[doc(hidden)]
     #[must_use]
     pub fn pinned_instances(&self) -> InstanceUsage {
         let used = if self.options.archive { self.open_count() } else { self.instances.len() };

@@ -115,7 +115,7 @@ impl Paxos {
     }
 
     pub(super) fn on_learn(&mut self, from: NodeId, ask: &Ask, out: &mut Out) {
-        self.set_batching(from, ask.batches, ask.hashes);
+        self.set_batching(from, ask.batches);
         let mut answer = self.polled_page(ask);
         let mut bytes: usize = answer.decided.iter().map(|known| known.value.as_str().len()).sum();
         for instance in ask.open.iter().take(MAX_POLLED_INSTANCES) {
@@ -137,7 +137,7 @@ impl Paxos {
         if !self.may_learn_from(from) {
             return out.ignore(from, "Learned from a non-member");
         }
-        self.set_batching(from, answer.batches, answer.hashes);
+        self.set_batching(from, answer.batches);
         let before = self.decided_count();
         let has_advanced = self.take_page(from, answer, out);
         for Known { instance, ballot, value } in &answer.accepted {

@@ -74,8 +74,7 @@ impl Paxos {
         reader.retry_at_ticks = self.now_ticks + self.options.ballot_ticks + 3 * self.ext.latency.majority;
         let retired = reader.is_announcement.then(|| Message::Retired { prefix: instance.clone() });
         let query = Message::Query { instance: instance.clone(), tag: reader.tag, has_learned };
-        // Sends the Query in a batch of its own, because an earlier release rejects the whole batch if it contains a
-        // Query.
+        // A Query has no method of its own, so it travels in a batch, also to a lab node.
         let batch = Batch(retired.into_iter().chain([query]).collect());
         for to in reader.settled.missing(&self.members) {
             out.send(to, Message::Batch(batch.clone()));

@@ -84,15 +84,6 @@ impl Paxos {
         mutant!(InheritsOutsideFixedQuorum => let quorum = None);
         !is_fast(ballot) || quorum.as_ref().unwrap_or(&self.members).contains(self.id)
     }
-
-    /// Removes an acceptance that `peer` must not copy, because a release up to 0.4.0 would not check that.
-    pub(crate) fn withhold_from(&self, peer: NodeId, state: &mut InstanceState) {
-        mutant!(SendsOutsideFixedQuorum => return);
-        let is_outside = |ballot| self.fast_quorum(ballot).is_some_and(|quorum| !quorum.contains(peer));
-        state
-            .accepted
-            .take_if(|(ballot, _)| state.decided.is_none() && self.members.contains(peer) && is_outside(*ballot));
-    }
 }
 
 impl Proposer {

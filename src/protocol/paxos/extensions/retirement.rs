@@ -48,7 +48,6 @@ impl Prefixes {
     }
 
     /// Adds a prefix. Returns `false` if it was already covered.
-    #[doc(hidden)]
     pub fn insert(&mut self, prefix: &Instance) -> bool {
         if self.covering(prefix.as_str()).is_some() {
             return false;
@@ -175,7 +174,6 @@ impl Paxos {
 
 impl Paxos {
     /// A retired name stays closed permanently.
-    #[doc(hidden)]
     pub fn is_retired(&self, instance: &Instance) -> bool {
         mutant!(RetiredNameReused => return false);
         self.retired().covering(instance.as_str()).is_some()

@@ -35,7 +35,7 @@ impl Subject for Production {
     fn restart(id: NodeId, durable: Durable, crashes: u8) -> Self {
         let options = Options::default().for_service();
         let mut paxos = Paxos::new(id, members(3), options, durable, rand::SeedableRng::seed_from_u64(crashes.into()));
-        members(3).others(id).for_each(|peer| paxos.set_batching(peer, true, true));
+        members(3).others(id).for_each(|peer| paxos.set_batching(peer, true));
         Self(paxos)
     }
 

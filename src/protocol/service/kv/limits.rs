@@ -6,9 +6,8 @@
 //!
 //! # Caveats
 //!
-//! Earlier versions had fixed limits of 1,000,000 keys and 256 MiB. A mixed-version cluster stays consistent while its
-//! usage is below these. A write that an earlier version refused at its limit is accepted by a newer node that replays
-//! it from the log, so after upgrading a full cluster the nodes may hold different keys. See `synod help upgrading`.
+//! A log of early 0.1.0 was applied under fixed limits of 1,000,000 keys and 256 MiB. Replaying it would accept a write
+//! that was refused at those limits, so the store does not migrate such a log. See `synod help upgrading`.
 
 use serde::{Deserialize, Serialize};
 pub use synod_api::usage::{KvLimits, KvUsage, KvUsed};

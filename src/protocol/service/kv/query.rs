@@ -15,16 +15,12 @@ use crate::service::reply::{Position, Refusal};
 
 /// A range of keys.
 #[derive(Debug, Clone, Copy, Default)]
-#[doc(hidden)]
 pub struct Range<'a> {
     /// The prefix that all keys in the range have.
-    #[doc(hidden)]
     pub prefix: &'a str,
     /// The inclusive lower bound.
-    #[doc(hidden)]
     pub from: Option<&'a str>,
     /// The exclusive upper bound.
-    #[doc(hidden)]
     pub until: Option<&'a str>,
 }
 
@@ -41,7 +37,6 @@ impl Range<'_> {
 }
 
 /// A row in a listing with a delimiter: a key, or a common prefix as in a directory listing.
-#[doc(hidden)]
 pub enum Child {
     Key((Arc<str>, KvEntry)),
     /// Represents all keys with this prefix, which ends with the delimiter.
@@ -148,7 +143,6 @@ impl Services {
 
     /// Checks that the changes up to a revision (by default the latest) are retained. Returns the revision at which the
     /// retained changes start.
-    #[doc(hidden)]
     pub fn check_changes(&self, through: Option<u64>) -> Result<u64, Refusal> {
         let kv = &self.state.kv;
         if !kv.history.is_kept() && kv.journal.last() > 0 {
@@ -176,7 +170,6 @@ impl Services {
     }
 
     /// The keys of a range at a revision that follow the key `after`, in order.
-    #[doc(hidden)]
     pub fn kv_list_at(
         &self,
         range: &Range<'_>,
@@ -196,14 +189,12 @@ impl Services {
     }
 
     /// The current keys of a range, without consulting the history.
-    #[doc(hidden)]
     pub fn kv_list_now(&self, range: &Range<'_>, after: Option<&str>, limit: usize) -> Page<(Arc<str>, KvEntry)> {
         let rows = self.state.kv.rows_from(range.lower_bound(after));
         page(rows.take_while(|(key, _)| range.contains(key)).map(|(key, row)| (key.into(), row.entry())), bytes, limit)
     }
 
     /// Like [`Services::kv_list_at`], ordered by last write, newest first.
-    #[doc(hidden)]
     pub fn kv_newest(
         &self,
         range: &Range<'_>,
@@ -217,7 +208,6 @@ impl Services {
 
     /// Lists a range at a revision like a directory, grouping keys by the delimiter. Each row costs one search, however
     /// many keys it represents.
-    #[doc(hidden)]
     pub fn kv_list_directory(
         &self,
         range: &Range<'_>,
@@ -251,7 +241,6 @@ impl Services {
     }
 
     /// The number of keys in a range after the key `after`, at a revision.
-    #[doc(hidden)]
     pub fn kv_count(&self, range: &Range<'_>, after: Option<&str>, revision: u64) -> Result<u64, Refusal> {
         self.check_revision(revision)?;
         Ok(self.state.kv.rows_at(range, after, revision).count() as u64)

@@ -462,7 +462,7 @@ fn clients_with_same_owner_name_are_distinguished() {
     assert_eq!(token_of(&take(&mut node, "c", 3, None)), Some(2), "the cached reply gave it the token");
 }
 
-/// Entries from older nodes keep their meaning.
+/// Entries of old logs keep their meaning.
 #[test]
 fn legacy_lock_entries_keep_encoding_and_semantics() {
     let acquire = |owner| Action::LockAcquire { name: "l", owner, ttl_ms: 100, wait_ms: 0 };

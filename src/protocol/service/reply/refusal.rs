@@ -373,7 +373,6 @@ impl fmt::Display for Resource {
 
 impl Refusal {
     /// The fault that the client gets.
-    #[doc(hidden)]
     pub fn fault(&self) -> Fault {
         let kind = match self {
             Self::Compare { .. } => COMPARE,

@@ -11,7 +11,6 @@ use crate::faults::UNKNOWN;
 use crate::service::kv::KvEntry;
 use crate::values::integer;
 
-#[doc(hidden)]
 impl Reply {
     /// The result of any write.
     pub fn result(self) -> Result<AnyWrote, Fault> {

@@ -70,11 +70,7 @@ fn duplicate_refusal_is_ignored_after_call_is_resent_in_later_epoch() {
     let (mut leader, mut out) = (SingleNode::new().strong, Out::default());
     let first = leader.log.leads().unwrap();
     leader.log.resign();
-    leader.on_call(
-        peer,
-        Message::Forward { id: request.0, epoch: Some(first), first: None, command: Vec::new() },
-        &mut out,
-    );
+    leader.on_call(peer, Message::Forward { id: request.0, epoch: first, first: None, command: Vec::new() }, &mut out);
     let Some(Effect::Send { message: crate::Message::Strong(refusal), .. }) = out.drain().next() else { panic!() };
 
     let mut follower = SingleNode::new().strong;

@@ -48,7 +48,6 @@ kinds! {
     Message::Log(Log::Fetch { .. }),
     Message::Log(Log::Fetched { piece: Piece::Entries { .. }, .. }),
     Message::Log(Log::Fetched { piece: Piece::Rows { .. }, .. }),
-    Message::Log(Log::Fetched { piece: Piece::Snapshot { .. }, .. }),
     Message::Log(Log::Confirm { .. }),
     Message::Log(Log::Confirmed { .. }),
     Message::Log(Log::Lead { .. }),

@@ -248,7 +248,7 @@ impl AtomicFile {
             Err(error) => {
                 // Continue without the lock. Some file systems do not support locks, and some directories are writable
                 // but cannot be opened for reading.
-                synod_base::warn!("cannot lock {} against concurrent writers: {error}", directory.display());
+                log::warn!("cannot lock {} against concurrent writers: {error}", directory.display());
                 None
             }
         };

@@ -6,14 +6,16 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use log::info;
 use parking_lot::Mutex;
-use synod_base::{clock, info};
+use synod_base::clock;
 use synod_protocol::types::NodeId;
 
 use super::window::Window;
 use crate::node::latency::LatencyEstimator;
 use crate::node::rate_limiter::RateLimiter;
 use crate::rpc::client::Traffic;
+use crate::rpc::release_gate::ReleaseGate;
 use synod_client::resolver::AddressCache;
 
 /// The observed state of a peer.
@@ -24,6 +26,7 @@ pub(in crate::rpc) struct Reachability {
     traffic: Arc<Traffic>,
     logged: Mutex<LastLogged>,
     timing: Mutex<Timing>,
+    release_gate: ReleaseGate,
 }
 
 /// If a peer's last response is older than this, its round-trip time is ignored when timeouts are computed.
@@ -52,7 +55,14 @@ struct LastLogged {
 impl Reachability {
     pub(in crate::rpc) fn new(peer: NodeId, address: &str) -> Self {
         let address = AddressCache::new(address);
-        Self { peer, address, traffic: Arc::default(), logged: Mutex::default(), timing: Mutex::default() }
+        Self {
+            peer,
+            address,
+            traffic: Arc::default(),
+            logged: Mutex::default(),
+            timing: Mutex::default(),
+            release_gate: ReleaseGate::new(peer),
+        }
     }
 
     pub(in crate::rpc) const fn peer(&self) -> NodeId {
@@ -61,6 +71,10 @@ impl Reachability {
 
     pub(in crate::rpc) fn address(&self) -> &str {
         self.address.name()
+    }
+
+    pub(in crate::rpc) const fn release_gate(&self) -> &ReleaseGate {
+        &self.release_gate
     }
 
     /// The addresses for a new connection.

@@ -51,7 +51,6 @@ fn health_row(node: NodeId, status: Option<&Status>) -> Html {
         Some(_) => "✕ full",
     };
     let state = match &status.memory {
-        state if !state.is_reported() => "not reported: older release",
         state if state.whole && state.damage.is_empty() => "intact",
         state if state.whole => "intact after a forced recovery",
         _ => "▲ needs repair",

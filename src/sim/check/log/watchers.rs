@@ -31,7 +31,7 @@ pub(super) struct Watchers {
 impl Watchers {
     /// Lets the next watcher or lister query a node.
     pub(super) fn poll(&mut self, services: &Services, time_ns: u64, seen: &mut Vec<Event>, tally: &mut Tally) {
-        // Earlier versions have no key history.
+        // Key history begins with version 6 of the commands.
         if services.version() < V6 {
             return;
         }

@@ -15,7 +15,7 @@ use crate::repl::command::Notation;
 #[derive(Default)]
 pub(crate) struct Ballots {
     /// The lab's generation, restarts and resets.
-    era: (u64, u64, Option<u64>),
+    era: (u64, u64, u64),
     votes: BTreeMap<Ballot, Votes>,
 }
 

@@ -1,4 +1,4 @@
-//! Compares `Entries` with the general `Table`, which earlier versions used. In tests blocks and branches are small, so
+//! Compares `Entries` with the general `Table`. In tests blocks and branches are small, so
 //! a few hundred rows make a deep tree.
 
 use proptest::prelude::*;

@@ -241,8 +241,7 @@ pub(crate) fn snapshot_keeps_history_of_deleted_key() {
     assert_eq!(state_at(&node, before), Ok([("a".to_owned(), ("1".to_owned(), 1))].into()));
 }
 
-/// The state keeps its old command version as long as history is off, because earlier versions do not support key
-/// history.
+/// The state keeps its old command version as long as history is off, because version 6 adds key history.
 #[test]
 fn state_keeps_old_version_until_history_starts() {
     let mut node = Node::default();

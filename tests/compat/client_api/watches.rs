@@ -1,5 +1,4 @@
-//! A program written for 0.5.0. It uses what that release added to `synod-client`, under the rules of `programs_d66019c`.
-//! Never edit it to make it compile.
+//! Follows the connection of a watch.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,5 +1,4 @@
-//! A program written for 0.4.0. It uses what that release added to `synod-client`, under the rules of `programs_d66019c`.
-//! Never edit it to make it compile.
+//! Calls any method, writes in batches, and cancels calls.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -57,8 +56,7 @@ fn poll(keys: &mut Watch<KeyEvent<String>>, posts: &mut Watch<PostEvent>) -> Res
 
 fn store_bytes(client: &Client, bytes: Vec<u8>) -> Result<Written> {
     fn value<T: Clone + Debug + Default + Ord + Hash + DeserializeOwned + Send + Sync + Unpin>(_: &T) {}
-    use synod::xmlrpc::Bytes as OfTheCodec;
-    let bytes: OfTheCodec = Bytes(bytes);
+    let bytes = Bytes(bytes);
     value(&bytes);
     client.put("bytes", &bytes)
 }
