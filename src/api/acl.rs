@@ -107,7 +107,7 @@ impl Object<'_> {
     }
 
     /// Appends `suffix` to the object's name.
-    pub fn with_suffix(mut self, suffix: &str) -> Self {
+    pub(crate) fn with_suffix(mut self, suffix: &str) -> Self {
         self.name.to_mut().push_str(suffix);
         self
     }

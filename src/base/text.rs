@@ -12,7 +12,7 @@ use std::path::Path;
 use encoding_rs::{Decoder, DecoderResult, UTF_8};
 
 /// The size limit of configuration files, cluster lists, secrets and PEM files.
-pub const MAX_BYTES: u64 = 16 << 20;
+pub(crate) const MAX_BYTES: u64 = 16 << 20;
 /// The size limit of files that hold data: traces, histories, diagnostic logs and imports.
 pub const MAX_DATA_BYTES: u64 = 256 << 20;
 
@@ -33,14 +33,12 @@ pub fn read_up_to(path: impl AsRef<Path>, max_bytes: u64) -> io::Result<String> 
 }
 
 /// Like [`read`], from any source.
-///
-/// # Errors
-/// As for [`read`].
-pub fn read_from(source: impl Read) -> io::Result<String> {
+#[cfg(test)]
+pub(crate) fn read_from(source: impl Read) -> io::Result<String> {
     read_from_up_to(source, MAX_BYTES)
 }
 
-/// Like [`read_from`], with another size limit.
+/// Like [`read_up_to`], from any source.
 ///
 /// # Errors
 /// As for [`read`].

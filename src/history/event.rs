@@ -70,7 +70,7 @@ impl Event {
 
     /// The time.
     #[must_use]
-    pub const fn time_ns(&self) -> u64 {
+    pub(crate) const fn time_ns(&self) -> u64 {
         match self {
             Self::Invoke { time_ns, .. }
             | Self::Return { time_ns, .. }
@@ -390,7 +390,7 @@ pub struct Object {
 impl Op {
     /// The object of this operation.
     #[must_use]
-    pub fn object(&self) -> Object {
+    pub(crate) fn object(&self) -> Object {
         let (kind, name) = match self {
             Self::Txn { .. }
             | Self::PutFor { .. }
@@ -461,7 +461,7 @@ impl Op {
 
     /// Whether this operation can have this answer.
     #[must_use]
-    pub fn admits(&self, answer: &Answer) -> bool {
+    pub(crate) fn admits(&self, answer: &Answer) -> bool {
         use Answer::{
             Absent, Busy, Changed, Chosen, Conflict, Content, Done, Exists, Forgotten, Found, Granted, Keys, Listed,
             NotHeld, Posted, Taken, Transacted, Undecided, Written,
@@ -537,7 +537,7 @@ impl Op {
 
     /// The texts that the operation may write.
     #[must_use]
-    pub fn texts(&self) -> Vec<&str> {
+    pub(crate) fn texts(&self) -> Vec<&str> {
         match self {
             Self::Propose { value, .. }
             | Self::Put { value, .. }

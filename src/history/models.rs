@@ -47,31 +47,31 @@ impl<'a> Call<'a> {
 
     /// The operation as if its outcome were unknown.
     #[must_use]
-    pub const fn unheard(operation: &'a Operation) -> Self {
+    pub(crate) const fn unheard(operation: &'a Operation) -> Self {
         Self { operation, open: true }
     }
 
     /// The recorded operation.
     #[must_use]
-    pub const fn operation(&self) -> &'a Operation {
+    pub(crate) const fn operation(&self) -> &'a Operation {
         self.operation
     }
 
     /// The requested operation.
     #[must_use]
-    pub const fn op(&self) -> &'a Op {
+    pub(crate) const fn op(&self) -> &'a Op {
         &self.operation.op
     }
 
     /// When it began.
     #[must_use]
-    pub const fn invoked(&self) -> Moment {
+    pub(crate) const fn invoked(&self) -> Moment {
         self.operation.invoked
     }
 
     /// The completion time and result, if the outcome counts as known.
     #[must_use]
-    pub fn returned(&self) -> Option<&'a (Moment, Answer)> {
+    pub(crate) fn returned(&self) -> Option<&'a (Moment, Answer)> {
         self.operation.returned.as_ref().filter(|_| !self.open)
     }
 
@@ -86,13 +86,13 @@ impl<'a> Call<'a> {
 
     /// The answer, if there is one.
     #[must_use]
-    pub fn answer(&self) -> Option<&'a Answer> {
+    pub(crate) fn answer(&self) -> Option<&'a Answer> {
         self.returned().map(|(_, answer)| answer)
     }
 }
 
 /// A sequential specification.
-pub trait Model: Sync {
+pub(crate) trait Model: Sync {
     /// The state of an object.
     type State: Clone + Eq + Hash + fmt::Display;
 

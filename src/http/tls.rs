@@ -186,7 +186,8 @@ impl ServerCertificate {
     /// # Errors
     ///
     /// The same as for [`ServerCertificate::read`], or the new certificate is not valid now; then the old one stays in use.
-    pub fn reload(&self) -> Result<(), TlsError> {
+    #[cfg(test)]
+    pub(crate) fn reload(&self) -> Result<(), TlsError> {
         self.reload_if(|_| Ok(()))
     }
 

@@ -64,12 +64,6 @@ pub fn paragraphs(trace: &Trace) -> Option<Vec<String>> {
     }
 }
 
-/// The [`paragraphs`] of `run`. If there are none, those of the complete trace, which `whole` fetches.
-#[must_use]
-pub fn last_run(run: &Trace, whole: impl FnOnce() -> Option<Trace>) -> Option<Vec<String>> {
-    paragraphs(run).or_else(|| paragraphs(&whole()?))
-}
-
 /// Explains a trace without operations by the protocol that was active last.
 fn explain_messages(trace: &Trace) -> Option<Vec<String>> {
     let last = |is_wanted: fn(&Event) -> bool| trace.events.iter().rposition(is_wanted);

@@ -84,7 +84,7 @@ impl Names {
 
     /// A ballot with the name of its node: `3.S1`.
     #[must_use]
-    pub fn ballot(&self, (round, node): (u64, u32)) -> String {
+    pub(crate) fn ballot(&self, (round, node): (u64, u32)) -> String {
         format!("{round}.{}", self.owner(node))
     }
 

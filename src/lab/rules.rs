@@ -17,7 +17,9 @@ use crate::trace::{CLIENT, Event, Gap, Kind, Name, Trace};
 pub struct Rule {
     /// Its name for programs.
     pub name: &'static str,
+    /// Where the rule is stated.
     pub source: &'static str,
+    /// The rule, as a sentence.
     pub statement: &'static str,
     /// A few words for the row of a diagram that breaks it.
     pub label: &'static str,
@@ -25,6 +27,7 @@ pub struct Rule {
     pub risk: &'static str,
 }
 
+/// At most one value is chosen.
 pub const AGREEMENT: Rule = Rule {
     name: "agreement",
     source: "Lamport, \"Paxos Made Simple\", 2.1",
@@ -33,6 +36,7 @@ pub const AGREEMENT: Rule = Rule {
     risk: "Clients may now act on different values.",
 };
 
+/// Phase 2 needs the promises of a majority.
 pub const QUORUM: Rule = Rule {
     name: "quorum",
     source: "Lamport, \"Paxos Made Simple\", 2.2, phase 2a",
@@ -41,6 +45,7 @@ pub const QUORUM: Rule = Rule {
     risk: "The other acceptors are a majority, and may have chosen another value that no promise reported.",
 };
 
+/// A proposer adopts the value of the highest reported ballot.
 pub const ADOPTION: Rule = Rule {
     name: "adoption",
     source: "Lamport, \"Paxos Made Simple\", 2.2, P2c",
@@ -50,6 +55,7 @@ pub const ADOPTION: Rule = Rule {
     risk: "The reported value may already be chosen, and this ballot can then choose a second one.",
 };
 
+/// Only a chosen value is committed.
 pub const CHOSEN: Rule = Rule {
     name: "chosen",
     source: "Lamport, \"Paxos Made Simple\", 2.1 and 2.3",
@@ -58,6 +64,7 @@ pub const CHOSEN: Rule = Rule {
     risk: "Another ballot can still choose a different value, and the nodes would then disagree.",
 };
 
+/// A ballot has one value.
 pub const BALLOTS: Rule = Rule {
     name: "ballots",
     source: "Lamport, \"Paxos Made Simple\", 2.2 and 2.5",
@@ -80,10 +87,13 @@ pub fn is_highest_of_majority<A: Ord, B: Ord>(
 /// A step that breaks a rule.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
+    /// The rule that was broken.
     pub rule: &'static Rule,
     /// The index of the event in which an acceptor saw it.
     pub at: usize,
+    /// The ballot of the offending message.
     pub ballot: Number,
+    /// The value of the offending message.
     pub value: String,
     /// What happened, in a sentence.
     pub what: String,

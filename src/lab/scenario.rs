@@ -58,6 +58,7 @@ impl Protocol {
         }
     }
 
+    /// Whether this is the default.
     #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
     pub fn is_default(&self) -> bool {
         *self == Self::default()

@@ -25,15 +25,22 @@ pub const NAME: &str = "stage";
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Topic {
+    /// The Bully election.
     Bully,
+    /// The strongly consistent blackboard.
     Board,
+    /// The eventually consistent blackboard.
     Eventual,
+    /// Log replication.
     Log,
+    /// Quorum registers.
     Quorum,
+    /// Mutual exclusion.
     Mutex,
 }
 
 impl Topic {
+    /// All topics.
     pub const ALL: [Self; 6] = [Self::Bully, Self::Board, Self::Eventual, Self::Log, Self::Quorum, Self::Mutex];
 
     /// The topic's name in URLs and in scenario names.
@@ -42,6 +49,7 @@ impl Topic {
         self.texts().0
     }
 
+    /// The title for a page.
     #[must_use]
     pub const fn title(self) -> &'static str {
         self.texts().1

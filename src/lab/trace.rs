@@ -271,7 +271,7 @@ impl Trace {
     /// The indexes of the records that a crash may have lost, because their node had not synced them. Only the
     /// simulation records syncs; in the trace of real nodes every record counts as durable.
     #[must_use]
-    pub fn unsynced(&self) -> BTreeSet<usize> {
+    pub(crate) fn unsynced(&self) -> BTreeSet<usize> {
         let (mut records, mut crashing) = (BTreeSet::new(), BTreeSet::new());
         if self.header.seed.is_none() && self.events.iter().all(|event| event.kind != Kind::Sync) {
             return records;

@@ -123,7 +123,7 @@ use super::types::{Ballot, NodeId};
 
 /// The shortest silence that can start an election, in ticks. Overloaded machines stall for 140 to 220 ms, and this
 /// timeout is longer. The silence of an idle coordinator may begin one heartbeat interval before its stall.
-pub const MIN_SILENCE_TICKS: u64 = 23;
+pub(crate) const MIN_SILENCE_TICKS: u64 = 23;
 
 /// The highest latency that a node assumes after failed elections, in ticks.
 const MAX_BACKOFF_TICKS: u64 = 16;
@@ -260,13 +260,13 @@ impl Bully {
 
     /// Sets the command version that heartbeats report; without this call they report 0.
     #[must_use]
-    pub const fn with_version(mut self, version: u8) -> Self {
+    pub(crate) const fn with_version(mut self, version: u8) -> Self {
         self.version = version;
         self
     }
 
     /// Handles a message from a node, member or not; see "Who takes part".
-    pub fn on_message(&mut self, from: NodeId, message: Message, out: &mut Out) {
+    pub(crate) fn on_message(&mut self, from: NodeId, message: Message, out: &mut Out) {
         let is_peer = self.peers.contains_key(&from) && !self.is_outdated_caller(from, &message);
         let calls = !is_peer && self.is_new_caller(from, &message);
         if !is_peer && !calls {
@@ -302,7 +302,7 @@ impl Bully {
     }
 
     /// Advances time by one tick (10 ms).
-    pub fn on_tick(&mut self, out: &mut Out) {
+    pub(crate) fn on_tick(&mut self, out: &mut Out) {
         self.now += 1;
         self.discount_tick();
         self.expire_callers(out);
@@ -320,7 +320,7 @@ impl Bully {
     }
 
     /// Sets the rank from the end of the node's log. The host calls this after every step of the log.
-    pub fn set_rank(&mut self, epoch: Option<Ballot>, counter: u64) {
+    pub(crate) fn set_rank(&mut self, epoch: Option<Ballot>, counter: u64) {
         (self.rank.epoch, self.rank.counter) = (epoch, counter);
     }
 
@@ -357,13 +357,13 @@ impl Bully {
     }
 
     /// Sets whether the log would let this node lead. The host calls this after every step of the log.
-    pub const fn set_may_lead(&mut self, may_lead: bool) {
+    pub(crate) const fn set_may_lead(&mut self, may_lead: bool) {
         self.may_lead = may_lead;
     }
 
     /// Whether this node has won since the last call, and so needs a new epoch.
     #[must_use]
-    pub fn take_victory(&mut self) -> bool {
+    pub(crate) fn take_victory(&mut self) -> bool {
         std::mem::take(&mut self.victory)
     }
 
@@ -381,7 +381,7 @@ impl Bully {
 
     /// Called when a majority has promised this node's epoch. The node becomes coordinator, unless it has lost its
     /// connection to a majority meanwhile.
-    pub fn established(&mut self, epoch: Ballot, out: &mut Out) {
+    pub(crate) fn established(&mut self, epoch: Ballot, out: &mut Out) {
         let higher = self.live_epoch().filter(|&live| live > epoch);
         if epoch.node != self.id || higher.is_some() || !self.is_eligible() {
             debug!("epoch {epoch} was established too late or is already superseded");
@@ -404,7 +404,7 @@ impl Bully {
     /// Called when the log reports that a higher epoch was promised, or that this node's epoch cannot be won. The node
     /// steps down and looks for a coordinator again. It sends no Resign, because the coordinator of the higher epoch
     /// will soon contact the nodes that promised that epoch.
-    pub fn deposed(&mut self, epoch: Ballot, out: &mut Out) {
+    pub(crate) fn deposed(&mut self, epoch: Ballot, out: &mut Out) {
         // A coordinator that stands in a forced election has given up its own epoch. No rival has deposed it, so it
         // continues as a candidate.
         if epoch.node == self.id && matches!(self.phase, Phase::Electing { forced: true, .. }) {
@@ -423,7 +423,7 @@ impl Bully {
     /// Called when a peer's connections were closed, which means that its process has exited. If that peer was the
     /// coordinator, this node suspects it at once. Before starting an election, the node polls all peers, and keeps the
     /// coordinator if any peer vouches for it.
-    pub fn disconnected(&mut self, peer: NodeId, out: &mut Out) {
+    pub(crate) fn disconnected(&mut self, peer: NodeId, out: &mut Out) {
         // A firewall may refuse the connections to an unreachable peer although the peer's process is running.
         if self.is_trusted(peer) || self.is_unreachable(peer) {
             return;
@@ -436,7 +436,7 @@ impl Bully {
     }
 
     /// Records a peer's message of another protocol, which also shows that the peer is alive.
-    pub fn mark_alive(&mut self, from: NodeId) {
+    pub(crate) fn mark_alive(&mut self, from: NodeId) {
         if !self.ignores(from)
             && let Some(peer) = self.peers.get_mut(&from)
         {
@@ -446,7 +446,8 @@ impl Bully {
 
     /// Starts an election on a client's request, even if a coordinator is alive. An ineligible node cannot start one,
     /// except in textbook mode.
-    pub fn elect(&mut self, out: &mut Out) {
+    #[cfg(test)]
+    pub(crate) fn elect(&mut self, out: &mut Out) {
         self.force_election(Cause::Requested, out);
     }
 
@@ -461,7 +462,7 @@ impl Bully {
 
     /// Sets the cluster's new members. `leaving` is a member whose removal is not committed: it has no vote, but
     /// remains coordinator until a later call omits it.
-    pub fn set_members(&mut self, members: &Members, leaving: Option<NodeId>, out: &mut Out) {
+    pub(crate) fn set_members(&mut self, members: &Members, leaving: Option<NodeId>, out: &mut Out) {
         if self.members == *members && self.leaving == leaving {
             return;
         }
@@ -1041,7 +1042,7 @@ impl Bully {
     }
 
     /// Asserts the invariants that hold after every step, whatever the input.
-    pub fn check_invariants(&self) {
+    pub(crate) fn check_invariants(&self) {
         let voters = self.addressable_peers().filter(|&peer| Some(peer) != self.leaving);
         assert!(voters.eq(self.members.others(self.id)), "the peers do not match the members");
         assert!(self.callers.iter().all(|caller| self.peers.contains_key(caller)), "a caller is not a peer");

@@ -131,7 +131,8 @@ impl VectorClock {
 
     /// The relation of this clock's event to the other clock's.
     #[must_use]
-    pub fn compare(&self, other: &Self) -> Relation {
+    #[cfg(test)]
+    pub(crate) fn compare(&self, other: &Self) -> Relation {
         let lower = self.0.iter().any(|&(node, count)| count < other.of(node))
             || other.0.iter().any(|&(node, count)| self.of(node) < count);
         let higher = self.0.iter().any(|&(node, count)| count > other.of(node));

@@ -95,7 +95,7 @@ impl Cluster {
 
     /// Merges this with the knowledge of another node of the same cluster; `None` if the other adds nothing.
     #[must_use]
-    pub fn merged(&self, other: &Self) -> Option<Self> {
+    pub(crate) fn merged(&self, other: &Self) -> Option<Self> {
         let is_newer = other.view_number() > self.view_number();
         let adds = (self.id.is_none() && other.id.is_some()) || (self.initial.is_none() && other.initial.is_some());
         (adds || is_newer).then(|| Self {

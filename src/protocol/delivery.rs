@@ -44,7 +44,7 @@ pub enum Kind {
 
 impl Kind {
     /// The kinds that a gate can hold, by the names of their methods.
-    pub const CALLS: [(&'static str, Self); 5] = [
+    pub(crate) const CALLS: [(&'static str, Self); 5] = [
         ("prepare", Self::Prepare),
         ("accept", Self::Accept),
         ("commit", Self::Commit),
@@ -83,7 +83,9 @@ impl Outgoing {
 /// A message that was sent to this node.
 #[derive(Debug)]
 pub struct Arrival {
+    /// Its sender.
     pub sender: Sender,
+    /// The message.
     pub message: Message,
     /// The sender's logical clocks when it sent the message; absent if the message carried none.
     pub clock: Option<Stamp>,

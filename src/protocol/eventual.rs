@@ -121,9 +121,9 @@ use super::registry::{Protocol, Recoverable, Registered, Start, Steps};
 use super::types::{NodeId, RequestId};
 
 /// The maximum increase of a node's clock per message.
-pub const MAX_LEAP: u64 = 1 << 20;
+pub(crate) const MAX_LEAP: u64 = 1 << 20;
 /// The maximum clock value.
-pub const MAX_CLOCK: u64 = 1 << 61;
+pub(crate) const MAX_CLOCK: u64 = 1 << 61;
 
 /// How far the clock advances after each state loss, so that it skips the stamps that the node may have used before.
 const STATE_LOSS_LEAP: u64 = 1 << 12;

@@ -358,12 +358,12 @@ pub struct Out {
 
 impl Out {
     /// Emits an [`Effect::Save`].
-    pub fn save(&mut self, record: Record) {
+    pub(crate) fn save(&mut self, record: Record) {
         self.effects.push(Effect::Save(record));
     }
 
     /// Emits an [`Effect::Note`].
-    pub fn note(&mut self, record: Record) {
+    pub(crate) fn note(&mut self, record: Record) {
         self.effects.push(Effect::Note(record));
     }
 
@@ -373,17 +373,17 @@ impl Out {
     }
 
     /// Emits an [`Effect::Notify`].
-    pub fn notify(&mut self, event: Event) {
+    pub(crate) fn notify(&mut self, event: Event) {
         self.effects.push(Effect::Notify(event));
     }
 
     /// Completes a client request.
-    pub fn done(&mut self, request: RequestId, done: ClientResult) {
+    pub(crate) fn done(&mut self, request: RequestId, done: ClientResult) {
         self.notify(Event::Done { request, done });
     }
 
     /// Drops a message without changing state. Logs the reason, and reports it to a waiting caller.
-    pub fn ignore(&mut self, from: NodeId, reason: &'static str) {
+    pub(crate) fn ignore(&mut self, from: NodeId, reason: &'static str) {
         debug!("ignored a message from {from}: {reason}");
         self.notify(Event::Ignored { from, reason });
     }
@@ -402,7 +402,7 @@ impl Out {
 
     /// Whether there are no effects.
     #[must_use]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.effects.is_empty()
     }
 

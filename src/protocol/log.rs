@@ -132,7 +132,7 @@ impl Default for Options {
 
 /// The maximum number of rounds by which an epoch may exceed the highest epoch that an acceptor knows. Single-decree
 /// Paxos has the same limit.
-pub const MAX_ROUND_LEAP: u64 = super::types::MAX_ROUND_LEAP;
+pub(crate) const MAX_ROUND_LEAP: u64 = super::types::MAX_ROUND_LEAP;
 
 /// How often the commit index is saved, in ticks. It need not be current, because the next leader sends it again after
 /// a crash. The saved index lets a node that starts alone apply its entries at once.
@@ -143,7 +143,7 @@ const LEADER_TIMEOUT_IDLES: u64 = 4;
 
 /// An event that the log reports to the rest of the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Notice {
+pub(crate) enum Notice {
     /// A majority has promised: this node leads the epoch.
     Established(Ballot),
     /// This node stepped down: another node has promised a higher epoch, or the campaign failed.
@@ -285,7 +285,7 @@ impl Log {
     }
 
     /// Handles a message from a node, member or not: see [`members`].
-    pub fn on_message(&mut self, from: NodeId, message: Message, out: &mut Out) {
+    pub(crate) fn on_message(&mut self, from: NodeId, message: Message, out: &mut Out) {
         match message {
             Message::Prepare { epoch } => self.on_prepare(from, epoch, out),
             Message::Promise { epoch, holds, votes, members, previous } => {
@@ -322,7 +322,7 @@ impl Log {
     }
 
     /// One tick (10 ms) has passed.
-    pub fn on_tick(&mut self, out: &mut Out) {
+    pub(crate) fn on_tick(&mut self, out: &mut Out) {
         self.now_ticks += 1;
         self.tick_fetching(out);
         self.tick_repair(out);
@@ -341,7 +341,7 @@ impl Log {
     }
 
     /// Ends a batch of inputs: sends the appended entries together, and then writes them to the local disk.
-    pub fn flush(&mut self, out: &mut Out) {
+    pub(crate) fn flush(&mut self, out: &mut Out) {
         if matches!(self.role, Role::Leader(_)) {
             self.flush_leading(out);
         }
@@ -379,7 +379,7 @@ impl Log {
     }
 
     /// Takes the notices since the last call.
-    pub fn take_notices(&mut self) -> Vec<Notice> {
+    pub(crate) fn take_notices(&mut self) -> Vec<Notice> {
         std::mem::take(&mut self.notices)
     }
 
@@ -400,7 +400,7 @@ impl Log {
 
     /// Whether this node leads and has an uncommitted batch in flight.
     #[must_use]
-    pub fn is_writing(&self) -> bool {
+    pub(crate) fn is_writing(&self) -> bool {
         matches!(&self.role, Role::Leader(leading) if leading.is_writing(self.durable.committed))
     }
 
@@ -419,7 +419,7 @@ impl Log {
     /// The epoch whose leader has recently sent this node an Accept. Learners, which take no part in elections, use it
     /// to find the leader.
     #[must_use]
-    pub fn follows(&self) -> Option<Ballot> {
+    pub(crate) fn follows(&self) -> Option<Ballot> {
         let since = self.followed_ticks?;
         let timeout = LEADER_TIMEOUT_IDLES * self.options.idle_ticks + 3 * self.latency_ticks;
         self.durable.promised.filter(|_| since + timeout > self.now_ticks)
@@ -456,7 +456,7 @@ impl Log {
 
     /// Installs a snapshot whose `state` is already on disk, and returns the compacted entries. `hash` is the chain's
     /// hash at `slot`. The snapshot is ignored if there is a newer one, or if the log has been replaced meanwhile.
-    pub fn compact(&mut self, (slot, hash): (u64, u64), state: Services, out: &mut Out) -> Compacted {
+    pub(crate) fn compact(&mut self, (slot, hash): (u64, u64), state: Services, out: &mut Out) -> Compacted {
         if !self.may_compact(slot, hash) {
             return Compacted::default();
         }
@@ -519,6 +519,7 @@ impl Log {
 
     // The effective membership, and the peer set that follows from it.
 
+    /// The membership that is in effect at a slot.
     pub fn membership_at(&self, slot: u64) -> &Membership {
         self.durable.members_at(slot).map_or(&self.initial_members, |members| &**members)
     }
@@ -589,7 +590,7 @@ impl Log {
     }
 
     /// The peer set with addresses, if it has changed since the last call.
-    pub fn take_correspondents(&mut self) -> Option<BTreeMap<NodeId, Arc<str>>> {
+    pub(crate) fn take_correspondents(&mut self) -> Option<BTreeMap<NodeId, Arc<str>>> {
         // When a membership change commits, a removed node may drop out of the peer set.
         let changing = self.durable.is_changing();
         let settled = std::mem::replace(&mut self.was_changing, changing) && !changing;
@@ -639,7 +640,7 @@ impl Log {
     }
 
     /// Asserts the invariants that hold after every step, whatever the input.
-    pub fn check_invariants(&self) {
+    pub(crate) fn check_invariants(&self) {
         let DurableState { promised, accepted, entries, committed, snapshot, .. } = &self.durable;
         assert!(accepted <= promised, "accepted {accepted:?} above promised {promised:?}");
         assert!(*committed <= entries.length(), "committed {committed}, but the log ends at {}", entries.length());

@@ -136,6 +136,7 @@ fn mutant_under_test() -> Option<Mutant> {
     if TESTING { TESTED.get() } else { None }
 }
 
+/// Whether this mutant is switched on.
 #[inline]
 pub fn is_active(mutant: Mutant) -> bool {
     mutant_under_test().or_else(process_mutant) == Some(mutant) || SHOWN.get().contains(&mutant)
@@ -150,7 +151,7 @@ pub(crate) fn is_shown() -> bool {
 /// The mutants that [`switch_on`] knows, each with its name and its defect. Only in builds with debug assertions.
 #[cfg(debug_assertions)]
 #[must_use]
-pub fn single_decree() -> Vec<(String, &'static str)> {
+pub(crate) fn single_decree() -> Vec<(String, &'static str)> {
     let known = Mutant::ALL.iter().filter(|mutant| mutant.is_single_decree());
     known.map(|mutant| (format!("{mutant:?}"), mutant.what())).collect()
 }

@@ -272,7 +272,7 @@ impl Message {
 
     /// Whether it is periodic maintenance, and not part of a client's call.
     #[must_use]
-    pub const fn is_upkeep(&self) -> bool {
+    pub(crate) const fn is_upkeep(&self) -> bool {
         match self {
             Self::Dht(message) => message.is_upkeep(),
             Self::Flood(message) => matches!(message, flood::Message::Hello {} | flood::Message::Welcome { .. }),
@@ -609,11 +609,6 @@ impl Overlay {
     #[must_use]
     pub const fn index(&self) -> &Index {
         &self.index
-    }
-
-    /// Asserts the invariants that hold after every step, whatever the input.
-    pub fn check_invariants(&self) {
-        self.chord.check_invariants();
     }
 }
 

@@ -146,7 +146,7 @@ impl Paxos {
     }
 
     /// Advances time by one tick (10 ms).
-    pub fn on_tick(&mut self, out: &mut Out) {
+    pub(crate) fn on_tick(&mut self, out: &mut Out) {
         self.now_ticks += 1;
         self.run_timers(out);
     }
@@ -177,7 +177,7 @@ impl Paxos {
 
     /// The acceptors.
     #[must_use]
-    pub const fn acceptors(&self) -> &Configuration {
+    pub(crate) const fn acceptors(&self) -> &Configuration {
         &self.acceptors
     }
 

@@ -100,7 +100,7 @@ pub struct Tally(BTreeSet<NodeId>);
 
 impl Tally {
     /// Removes the response of a node that has lost its state.
-    pub fn remove(&mut self, node: NodeId) {
+    pub(crate) fn remove(&mut self, node: NodeId) {
         self.0.remove(&node);
     }
 
@@ -142,7 +142,7 @@ impl Tally {
 
     /// Whether a majority of these members has responded.
     #[must_use]
-    pub fn is_majority(&self, members: &Members) -> bool {
+    pub(crate) fn is_majority(&self, members: &Members) -> bool {
         let votes = self.0.iter().filter(|&&node| members.contains(node)).count();
         mutant!(CountsTwice => let votes = self.0.len());
         mutant!(MajorityMinusOne => let votes = votes + 1);

@@ -162,7 +162,7 @@ impl DurableState {
 
 /// How a node must treat a message, given its sender's identity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Disposition {
+pub(crate) enum Disposition {
     /// The message counts.
     Counts,
     /// The message is from an earlier boot, or from a node that was rolled back, and must be ignored.
@@ -269,7 +269,7 @@ impl Recovery {
 
     /// The identity for this node's messages.
     #[must_use]
-    pub const fn identity(&self) -> &Arc<Identity> {
+    pub(crate) const fn identity(&self) -> &Arc<Identity> {
         &self.identity
     }
 
@@ -363,7 +363,13 @@ impl Recovery {
     ///
     /// `renewed` gets the nodes that have a newer incarnation than known before. Their earlier messages no longer
     /// count.
-    pub fn hear(&mut self, from: NodeId, identity: &Identity, renewed: &mut Vec<NodeId>, out: &mut Out) -> Disposition {
+    pub(crate) fn hear(
+        &mut self,
+        from: NodeId,
+        identity: &Identity,
+        renewed: &mut Vec<NodeId>,
+        out: &mut Out,
+    ) -> Disposition {
         if self.rejects(from, identity.life, out) {
             return Disposition::Forgotten;
         }
@@ -443,7 +449,7 @@ impl Recovery {
     }
 
     /// Handles a `Remember` message. Returns whether it shows that this node has lost all its state.
-    pub fn on_remember(&mut self, from: NodeId, seen: BootId, progress: u64, out: &mut Out) -> bool {
+    pub(crate) fn on_remember(&mut self, from: NodeId, seen: BootId, progress: u64, out: &mut Out) -> bool {
         let mine = self.durable.life;
         let has_lost_batches =
             seen.incarnation == mine.incarnation && seen.start < mine.start && progress > mine.progress_after(seen);
@@ -453,7 +459,7 @@ impl Recovery {
     }
 
     /// Records a peer's progress.
-    pub fn on_progress(&mut self, from: NodeId, batches: u64, out: &mut Out) {
+    pub(crate) fn on_progress(&mut self, from: NodeId, batches: u64, out: &mut Out) {
         let Some(peer) = self.durable.heard.get_mut(&from) else { return };
         if batches > peer.progress {
             peer.progress = batches;
@@ -466,7 +472,7 @@ impl Recovery {
     // Bootstrap.
 
     /// Handles a peer's report whether it is empty. Returns whether it shows that this node has lost all its state.
-    pub fn on_memory(&mut self, from: NodeId, blank: bool, out: &mut Out) -> bool {
+    pub(crate) fn on_memory(&mut self, from: NodeId, blank: bool, out: &mut Out) -> bool {
         if blank || !self.is_blank() {
             set_contains(&mut self.blank, from, blank);
             return false;
@@ -491,7 +497,7 @@ impl Recovery {
 
     /// One tick (10 ms) has passed. Returns whether [`Recovery::ask`] has anything to do, which is rare.
     #[must_use]
-    pub fn on_tick(&mut self) -> bool {
+    pub(crate) fn on_tick(&mut self) -> bool {
         self.now_ticks += 1;
         if self.inquiries.is_empty() {
             self.witnesses.clear();
@@ -501,7 +507,7 @@ impl Recovery {
 
     /// Sends the requests that are due in this tick: `Blank` to the `initial` members, and inquiries about each
     /// part to its `members`. Returns whether the cluster turned out to be new.
-    pub fn ask(&mut self, initial: &Members, members: impl Fn(Part) -> Members, out: &mut Out) -> bool {
+    pub(crate) fn ask(&mut self, initial: &Members, members: impl Fn(Part) -> Members, out: &mut Out) -> bool {
         let bootstraps = self.bootstrap_if_all_are_empty(initial, out);
         if self.is_blank() && self.now_ticks % BLANK_TICKS == 1 {
             initial.others(self.id).for_each(|to| out.send(to, Message::Blank));
@@ -580,7 +586,7 @@ impl Recovery {
     /// `copies` is set, this node is a new acceptor, and requests that state although it has lost nothing. The copying
     /// of the hash table's keys continues after the handoff, because the hash table has no quorums that would make up
     /// for a node without its keys.
-    pub fn copy(&mut self, copies: bool) {
+    pub(crate) fn copy(&mut self, copies: bool) {
         self.inquiries.retain(|part, _| !part.is_copied());
         self.copying.retain(|part| !part.is_founders());
         self.copying.extend(Part::ALL.into_iter().filter(|part| copies && part.is_copied()));
@@ -639,7 +645,7 @@ impl Recovery {
     /// Whether a page is the response to a pending inquiry. The caller merges its content before
     /// [`Recovery::take_page`].
     #[must_use]
-    pub fn expects(&self, from: NodeId, response: &InquiryResponse) -> bool {
+    pub(crate) fn expects(&self, from: NodeId, response: &InquiryResponse) -> bool {
         let inquiry = self.inquiries.get(&response.part).and_then(|inquiry| inquiry.pending.get(&from));
         self.wants(response.part)
             && response.incarnation == self.durable.life.incarnation
@@ -647,7 +653,7 @@ impl Recovery {
     }
 
     /// Records a page, and requests the next one.
-    pub fn take_page(&mut self, from: NodeId, response: InquiryResponse, out: &mut Out) {
+    pub(crate) fn take_page(&mut self, from: NodeId, response: InquiryResponse, out: &mut Out) {
         let InquiryResponse { part, page, is_salvaged, is_pre_vote, .. } = response;
         if is_pre_vote {
             self.discard_responses_of(from);
@@ -684,7 +690,7 @@ impl Recovery {
 
     /// Whether enough members have responded completely.
     #[must_use]
-    pub fn has_enough_responses(&self, part: Part, members: &Members) -> bool {
+    pub(crate) fn has_enough_responses(&self, part: Part, members: &Members) -> bool {
         let Some(inquiry) = self.inquiries.get(&part).filter(|_| self.wants(part)) else { return false };
         let intact = inquiry.done.difference(&inquiry.salvaged);
         intact.filter(|node| members.contains(**node) && **node != self.id).count() >= needed(members)
@@ -709,7 +715,7 @@ impl Recovery {
     }
 
     /// The most up-to-date log in the responses.
-    pub fn newest_log(&self) -> Option<&message::Log> {
+    pub(crate) fn newest_log(&self) -> Option<&message::Log> {
         self.logs().map(|(_, log)| log).max_by_key(|log| log.rank())
     }
 
@@ -719,7 +725,7 @@ impl Recovery {
     }
 
     /// Marks a part as recovered.
-    pub fn recovered(&mut self, part: Part, out: &mut Out) {
+    pub(crate) fn recovered(&mut self, part: Part, out: &mut Out) {
         info!("recovered state '{part}'");
         self.inquiries.remove(&part);
         self.copying.remove(&part);
@@ -727,7 +733,7 @@ impl Recovery {
     }
 
     /// Sets the restart count after a new generation, a restart or a reset. Earlier responses no longer count.
-    pub fn set_restart_count(&mut self, restarts: u64) {
+    pub(crate) fn set_restart_count(&mut self, restarts: u64) {
         Arc::make_mut(&mut self.identity).restarts = restarts;
         self.discard_responses();
     }
@@ -739,7 +745,7 @@ impl Recovery {
 
     /// The status, for observers.
     #[must_use]
-    pub fn status(&self, members: impl Fn(Part) -> Members) -> Status {
+    pub(crate) fn status(&self, members: impl Fn(Part) -> Members) -> Status {
         let missing = |part: &Part| {
             let members = members(*part);
             let done = self.inquiries.get(part).map(|inquiry| &inquiry.done);
@@ -793,7 +799,7 @@ impl Recovery {
 
     /// Discards a peer's responses after that peer has lost its state, and queries it again. The responses no longer
     /// count, because the peer has also lost its record of this node's incarnation.
-    pub fn renewed(&mut self, node: NodeId) {
+    pub(crate) fn renewed(&mut self, node: NodeId) {
         mutant!(EarlierAnswersCount => return);
         self.unused.remove(&node);
         for PendingInquiry { done, pending, abstained, logs, salvaged } in self.inquiries.values_mut() {

@@ -92,9 +92,9 @@ pub const MAX_NAME_BYTES: usize = synod_api::method::limits::REGISTER_NAME_BYTES
 /// The longest value, in bytes.
 pub const MAX_VALUE_BYTES: usize = 1 << 20;
 /// The maximum by which a received timestamp's `counter` may exceed the stored one.
-pub const MAX_LEAP: u64 = 1 << 40;
+pub(crate) const MAX_LEAP: u64 = 1 << 40;
 /// The maximum `counter` of a timestamp.
-pub const MAX_COUNTER: u64 = 1 << 61;
+pub(crate) const MAX_COUNTER: u64 = 1 << 61;
 /// The size of the random timestamp gap after a state loss, in bits.
 const STATE_LOSS_GAP_BITS: u64 = 24;
 
@@ -187,7 +187,7 @@ impl Register {
     }
 
     /// Writes a register for a client, and responds by the deadline.
-    pub fn write(&mut self, request: RequestId, name: &str, value: Value, deadline_ticks: u64, out: &mut Out) {
+    pub(crate) fn write(&mut self, request: RequestId, name: &str, value: Value, deadline_ticks: u64, out: &mut Out) {
         self.begin(request, name, Operation::Write(value), deadline_ticks, out);
     }
 

@@ -37,7 +37,7 @@ pub trait Registered: Protocol {
 }
 
 /// The type of a protocol's records.
-pub type RecordOf<P> = <<P as Protocol>::Memory as Persistent>::Record;
+pub(crate) type RecordOf<P> = <<P as Protocol>::Memory as Persistent>::Record;
 
 macro_rules! registry {
     ($($(#[$about:meta])* $module:ident::$Name:ident;)*) => {

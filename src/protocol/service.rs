@@ -90,7 +90,7 @@ use instances::InstancePolicy;
 use journal::Watched;
 use kv::expiry::Lifetime;
 use kv::limits::KvUsage;
-use kv::{Kv, KvEntry, KvEvent, Page, page};
+use kv::{Kv, KvEntry, Page, page};
 use learners::Learners;
 use legacy::LastRequest;
 use limits::Limits;
@@ -149,7 +149,8 @@ struct Extensions {
 impl Services {
     /// Empty services with other limits than the default; for tests.
     #[must_use]
-    pub fn with_limits(limits: Limits) -> Self {
+    #[cfg(test)]
+    pub(crate) fn with_limits(limits: Limits) -> Self {
         Self { limits, ..Self::default() }
     }
 
@@ -405,7 +406,7 @@ impl Services {
 
     /// The [limit on Paxos instances](crate::paxos::limit), if the cluster has set one.
     #[must_use]
-    pub fn instance_limit(&self) -> Option<u64> {
+    pub(crate) fn instance_limit(&self) -> Option<u64> {
         self.state.ext.instance_limit
     }
 
@@ -454,7 +455,8 @@ impl Services {
 
     /// The limits in use.
     #[must_use]
-    pub const fn limits(&self) -> &Limits {
+    #[cfg(test)]
+    pub(crate) const fn limits(&self) -> &Limits {
         &self.limits
     }
 
@@ -474,7 +476,8 @@ impl Services {
     ///
     /// # Errors
     /// Some of these changes are no longer kept.
-    pub fn kv_watch(&self, prefix: &str, since: u64, limit: usize) -> Result<Watched<KvEvent>, Refusal> {
+    #[cfg(test)]
+    pub(crate) fn kv_watch(&self, prefix: &str, since: u64, limit: usize) -> Result<Watched<kv::KvEvent>, Refusal> {
         let Watched { events, next } = self.kv_changes(&[prefix.to_owned()], since, limit, false)?;
         Ok(Watched { events: events.into_iter().map(|(at, seen)| (at, seen.event)).collect(), next })
     }

@@ -209,7 +209,7 @@ impl Replica {
     }
 
     /// Handles a message from another node. Messages that are not about the log are accepted only from members.
-    pub fn on_message(&mut self, from: NodeId, message: super::Message, out: &mut Out) {
+    pub(crate) fn on_message(&mut self, from: NodeId, message: super::Message, out: &mut Out) {
         if from != self.id {
             self.bully.mark_alive(from);
         }
@@ -235,7 +235,7 @@ impl Replica {
     }
 
     /// One tick (10 ms) has passed.
-    pub fn on_tick(&mut self, out: &mut Out) {
+    pub(crate) fn on_tick(&mut self, out: &mut Out) {
         self.now_ticks += 1;
         self.bulk_left = BULK_CHANGES;
         self.clock.on_tick();
@@ -277,14 +277,14 @@ impl Replica {
     }
 
     /// Ends a batch of inputs: sends everything that the batch produced.
-    pub fn flush(&mut self, out: &mut Out) {
+    pub(crate) fn flush(&mut self, out: &mut Out) {
         self.log.flush(out);
         self.settle(out);
         self.end_transfer();
     }
 
     /// The transport reports that a peer's process has ended.
-    pub fn disconnected(&mut self, peer: NodeId, out: &mut Out) {
+    pub(crate) fn disconnected(&mut self, peer: NodeId, out: &mut Out) {
         self.bully.disconnected(peer, out);
         self.log.disconnected(peer);
         self.settle(out);
@@ -301,6 +301,7 @@ impl Replica {
         self.bully.hold_timeouts(u64::from(hold_ms) / TICK_MS, suspects);
     }
 
+    /// Acts as if the election's timeout had expired.
     pub fn fire_election_timeout(&mut self, out: &mut Out) {
         self.bully.fire_timeout(out);
         self.settle(out);

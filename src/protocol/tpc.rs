@@ -96,7 +96,7 @@ use super::types::{NodeId, RequestId};
 /// The protocol's name.
 const NAME: &str = "tpc";
 /// The maximum balance of an account.
-pub const MAX_BALANCE: i64 = 1_000_000_000_000;
+pub(crate) const MAX_BALANCE: i64 = 1_000_000_000_000;
 /// The maximum number of accounts per node.
 const MAX_ACCOUNTS: usize = 10_000;
 /// The maximum number of accounts per transaction.

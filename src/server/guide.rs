@@ -133,7 +133,7 @@ pub fn terms() -> impl Iterator<Item = (&'static str, &'static str)> {
 impl Chapter {
     /// The title, which is the first line of the text.
     #[must_use]
-    pub fn title(&self) -> &'static str {
+    pub(crate) fn title(&self) -> &'static str {
         self.markdown.lines().next().unwrap_or_default().trim_start_matches("# ")
     }
 

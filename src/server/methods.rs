@@ -43,7 +43,9 @@ use synod_xmlrpc::Fault;
 pub struct Starter<'a, N, R> {
     /// The data about the node that the method needs.
     pub node: &'a N,
+    /// The caller.
     pub caller: &'a Caller<'a>,
+    /// What runs the method's plan.
     pub runner: R,
 }
 

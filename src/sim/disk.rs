@@ -38,7 +38,7 @@ const COPY_SYNCS: u64 = 24;
 
 /// One node's disk.
 #[derive(Debug, Clone)]
-pub struct Disk {
+pub(crate) struct Disk {
     /// The records written but not synced.
     frames: Vec<Frame>,
     /// The state that results from the synced records.
@@ -126,7 +126,7 @@ pub(super) enum DiskFault {
 
 /// The result of reading a disk at a node's start.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Recovered {
+pub(crate) struct Recovered {
     /// The records that this start made durable, each with its generation.
     pub records: Vec<(u64, Record)>,
     /// Whether an incomplete record was removed.
@@ -137,7 +137,7 @@ pub struct Recovered {
 
 /// The effects of a disk fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct DiskFaultEffects {
+pub(crate) struct DiskFaultEffects {
     /// Whether promises and acceptances may be lost; otherwise only entries are missing.
     pub forgot: bool,
     /// Whether the node detects the fault when it starts.
@@ -161,7 +161,7 @@ impl Default for Disk {
 
 impl Disk {
     /// Appends a record. Until the next sync it may be lost in a crash.
-    pub fn write(&mut self, record: &Record) {
+    pub(crate) fn write(&mut self, record: &Record) {
         let snapshot = if let Record::Log(record) = record { record.snapshot() } else { None };
         let state = snapshot.map(|snapshot| self.states.keep(&snapshot.state));
         self.frames.push(Frame { record: record.clone(), checksum: checksum(record), state });
@@ -175,18 +175,18 @@ impl Disk {
 
     /// How many records a crash may lose.
     #[must_use]
-    pub const fn unsynced(&self) -> usize {
+    pub(crate) const fn unsynced(&self) -> usize {
         self.frames.len()
     }
 
     /// The number of synced batches.
     #[must_use]
-    pub const fn progress(&self) -> u64 {
+    pub(crate) const fn progress(&self) -> u64 {
         self.syncs
     }
 
     /// Makes all written records durable, and returns them, each with its generation.
-    pub fn sync(&mut self) -> Vec<(u64, Record)> {
+    pub(crate) fn sync(&mut self) -> Vec<(u64, Record)> {
         if self.syncs.is_multiple_of(COPY_SYNCS) {
             if self.copies.len() >= COPIES {
                 self.copies.remove(1);
@@ -204,7 +204,7 @@ impl Disk {
     }
 
     /// The machine fails: the first `survive` unsynced records remain, and perhaps part of the next one.
-    pub fn lose(&mut self, survive: usize, torn: bool) {
+    pub(crate) fn lose(&mut self, survive: usize, torn: bool) {
         self.states.lose();
         let keep = survive.min(self.unsynced());
         if torn && let Some(frame) = self.frames.get_mut(keep) {
@@ -290,7 +290,7 @@ impl Disk {
 
     /// Reads the disk at a node's start, and removes an incomplete record. It then syncs the remaining records, because
     /// the node will rely on them.
-    pub fn recover(&mut self) -> Recovered {
+    pub(crate) fn recover(&mut self) -> Recovered {
         let sound = self.frames.iter().position(|frame| !frame.is_sound());
         if let Some(end) = sound {
             self.frames.truncate(end);
@@ -378,23 +378,9 @@ impl Disk {
         DiskFaultEffects { forgot: true, noticed: notices }
     }
 
-    /// The machine fails and restarts: this percentage of the unsynced records survives. Returns the surviving records.
-    pub fn crash(&mut self, hundredths: usize) -> Vec<(u64, Record)> {
-        self.lose(self.unsynced() * hundredths.min(100) / 100, false);
-        self.sync()
-    }
-
-    /// The state after all written records, synced or not, without any injected fault.
-    #[must_use]
-    pub fn read(&self) -> Durable {
-        let mut durable = self.durable.clone();
-        self.frames.iter().for_each(|frame| durable.apply(&frame.record));
-        durable
-    }
-
     /// The durable state.
     #[must_use]
-    pub const fn durable(&self) -> &Durable {
+    pub(crate) const fn durable(&self) -> &Durable {
         &self.durable
     }
 

@@ -93,7 +93,7 @@ use trace::Trace;
 use world::World;
 
 /// The time in which a healed core must make progress.
-pub const LIVENESS_TICKS: u64 = 3000;
+pub(crate) const LIVENESS_TICKS: u64 = 3000;
 /// The most nodes in a simulated cluster.
 pub const MAX_NODES: u32 = 15;
 

@@ -46,7 +46,7 @@ use super::trace::{Event, Kind};
 use super::{MAX_NODES, Options, Protocol};
 
 /// The most steps of a session, in all branches together.
-pub const MAX_STEPS: usize = 20_000;
+pub(crate) const MAX_STEPS: usize = 20_000;
 /// A step stores a copy of the world once replaying from the previous copy would cost this many choices and protocol
 /// steps.
 const COPY_AFTER: u64 = 32;
@@ -205,7 +205,7 @@ impl Session {
 
     /// The cluster with which the run began.
     #[must_use]
-    pub const fn setup(&self) -> Setup {
+    pub(crate) const fn setup(&self) -> Setup {
         self.state.setup
     }
 

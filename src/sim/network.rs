@@ -4,7 +4,7 @@ use super::faults::FaultRng;
 
 /// The shape of a partition. Positions refer to a random order of the nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Shape {
+pub(crate) enum Shape {
     /// The first node cannot reach the second; the other direction works.
     OneWay,
     /// The first node is cut off in both directions.
@@ -28,7 +28,7 @@ pub enum Shape {
 
 impl Shape {
     /// All shapes.
-    pub const ALL: [Self; 9] = [
+    pub(crate) const ALL: [Self; 9] = [
         Self::OneWay,
         Self::Isolated,
         Self::Deaf,
@@ -42,7 +42,7 @@ impl Shape {
 
     /// Whether it cuts the link between two positions in a cluster of this size.
     #[must_use]
-    pub const fn cuts(self, size: usize, from: usize, to: usize) -> bool {
+    pub(crate) const fn cuts(self, size: usize, from: usize, to: usize) -> bool {
         let (low, high) = if from < to { (from, to) } else { (to, from) };
         let middle = size / 2;
         match self {

@@ -57,6 +57,9 @@ impl Case {
         if is_insensitive { Self::Insensitive } else { Self::Sensitive }
     }
 
+    /// The file name of an instance. On a case-sensitive file system, letters, digits, `-`, `_` and every dot but a leading one
+    /// stay; any other byte becomes `%` and two hexadecimal digits. So no name leaves the directory, and no two instances
+    /// share a file.
     fn file_name(self, instance: &Instance) -> String {
         let mut name = String::with_capacity(instance.as_str().len() + 4);
         for (at, byte) in instance.as_str().bytes().enumerate() {
@@ -152,7 +155,7 @@ impl DecidedFiles {
     ///
     /// # Errors
     /// The directory cannot be read or written.
-    pub fn rebuild(&self, lines: Vec<Line>) -> io::Result<()> {
+    pub(crate) fn rebuild(&self, lines: Vec<Line>) -> io::Result<()> {
         let mut rebuild = self.begin_rebuild(lines, None)?;
         while rebuild.step()? {}
         Ok(())
@@ -266,14 +269,6 @@ fn remove_if_present(path: &Path) -> io::Result<()> {
     }
 }
 
-/// The file name of an instance on a case-sensitive file system. Letters, digits, `-`, `_` and every dot but a leading one
-/// stay; any other byte becomes `%` and two hexadecimal digits. So no name leaves the directory, and no two instances
-/// share a file.
-#[must_use]
-pub fn file_name(instance: &Instance) -> String {
-    Case::Sensitive.file_name(instance)
-}
-
 /// Whether this module creates files of this name; `rebuild` leaves all others alone.
 fn is_managed(name: &str) -> bool {
     name.ends_with(".txt") || (name.starts_with('.') && name.ends_with(".txt.new"))
@@ -289,7 +284,7 @@ mod tests {
 
     #[test]
     fn file_names_are_distinct_and_cannot_escape_the_directory() {
-        let name = |instance: &str| file_name(&instance.parse().unwrap());
+        let name = |instance: &str| Case::Sensitive.file_name(&instance.parse().unwrap());
         assert_eq!(name("default"), "default.txt");
         assert_eq!(name("../../etc/passwd"), "%2E./..%2Fetc%2Fpasswd.txt".replace("./", ".%2F"));
         assert_eq!(name(".hidden"), "%2Ehidden.txt");
@@ -306,7 +301,7 @@ mod tests {
         assert_eq!(folded.len(), instances.len(), "{folded:?}");
         assert!(folded.iter().all(|name| name.is_ascii()), "{folded:?}");
         assert_eq!([name("default"), name("Red")], ["default.txt", "%52ed.txt"]);
-        assert_eq!(file_name(&"Red".parse().unwrap()), "Red.txt");
+        assert_eq!(Case::Sensitive.file_name(&"Red".parse().unwrap()), "Red.txt");
     }
 
     #[test]

@@ -19,10 +19,12 @@ pub struct Headroom {
     free_bytes: u64,
     /// All inodes; 0 if the file system has no fixed number.
     pub inodes: u64,
+    /// The inodes that are free.
     pub free_inodes: u64,
 }
 
 impl Headroom {
+    /// Measures the file system of a directory.
     pub fn of(dir: &Path) -> io::Result<Self> {
         let disk = statvfs(dir)?;
         let [bytes, free_bytes] = [disk.f_blocks, disk.f_bavail].map(|blocks| blocks.saturating_mul(disk.f_frsize));

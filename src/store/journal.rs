@@ -39,6 +39,7 @@ pub enum Format {
     Exact = 2,
 }
 
+/// The writer of `decided/journal.log`.
 #[derive(Debug)]
 pub struct Journal {
     dir: PathBuf,

@@ -37,7 +37,7 @@ pub enum DecodeErrorKind {
 
 impl DecodeErrorKind {
     /// The fault code of the `faults_interop` specification.
-    pub fn code(self) -> i32 {
+    pub(crate) fn code(self) -> i32 {
         match self {
             Self::NotWellFormed => -32700,
             Self::Encoding => -32701,
@@ -62,7 +62,7 @@ struct Reason {
 
 impl DecodeError {
     /// The class of the failure, which decides the fault code.
-    pub fn kind(&self) -> DecodeErrorKind {
+    pub(crate) fn kind(&self) -> DecodeErrorKind {
         self.0.kind
     }
 

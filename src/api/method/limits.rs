@@ -122,7 +122,7 @@ pub struct Checker(pub &'static str);
 impl Checker {
     /// Refuses a size above its limit.
     #[inline]
-    pub fn size(self, name: &str, size: usize, unit: Unit) -> Result<(), Fault> {
+    pub(crate) fn size(self, name: &str, size: usize, unit: Unit) -> Result<(), Fault> {
         if size <= LOWEST { Ok(()) } else { self.check_against_table(name, size, unit) }
     }
 
@@ -139,7 +139,7 @@ impl Checker {
 
     /// Checks each string that is present, under its own name.
     #[inline]
-    pub fn strings(self, strings: &[(&str, &Option<String>)]) -> Result<(), Fault> {
+    pub(crate) fn strings(self, strings: &[(&str, &Option<String>)]) -> Result<(), Fault> {
         let bytes = |string: &Option<String>| string.as_ref().map_or(0, String::len);
         strings.iter().try_for_each(|(name, string)| self.size(name, bytes(string), Unit::Bytes))
     }

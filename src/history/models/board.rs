@@ -16,7 +16,7 @@ pub struct Board;
 
 /// The posts on a board.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Posts {
+pub(crate) struct Posts {
     posts: Vec<LivePost>,
     /// The ids that were certainly used.
     used: Arc<BTreeSet<String>>,

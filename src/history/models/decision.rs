@@ -15,7 +15,7 @@ pub struct Decision;
 
 /// The chosen value, if any.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Chosen(Option<String>);
+pub(crate) struct Chosen(Option<String>);
 
 impl Model for Decision {
     type State = Chosen;

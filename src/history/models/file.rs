@@ -12,7 +12,7 @@ pub struct TextFile;
 
 /// The content of a file, if it exists. Shared, because a search keeps many states.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Text(Option<Arc<str>>);
+pub(crate) struct Text(Option<Arc<str>>);
 
 impl Model for TextFile {
     type State = Text;

@@ -15,7 +15,7 @@ pub struct Key;
 
 /// The state of a key.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Entry {
+pub(crate) struct Entry {
     value: Option<String>,
     /// The version of the value, or the last version used if there is no value.
     version: Monotonic,

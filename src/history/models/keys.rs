@@ -18,7 +18,7 @@ pub struct Keys;
 
 /// The states of the keys that were used, and the sessions.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
-pub struct Entries {
+pub(crate) struct Entries {
     keys: BTreeMap<String, Entry>,
     /// The session of each ephemeral key.
     bound: BTreeMap<String, String>,

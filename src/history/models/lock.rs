@@ -24,7 +24,7 @@ pub(super) const TICK_NS: u64 = 10_000_000;
 
 /// The state of a lock.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct LockState {
+pub(crate) struct LockState {
     /// The grants that may still be held, oldest first.
     grants: Vec<Grant>,
     /// The token of the last grant.

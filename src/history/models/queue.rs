@@ -16,7 +16,7 @@ pub struct Queue;
 
 /// The items of a queue, in order.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Items {
+pub(crate) struct Items {
     items: Vec<Item>,
     /// The token of the last delivery.
     token: Monotonic,

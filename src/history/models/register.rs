@@ -11,7 +11,7 @@ pub struct Register;
 
 /// The value of a register.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct RegisterState(Option<String>);
+pub(crate) struct RegisterState(Option<String>);
 
 impl Model for Register {
     type State = RegisterState;

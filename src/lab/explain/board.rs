@@ -31,7 +31,7 @@ impl Operation<'_> {
 /// Explains the last board entry that had concurrent operations. If no entry had any, explains the last entry that was
 /// written. Returns `None` if the trace has no board operations.
 #[must_use]
-pub fn tell(trace: &Trace) -> Option<Vec<String>> {
+pub(crate) fn tell(trace: &Trace) -> Option<Vec<String>> {
     let operations: Vec<(&str, Operation<'_>)> = trace.events.iter().filter_map(client_operation).collect();
     let of_entry = |entry: &str| -> Vec<Operation<'_>> {
         operations.iter().filter(|(other, _)| *other == entry).map(|(_, operation)| *operation).collect()

@@ -76,6 +76,7 @@ impl PendingProposals {
         true
     }
 
+    /// Whether it has no entries.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.0.is_empty()

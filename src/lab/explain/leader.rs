@@ -173,7 +173,7 @@ pub(super) fn lost_at(trace: &Trace) -> Option<usize> {
 
 /// Whether the trace ends after the loss of a leader, and before the election of the next.
 #[must_use]
-pub fn is_missing(trace: &Trace) -> bool {
+pub(crate) fn is_missing(trace: &Trace) -> bool {
     Leadership::of(trace).ended.is_some()
 }
 
@@ -191,7 +191,7 @@ pub fn has_election(trace: &Trace) -> bool {
 
 /// The events of an operation that its diagram draws.
 #[must_use]
-pub fn select(run: &Trace) -> Vec<Event> {
+pub(crate) fn select(run: &Trace) -> Vec<Event> {
     let (is_textbook, is_won) = (Election::last(run).is_some(), has_election(run));
     let is_drawn = |event: &&Event| match (event.family(), event.name()) {
         (Family::Textbook, _) | (_, Name::Stands | Name::Wins | Name::Coordinates | Name::StepsDown) => true,

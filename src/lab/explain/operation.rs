@@ -108,6 +108,7 @@ impl Subject {
 /// An operation in a trace. Its methods take the trace in which it was found.
 #[derive(Debug, Clone)]
 pub struct Operation {
+    /// What the operation acts on.
     pub subject: Subject,
     /// The index of its first event.
     pub start: usize,

@@ -10,7 +10,7 @@ const MAX_BALLOTS: usize = 6;
 
 /// The explanation as paragraphs.
 #[must_use]
-pub fn tell(story: &Story) -> Vec<String> {
+pub(crate) fn tell(story: &Story) -> Vec<String> {
     let count = story.ballots.len();
     let decisive = [story.chosen.as_ref().map(|chosen| chosen.ballot), story.conflict().map(|ballot| ballot.number)];
     let (mut parts, mut skipped) = (Vec::new(), 0);
@@ -44,7 +44,7 @@ pub fn tell(story: &Story) -> Vec<String> {
 
 /// Explains one ballot.
 #[must_use]
-pub fn tell_ballot(story: &Story, ballot: &Ballot) -> String {
+pub(crate) fn tell_ballot(story: &Story, ballot: &Ballot) -> String {
     let (number, proposer) = (shown(ballot.number), story.lane_of(ballot));
     let wish =
         ballot.wish.as_ref().map(|wish| format!(" for a client that proposed {}", quoted(wish))).unwrap_or_default();

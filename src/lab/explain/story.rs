@@ -7,7 +7,7 @@ use crate::rules::is_highest_of_majority;
 use crate::trace::{CLIENT, Event, Kind, Name, Trace};
 
 /// A ballot number as round and node, in comparable order.
-pub type Number = (u64, u32);
+pub(crate) type Number = (u64, u32);
 
 /// The history of one instance.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -44,7 +44,7 @@ pub struct Story {
 
 /// A node's state in one instance, as reconstructed from the trace.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Acceptor {
+pub(crate) struct Acceptor {
     /// The promised ballot.
     pub promised: Option<Number>,
     /// The last accepted ballot and value.
@@ -59,7 +59,7 @@ pub struct Acceptor {
 
 /// Why a ballot has its value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reason {
+pub(crate) enum Reason {
     /// A majority promised, and none of these nodes had accepted a value.
     Free,
     /// A majority promised, and the proposer adopted the value of the given ballot, which is the highest that the
@@ -126,7 +126,7 @@ pub fn shown(number: Number) -> String {
 impl Ballot {
     /// The node that runs this ballot; 0 for a client that calls the acceptors itself.
     #[must_use]
-    pub const fn proposer(&self) -> u32 {
+    pub(crate) const fn proposer(&self) -> u32 {
         if self.is_manual { CLIENT } else { self.number.1 }
     }
 
@@ -151,7 +151,7 @@ impl Ballot {
 
     /// Groups the promising nodes by the accepted ballot and value that they reported.
     #[must_use]
-    pub fn reports(&self) -> BTreeMap<&(Number, String), Vec<u32>> {
+    pub(crate) fn reports(&self) -> BTreeMap<&(Number, String), Vec<u32>> {
         group_nodes(self.promises.iter().filter_map(|promise| Some((promise.accepted.as_ref()?, promise.node))))
     }
 
@@ -200,7 +200,7 @@ impl Story {
 
     /// Why a ballot has its value.
     #[must_use]
-    pub fn reason(&self, ballot: &Ballot) -> Reason {
+    pub(crate) fn reason(&self, ballot: &Ballot) -> Reason {
         match ballot.adopts() {
             _ if !ballot.is_complete || ballot.promises.len() < self.majority() => Reason::Unexplained,
             Some((number, value)) if ballot.value.as_deref() == Some(value) => Reason::Adopted(number),
@@ -211,7 +211,7 @@ impl Story {
 
     /// A ballot in which a majority accepted another value than the chosen one. Correct Paxos has none.
     #[must_use]
-    pub fn conflict(&self) -> Option<&Ballot> {
+    pub(crate) fn conflict(&self) -> Option<&Ballot> {
         let chosen = self.chosen.as_ref().filter(|_| !self.is_mixed)?;
         let differs = |ballot: &&Ballot| ballot.value.as_ref().is_some_and(|value| *value != chosen.value);
         self.ballots.iter().filter(differs).find(|ballot| ballot.accepted.len() >= self.majority())
@@ -226,13 +226,13 @@ impl Story {
 
     /// A node's last state.
     #[must_use]
-    pub fn acceptor(&self, node: u32) -> Acceptor {
+    pub(crate) fn acceptor(&self, node: u32) -> Acceptor {
         self.acceptor_before(node, usize::MAX)
     }
 
     /// A node's state before the event with this index.
     #[must_use]
-    pub fn acceptor_before(&self, node: u32, at: usize) -> Acceptor {
+    pub(crate) fn acceptor_before(&self, node: u32, at: usize) -> Acceptor {
         self.states(node).iter().rfind(|(since, _)| *since < at).map(|(_, state)| state.clone()).unwrap_or_default()
     }
 

@@ -12,9 +12,11 @@ use crate::trace::{Event, Name, Trace};
 /// Consecutive rows of a picture that are shown at once.
 #[derive(Debug, Clone)]
 pub struct Slide {
+    /// The diagram's rows that the slide covers.
     pub rows: Range<usize>,
     /// The first row, with the label, tone and emphasis of the whole slide.
     pub heading: Row,
+    /// The step that the slide shows.
     pub step: Step,
     /// Whether two values are chosen or learned by the end of this slide.
     pub has_disagreed: bool,

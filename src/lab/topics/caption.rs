@@ -8,8 +8,11 @@ use crate::trace::{Event, Facts, Kind, Name};
 /// A scenario's narration of its next action or its last observation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Caption {
+    /// The topic that the caption belongs to.
     pub topic: Topic,
+    /// What happens.
     pub what: String,
+    /// Why it happens.
     pub why: String,
     /// The setting that applies from this caption on.
     pub setting: Setting,

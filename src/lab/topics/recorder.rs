@@ -19,6 +19,7 @@ use crate::trace::{Facts, Kind, Name, Trace};
 
 const MAX_CHANGES: usize = 128;
 
+/// Records a lab node's states for the topic views.
 #[derive(Debug, Default)]
 pub struct Recorder {
     /// Whether `watched_until` may be in the future. While this is `false`, the driver does not need to take the lock.
@@ -40,6 +41,7 @@ struct Inner {
 pub struct Change {
     /// The number of the next event in the node's trace.
     pub seq: u64,
+    /// The new state.
     pub state: NodeState,
 }
 
@@ -51,6 +53,7 @@ impl Recorder {
         self.is_watched.store(true, Ordering::Relaxed);
     }
 
+    /// Whether states are being recorded for a reader.
     #[must_use]
     pub fn is_watched(&self) -> bool {
         self.is_watched.load(Ordering::Relaxed)
@@ -96,6 +99,7 @@ impl Recorder {
         inner.last_replay = Some((seq, unix_us(), trace));
     }
 
+    /// Discards the recorded replays.
     pub fn clear_replays(&self) {
         let mut inner = self.inner.lock();
         (inner.replays, inner.last_replay, inner.last_used) = Default::default();

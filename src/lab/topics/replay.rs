@@ -13,6 +13,7 @@ use crate::trace::{Event, Kind, Name, Trace};
 pub struct Moment {
     /// The state of each running node. A node is missing if the trace has not recorded its state.
     pub states: BTreeMap<u32, NodeState>,
+    /// The setting of the scenario.
     pub setting: Setting,
     /// The row's caption, if it is one.
     pub caption: Option<Caption>,

@@ -27,9 +27,11 @@ const MAX_CHARS: usize = 60;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeState {
+    /// The node's role in the election.
     pub role: Role,
     /// Whether it runs the textbook's election.
     pub textbook: bool,
+    /// The coordinator that the node knows.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub coordinator: Option<u32>,
     /// The coordinator's epoch; absent until a majority has promised it.
@@ -48,6 +50,7 @@ pub struct NodeState {
     /// The value and the timestamp of the register.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub register: Option<(String, String)>,
+    /// The lock that the view shows.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lock: Option<Lock>,
     /// The names of the file, the register and the lock above, where they differ from the scenarios' [`NAME`].
@@ -78,31 +81,42 @@ pub type ObjectNames = BTreeMap<String, String>;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
+    /// The node knows no coordinator.
     #[default]
     Searching,
+    /// The node has started an election.
     Candidate,
     /// A node with a higher ID has taken over the election, and this node waits for the result.
     Waiting,
+    /// The node follows a coordinator.
     Follower,
+    /// The node is the coordinator.
     Coordinator,
 }
 
+/// A post on a board.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Post {
     /// The ID assigned by the leader, or `clock.node`. A board is ordered by it.
     pub id: String,
+    /// Its text.
     pub text: String,
 }
 
+/// An entry of the replicated log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
     /// `(round of the epoch, log index)`. Older traces have only this, without `index` and `epoch`.
     pub position: String,
+    /// Its log index.
     #[serde(default)]
     pub index: u64,
+    /// The epoch in which it was appended.
     #[serde(default)]
     pub epoch: String,
+    /// A description of its command.
     pub command: String,
+    /// How far it has come on this node.
     pub progress: Progress,
     /// Whether an earlier entry has the same request ID, so that this one changes nothing.
     #[serde(default)]
@@ -116,15 +130,22 @@ pub struct Entry {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Progress {
+    /// The node has stored the entry.
     Accepted,
+    /// The node knows that a majority has stored it.
     Committed,
+    /// The node has applied it.
     Applied,
 }
 
+/// A held lock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lock {
+    /// The owner that holds it.
     pub holder: String,
+    /// The fencing token of the grant.
     pub token: u64,
+    /// The owners that wait, in order.
     pub queue: Vec<String>,
 }
 
@@ -133,12 +154,14 @@ pub struct Lock {
 pub struct Line {
     /// The item's sort key; may be empty.
     pub key: String,
+    /// Its text.
     pub text: String,
     /// The item's status text; may be empty.
     pub status: &'static str,
 }
 
 impl NodeState {
+    /// The present state of a node.
     #[must_use]
     pub fn of(host: &Host) -> Self {
         let mut state = host.strong().map(Self::from_log_state).unwrap_or_default();

@@ -15,12 +15,16 @@ use super::{Event, Facts, Kind, Name};
 /// The period between two restarts or resets of a lab. A later one compares as greater.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Era {
+    /// The lab's generation.
     pub generation: u64,
+    /// The restarts in that generation.
     pub restarts: u64,
+    /// The resets of the instance `default` since the last restart.
     pub resets: u64,
 }
 
 impl Era {
+    /// A node's present era.
     #[must_use]
     pub fn of(host: &Host) -> Self {
         Self { generation: host.generation(), restarts: host.restarts(), resets: host.resets() }
@@ -61,6 +65,7 @@ impl fmt::Display for Era {
 
 /// Why the record lacks events of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[allow(missing_docs, reason = "each variant has its sentence below")]
 pub enum Gap {
     Off,
     Cleared,
@@ -101,7 +106,7 @@ impl Gap {
 impl Event {
     /// Whether this is a gap with that cause.
     #[must_use]
-    pub fn is_gap(&self, why: Gap) -> bool {
+    pub(crate) fn is_gap(&self, why: Gap) -> bool {
         self.name() == Name::Gap && self.remark() == why.as_str()
     }
 }

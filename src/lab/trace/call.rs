@@ -122,7 +122,7 @@ impl Response {
 
     /// The label in a diagram.
     #[must_use]
-    pub fn label(&self) -> String {
+    pub(crate) fn label(&self) -> String {
         let outcome = match (self.fault, self.granted) {
             _ if self.is_indefinite() => "unknown",
             (Some(_), _) => "refused",

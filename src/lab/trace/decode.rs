@@ -11,6 +11,7 @@ use super::{CLIENT, Event, Facts, Family, Kind, Name, parse_ballot};
 
 /// The content of an event's note.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[allow(missing_docs, reason = "a variant describes its fields")]
 pub enum Detail<'a> {
     /// A node's change of role in an election.
     Transition(Transition),
@@ -41,26 +42,33 @@ pub enum Detail<'a> {
 /// A node's response to a candidate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stance {
+    /// The responder has a leader.
     HasLeader,
     /// A node of higher rank takes over the election.
     TakesOver,
+    /// The responder lets the candidate go on.
     Yields,
 }
 
 /// An operation on the eventual board, with the start of its text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Update<'a> {
+    /// A new post, with its text.
     Post(&'a str),
+    /// A changed post, with its new text.
     Modify(&'a str),
+    /// A deletion.
     Delete,
 }
 
 impl Event {
+    /// The name of the event.
     #[must_use]
     pub fn name(&self) -> Name {
         self.name.as_deref().map_or(Name::Other, Name::of)
     }
 
+    /// The protocol that the event belongs to.
     #[must_use]
     pub fn family(&self) -> Family {
         self.name.as_deref().map_or(Family::Other, Family::of)
@@ -74,19 +82,19 @@ impl Event {
 
     /// The ballot in which the reported value or log was accepted.
     #[must_use]
-    pub fn accepted(&self) -> Option<(u64, u32)> {
+    pub(crate) fn accepted(&self) -> Option<(u64, u32)> {
         parse_ballot(self.about.accepted.as_ref()?)
     }
 
     /// In a Reject: the ballot that was promised instead.
     #[must_use]
-    pub fn promised(&self) -> Option<(u64, u32)> {
+    pub(crate) fn promised(&self) -> Option<(u64, u32)> {
         parse_ballot(self.about.promised.as_ref()?)
     }
 
     /// The timestamp of an operation on the eventual board, or of a register's value.
     #[must_use]
-    pub fn timestamp(&self) -> Option<(u64, u32)> {
+    pub(crate) fn timestamp(&self) -> Option<(u64, u32)> {
         match self.detail() {
             Detail::Timestamp(timestamp) => Some(timestamp),
             _ => parse_ballot(self.about.stamp.as_ref()?),
@@ -94,13 +102,13 @@ impl Event {
     }
 
     #[must_use]
-    pub fn transition(&self) -> Option<Transition> {
+    pub(crate) fn transition(&self) -> Option<Transition> {
         if let Detail::Transition(transition) = self.detail() { Some(transition) } else { None }
     }
 
     /// The ID of the transaction of two-phase commit.
     #[must_use]
-    pub fn transaction(&self) -> Option<&str> {
+    pub(crate) fn transaction(&self) -> Option<&str> {
         if let Detail::Tpc { id } | Detail::TpcVote { id, .. } = self.detail() { Some(id) } else { None }
     }
 
@@ -142,7 +150,7 @@ impl Event {
 
     /// Whether a response reports a chosen value other than the one that its client proposed.
     #[must_use]
-    pub fn is_overruled(&self) -> bool {
+    pub(crate) fn is_overruled(&self) -> bool {
         matches!(self.detail(), Detail::Response { is_overruled: true, .. })
     }
 
@@ -166,6 +174,7 @@ impl Event {
         self.about.note.as_deref().unwrap_or_default()
     }
 
+    /// The decoded content of the event.
     #[must_use]
     pub fn detail(&self) -> Detail<'_> {
         detail(self).unwrap_or(Detail::None)
@@ -173,11 +182,13 @@ impl Event {
 }
 
 impl Row {
+    /// The name of the message or event in this row.
     #[must_use]
     pub fn name(&self) -> Name {
         self.name.as_deref().map_or(Name::Other, Name::of)
     }
 
+    /// The protocol that the row belongs to.
     #[must_use]
     pub fn family(&self) -> Family {
         self.name.as_deref().map_or(Family::Other, Family::of)
@@ -187,12 +198,6 @@ impl Row {
     #[must_use]
     pub fn ignores_client(&self) -> bool {
         ignores_client(self.name(), &self.about)
-    }
-
-    /// For [`Name::Restarted`]: whether only the instance `default` is deleted.
-    #[must_use]
-    pub fn is_reset(&self) -> bool {
-        is_reset(&self.about)
     }
 }
 

@@ -11,15 +11,23 @@ pub enum Family {
     Bully,
     /// The messages of the textbook's election.
     Textbook,
+    /// The replicated log.
     Log,
+    /// The eventual board.
     Eventual,
+    /// Quorum registers.
     Register,
+    /// Two-phase commit.
     Tpc,
+    /// The distributed hash table.
     Dht,
+    /// The flooding overlay.
     Flood,
+    /// The overlay with an index.
     Index,
     /// The log's messages that request, grant and release a lock, as a scenario names them.
     Lock,
+    /// Any other event.
     Other,
 }
 
@@ -27,6 +35,7 @@ macro_rules! names {
     ($($family:ident $($prefix:literal)? { $($name:ident $text:literal,)* })*) => {
         /// The name of a message, record or result.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[allow(missing_docs, reason = "each variant is the name of a message or event")]
         pub enum Name {
             $($($name,)*)*
             /// No name, or one that has no words of its own, such as a method of a student's server.
@@ -37,6 +46,7 @@ macro_rules! names {
             /// All names but [`Name::Other`].
             pub const ALL: &[Self] = &[$($(Self::$name,)*)*];
 
+            /// The name with this text.
             #[must_use]
             pub fn of(text: &str) -> Self {
                 match text {

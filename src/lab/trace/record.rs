@@ -45,6 +45,7 @@ pub struct Files([PathBuf; 2]);
 pub struct Extent {
     /// Changes whenever the numbering begins again.
     pub id: u64,
+    /// The numbers of the events.
     pub numbers: Range<u64>,
 }
 
@@ -62,6 +63,7 @@ impl Files {
         Self([0, 1].map(|slot| data.join(format!("record{slot}"))))
     }
 
+    /// Deletes the files.
     pub fn remove(&self) {
         self.0.iter().for_each(|path| _ = fs::remove_file(path));
     }

@@ -27,7 +27,7 @@ use super::{Era, Facts, Gap, Kind, Name};
 use crate::topics::{Change, NodeState, Recorder};
 
 /// The number of events kept; older ones are evicted.
-pub const CAPACITY: usize = 1 << 16;
+pub(crate) const CAPACITY: usize = 1 << 16;
 
 /// The newest events of one node.
 #[derive(Debug)]
@@ -228,6 +228,7 @@ impl Ring {
         }
     }
 
+    /// Notes that events are missing here.
     pub fn add_gap(&self, why: Gap) {
         self.with_record(|record| record.add_gap(why));
     }

@@ -23,6 +23,7 @@ pub struct Progress {
 }
 
 impl Cluster {
+    /// Whether enough nodes are up for a quorum.
     #[must_use]
     pub fn progress(&self) -> Progress {
         let votes = |node: u32| self.up.get(&node).is_some_and(|up| up.abstains.is_empty());

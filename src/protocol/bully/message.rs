@@ -143,6 +143,7 @@ impl Message {
 /// A message of the textbook election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct TextbookMessage {
+    /// The kind of message.
     pub kind: TextbookKind,
     /// How often the lab's mode was switched, as far as the sender knows.
     pub switches: u64,
@@ -151,11 +152,16 @@ pub struct TextbookMessage {
     pub choice: Option<NodeId>,
 }
 
+/// The messages of the textbook's election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum TextbookKind {
+    /// Challenges a node with a higher ID.
     Election,
+    /// The receiver of the challenge takes over the election.
     Ok,
+    /// Announces the sender as the coordinator.
     Won,
+    /// Shows that the sender is running.
     Alive,
 }

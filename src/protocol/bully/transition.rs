@@ -10,6 +10,7 @@ use crate::{Event, Out};
 /// A change of a node's role. It is reported before the messages that it causes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Transition {
+    /// How the node's role changes.
     pub change: Change,
     /// The epoch that the node enters or leaves.
     pub epoch: Option<Ballot>,
@@ -19,15 +20,18 @@ pub struct Transition {
     pub textbook: bool,
 }
 
+/// A change of a node's role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Change {
     /// A follower has lost its leader.
     Looks,
     /// The node starts an election.
     Stands,
+    /// The node follows a coordinator.
     Follows,
     /// A majority has promised the node's epoch.
     Coordinates,
+    /// The node stops being the coordinator.
     StepsDown,
     /// A textbook candidate has received no *ok*.
     Wins,
@@ -37,6 +41,7 @@ pub enum Change {
 
 /// The reason for a [`Change`]. It is displayed as a clause that can follow "because", for one node or several.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[allow(missing_docs, reason = "each variant has its sentence below")]
 pub enum Cause {
     Exited(NodeId),
     Silent(NodeId),

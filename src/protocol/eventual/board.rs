@@ -208,7 +208,8 @@ impl Board {
 
     /// The changes after change number `since`, each with its number; `None` if some are no longer kept.
     #[must_use]
-    pub fn changes_since(&self, since: u64) -> Option<impl Iterator<Item = (u64, &Change)>> {
+    #[cfg(test)]
+    pub(crate) fn changes_since(&self, since: u64) -> Option<impl Iterator<Item = (u64, &Change)>> {
         let first = self.durable.changes + 1 - self.journal.len() as u64;
         let skip = since.checked_add(1)?.checked_sub(first)?;
         let numbered = (first..).zip(&self.journal);
@@ -240,12 +241,6 @@ impl Board {
         self.durable.entries.len()
     }
 
-    /// Whether the board is empty, even of tombstones.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.durable.entries.is_empty()
-    }
-
     /// The total size of all texts.
     #[must_use]
     pub const fn bytes(&self) -> usize {
@@ -259,7 +254,7 @@ impl Board {
     }
 
     /// Asserts the invariants that hold after every step.
-    pub fn check_invariants(&self, clock: u64) {
+    pub(crate) fn check_invariants(&self, clock: u64) {
         let DurableState { versions, forgotten, .. } = &self.durable;
         assert!(
             versions.covers_all(forgotten),

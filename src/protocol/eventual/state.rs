@@ -165,7 +165,7 @@ impl Persistent for DurableState {
 impl DurableState {
     /// Whether the state is empty, apart from the number of changes.
     #[must_use]
-    pub fn is_blank(&self) -> bool {
+    pub(crate) fn is_blank(&self) -> bool {
         let none = VectorClock::default();
         self.entries.is_empty() && self.versions == none && self.forgotten == none
     }
@@ -173,13 +173,13 @@ impl DurableState {
     /// The change number that the board will have after it is cleared. Clearing uses up one number, which no watch
     /// reports. A client that resumes from an earlier number thus learns that it has missed changes.
     #[must_use]
-    pub fn changes_once_forgotten(&self) -> u64 {
+    pub(crate) fn changes_once_forgotten(&self) -> u64 {
         self.changes + u64::from(!self.is_blank())
     }
 
     /// The highest clock of any known operation.
     #[must_use]
-    pub fn clock(&self) -> u64 {
+    pub(crate) fn clock(&self) -> u64 {
         let stamps = self.entries.iter().map(|(id, entry)| id.clock.max(entry.stamp.clock));
         stamps.chain(self.versions.iter().map(|(_, clock)| clock)).max().unwrap_or(0)
     }
@@ -206,7 +206,7 @@ impl Operation {
     /// beats everything but a later delete, and between writes the higher stamp wins. (Stamps are equal only after a
     /// state loss; the text then breaks the tie, so that all nodes agree.)
     #[must_use]
-    pub fn beats(&self, other: &Self) -> bool {
+    pub(crate) fn beats(&self, other: &Self) -> bool {
         mutant!(LastArrivalWins => return true);
         mutant!(StampsBeatDeletes => return self.stamp > other.stamp);
         (self.text.is_none(), self.stamp, &self.text) > (other.text.is_none(), other.stamp, &other.text)

@@ -37,15 +37,20 @@ impl Restarts {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Extent {
+    /// The instance `default`.
     DefaultInstance,
+    /// All Paxos instances.
     Instances,
+    /// All state.
     All,
 }
 
 /// The period between two restarts of any [`Extent`]. A later era compares as greater.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Era {
+    /// The lab's generation.
     pub generation: u64,
+    /// The restarts and resets in that generation.
     pub count: RestartCount,
 }
 
@@ -210,13 +215,9 @@ impl Host {
 
     /// Deletes all promises, acceptances and decisions of single-decree Paxos, and starts a new election. The lab's
     /// `restart`.
-    pub fn restart_agreement(&mut self, out: &mut Out) {
+    #[cfg(test)]
+    pub(crate) fn restart_agreement(&mut self, out: &mut Out) {
         self.restart_alone(Extent::Instances, out);
-    }
-
-    /// Deletes all promises, acceptances and the decision of the instance `default`. The lab's `lab.reset`.
-    pub fn reset_default_instance(&mut self, out: &mut Out) {
-        self.restart_alone(Extent::DefaultInstance, out);
     }
 
     /// The number of restarts of single-decree Paxos in this generation.

@@ -70,7 +70,7 @@ impl Campaign {
 
 impl Log {
     /// Phase 1a: picks a new epoch and sends Prepare to all members. Called when this node wins the election.
-    pub fn campaign(&mut self, out: &mut Out) {
+    pub(crate) fn campaign(&mut self, out: &mut Out) {
         if !matches!(self.role, Role::Follower) {
             return;
         }

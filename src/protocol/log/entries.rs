@@ -133,7 +133,7 @@ impl Entries {
 
     /// The total size of the commands.
     #[must_use]
-    pub const fn weight(&self) -> usize {
+    pub(crate) const fn weight(&self) -> usize {
         self.weight
     }
 

@@ -265,14 +265,14 @@ impl Leading {
 
 impl Log {
     /// Stops leading, because the election has selected another coordinator, or none.
-    pub fn resign(&mut self) {
+    pub(crate) fn resign(&mut self) {
         self.suspend_fetch();
         self.step_down(None);
     }
 
     /// Appends a command; returns its epoch and slot, or `None` if this node does not lead. The next [`Log::flush`]
     /// sends the entry.
-    pub fn append(&mut self, command: Command) -> Option<(Ballot, u64)> {
+    pub(crate) fn append(&mut self, command: Command) -> Option<(Ballot, u64)> {
         let Role::Leader(leading) = &self.role else { return None };
         let epoch = leading.epoch;
         self.durable.entries.append(epoch, command);
@@ -459,7 +459,7 @@ impl Log {
 
     /// Makes the next [`Log::flush`] send a follower the commit index and any missing entries, because a client of that
     /// follower is waiting for them.
-    pub fn notify_committed(&mut self, to: NodeId) {
+    pub(crate) fn notify_committed(&mut self, to: NodeId) {
         let Role::Leader(leading) = &mut self.role else { return };
         if let Some(follower) = leading.followers.get_mut(&to) {
             follower.needs_commit = true;
@@ -467,7 +467,7 @@ impl Log {
     }
 
     /// Sends all followers the commit index at once, before this node leaves the cluster.
-    pub fn broadcast_committed(&mut self, out: &mut Out) {
+    pub(crate) fn broadcast_committed(&mut self, out: &mut Out) {
         let Role::Leader(leading) = &mut self.role else { return };
         leading.followers.values_mut().for_each(|follower| follower.needs_commit = true);
         let length = leading.flushed;
@@ -475,7 +475,7 @@ impl Log {
     }
 
     /// The transport reports that a member's process has ended: messages in flight to it are lost.
-    pub fn disconnected(&mut self, peer: NodeId) {
+    pub(crate) fn disconnected(&mut self, peer: NodeId) {
         let (limit, now) = (self.quorum_followers(), self.now_ticks);
         let Role::Leader(leading) = &mut self.role else { return };
         if let Some(follower) = leading.followers.get_mut(&peer) {
@@ -680,7 +680,7 @@ impl Log {
     }
 
     /// Sets the learners, which the state machine stores.
-    pub fn set_learners(&mut self, learners: &BTreeMap<NodeId, Arc<str>>) {
+    pub(crate) fn set_learners(&mut self, learners: &BTreeMap<NodeId, Arc<str>>) {
         if self.learners == *learners {
             return;
         }
@@ -741,7 +741,7 @@ impl Log {
     /// Whether a new member has received the entry in `slot` that added it to the cluster. For a learner, the result is
     /// `true` only once it also knows that the entry is committed. `None` if this node does not lead.
     #[must_use]
-    pub fn is_aware(&self, node: NodeId, slot: u64) -> Option<bool> {
+    pub(crate) fn is_aware(&self, node: NodeId, slot: u64) -> Option<bool> {
         let Role::Leader(leading) = &self.role else { return None };
         if self.members().contains(node) {
             return Some(leading.matched(node).is_some_and(|length| length >= slot));
@@ -753,7 +753,7 @@ impl Log {
 
     /// Begins a leadership transfer to the member `to`, or else to the most up-to-date one. `false` if this node does
     /// not lead, or if there is no such member.
-    pub fn hand_over(&mut self, to: Option<NodeId>) -> bool {
+    pub(crate) fn hand_over(&mut self, to: Option<NodeId>) -> bool {
         let until_ticks = self.now_ticks + CATCH_UP_TICKS + 6 * self.latency_ticks;
         let Role::Leader(leading) = &mut self.role else { return false };
         let members = self.membership.members();

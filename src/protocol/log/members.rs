@@ -250,7 +250,7 @@ impl Membership {
 
     /// The length of [`Membership::encode`]'s result.
     #[must_use]
-    pub fn encoded_len(&self) -> usize {
+    pub(crate) fn encoded_len(&self) -> usize {
         self.addresses.values().map(|address| 5 + address.len()).sum()
     }
 

@@ -134,7 +134,7 @@ pub struct Gap {
 
 impl DurableState {
     /// Applies a record.
-    pub fn apply(&mut self, record: &Record) {
+    pub(crate) fn apply(&mut self, record: &Record) {
         match record {
             Record::Promise { epoch } => self.promised = Some(*epoch),
             Record::Append { after, entries } => self.replace(*after, entries),

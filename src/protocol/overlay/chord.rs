@@ -270,7 +270,7 @@ impl Chord {
     }
 
     /// Handles a message from a member.
-    pub fn on_message(&mut self, from: NodeId, message: Message, out: &mut Out) {
+    pub(crate) fn on_message(&mut self, from: NodeId, message: Message, out: &mut Out) {
         self.pace.wake_if(!message.is_upkeep());
         self.observe(from, &message);
         // A node that sends a message is alive.
@@ -299,7 +299,7 @@ impl Chord {
     }
 
     /// Advances time by one tick (10 ms).
-    pub fn on_tick(&mut self, out: &mut Out) {
+    pub(crate) fn on_tick(&mut self, out: &mut Out) {
         let is_changing = matches!(self.phase, Phase::Joining { .. } | Phase::Leaving { .. });
         self.pace.wake_if(is_changing || !self.items.is_empty() || !self.operations.is_empty());
         // Response timeouts always run at the full rate.
@@ -353,7 +353,7 @@ impl Chord {
     }
 
     /// The transport reports that a peer's process has ended.
-    pub fn disconnected(&mut self, peer: NodeId, out: &mut Out) {
+    pub(crate) fn disconnected(&mut self, peer: NodeId, out: &mut Out) {
         self.suspect(peer, out);
         self.deliver_local(out);
     }
@@ -728,7 +728,7 @@ impl Chord {
     }
 
     /// Asserts the invariants that hold after every step, whatever the input.
-    pub fn check_invariants(&self) {
+    pub(crate) fn check_invariants(&self) {
         for table in &self.virtuals {
             let ways = || table.successors.iter().map(|point| table.at.way_to(point.at));
             let clockwise = ways().zip(ways().skip(1)).all(|(one, next)| one < next);

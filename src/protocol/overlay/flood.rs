@@ -234,14 +234,14 @@ impl Flood {
     }
 
     /// Sets the members of the cluster.
-    pub fn meet(&mut self, members: &Members) {
+    pub(crate) fn meet(&mut self, members: &Members) {
         if !members.others(self.me).eq(self.contacts.iter().copied()) {
             self.contacts = members.others(self.me).collect();
         }
     }
 
     /// Handles a message from a member.
-    pub fn on_message(&mut self, from: NodeId, message: Message, out: &mut Out) {
+    pub(crate) fn on_message(&mut self, from: NodeId, message: Message, out: &mut Out) {
         match message {
             Message::Hello {} => {
                 let most = 3 * self.options.neighbours;
@@ -281,7 +281,7 @@ impl Flood {
     }
 
     /// Advances time by one tick (10 ms).
-    pub fn on_tick(&mut self, out: &mut Out) {
+    pub(crate) fn on_tick(&mut self, out: &mut Out) {
         self.pace.wake_if(!self.items.is_empty() || !self.calls.is_empty());
         if self.pace.skips_tick() {
             return;
@@ -330,7 +330,7 @@ impl Flood {
     }
 
     /// The transport reports that a peer's process has ended.
-    pub fn disconnected(&mut self, peer: NodeId) {
+    pub(crate) fn disconnected(&mut self, peer: NodeId) {
         self.neighbours.remove(&peer);
     }
 
@@ -484,12 +484,13 @@ impl Flood {
     }
 
     /// The waiting clients.
-    pub fn waiting(&self) -> impl Iterator<Item = RequestId> + '_ {
+    pub(crate) fn waiting(&self) -> impl Iterator<Item = RequestId> + '_ {
         self.calls.values().map(|running| running.request)
     }
 
     /// The neighbours.
-    pub fn neighbours(&self) -> impl Iterator<Item = NodeId> + '_ {
+    #[cfg(test)]
+    pub(crate) fn neighbours(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.neighbours.keys().copied()
     }
 

@@ -262,7 +262,7 @@ impl Index {
     }
 
     /// Handles a message from a member.
-    pub fn on_message(&mut self, from: NodeId, message: Message, out: &mut Out) {
+    pub(crate) fn on_message(&mut self, from: NodeId, message: Message, out: &mut Out) {
         let is_server = self.me == self.server;
         match message {
             Message::Ask { .. } | Message::Enter { .. } | Message::Strike { .. } | Message::Claim { .. }
@@ -449,7 +449,7 @@ impl Index {
     }
 
     /// Advances time by one tick (10 ms).
-    pub fn on_tick(&mut self, out: &mut Out) {
+    pub(crate) fn on_tick(&mut self, out: &mut Out) {
         self.now += 1;
         if self.now >= self.next_claim {
             self.send_claims(out);
@@ -484,7 +484,7 @@ impl Index {
     }
 
     /// The waiting clients.
-    pub fn waiting(&self) -> impl Iterator<Item = RequestId> + '_ {
+    pub(crate) fn waiting(&self) -> impl Iterator<Item = RequestId> + '_ {
         self.calls.values().map(|running| running.request)
     }
 
@@ -502,7 +502,7 @@ impl Index {
 
     /// The entries, if this node has the index.
     #[must_use]
-    pub const fn directory(&self) -> &Items {
+    pub(crate) const fn directory(&self) -> &Items {
         &self.directory
     }
 }

@@ -34,7 +34,7 @@ impl Items {
 
     /// Whether this version fits within the limits. A removal that replaces another version always fits.
     #[must_use]
-    pub fn has_room(&self, item: &Item) -> bool {
+    pub(crate) fn has_room(&self, item: &Item) -> bool {
         let held = self.version(&item.key);
         let freed = held.map_or(0, |version| weight(&item.key, version));
         let one_more = usize::from(held.is_none());
@@ -45,7 +45,7 @@ impl Items {
 
     /// The highest `counter` of all stamps; 0 if there are no keys.
     #[must_use]
-    pub fn highest(&self) -> u64 {
+    pub(crate) fn highest(&self) -> u64 {
         self.versions.values().map(|version| version.stamp.counter).max().unwrap_or(0)
     }
 
@@ -58,14 +58,14 @@ impl Items {
     }
 
     /// Deletes a key.
-    pub fn forget(&mut self, key: &Key) {
+    pub(crate) fn forget(&mut self, key: &Key) {
         if let Some(held) = self.versions.remove(&(key.position(), key.clone())) {
             self.bytes -= weight(key, &held);
         }
     }
 
     /// All keys in (from, to], clockwise.
-    pub fn between(&self, from: Position, to: Position) -> impl Iterator<Item = (Position, &Key, &Version)> {
+    pub(crate) fn between(&self, from: Position, to: Position) -> impl Iterator<Item = (Position, &Key, &Version)> {
         // A range that contains position 0 wraps around, and consists of the end of the ring followed by its beginning.
         let wraps = from >= to;
         let first_end = if wraps { Unbounded } else { Included(Key::highest(to)) };
@@ -75,7 +75,7 @@ impl Items {
     }
 
     /// The keys after `key`, in ring order; all keys for `None`.
-    pub fn behind(&self, key: Option<&Key>) -> impl Iterator<Item = (&Key, &Version)> {
+    pub(crate) fn behind(&self, key: Option<&Key>) -> impl Iterator<Item = (&Key, &Version)> {
         let from = key.map_or(Unbounded, |key| Excluded((key.position(), key.clone())));
         self.versions.range((from, Unbounded)).map(|((_, key), version)| (key, version))
     }
@@ -126,7 +126,7 @@ fn weight(key: &Key, version: &Version) -> usize {
 impl Items {
     /// Whether this version may replace the stored one: only a higher stamp does.
     #[must_use]
-    pub fn is_news(&self, item: &Item) -> bool {
+    pub(crate) fn is_news(&self, item: &Item) -> bool {
         mutant!(DhtOlderReplaces => return true);
         self.version(&item.key).is_none_or(|held| held.stamp < item.version.stamp)
     }

@@ -93,7 +93,7 @@ struct NodeSlot<P> {
 }
 
 /// Describes a message between two nodes, or returns `None` to hide it.
-pub type Watch = fn(NodeId, NodeId, &Message) -> Option<String>;
+pub(crate) type Watch = fn(NodeId, NodeId, &Message) -> Option<String>;
 
 /// The outcome of a call.
 pub type Outcome = Result<Answer, Failure>;
@@ -176,12 +176,14 @@ impl<P: Member> Net<P> {
     }
 
     /// Drops all further messages in this direction.
-    pub fn cut(&mut self, from: NodeId, to: NodeId) {
+    #[cfg(test)]
+    pub(crate) fn cut(&mut self, from: NodeId, to: NodeId) {
         self.cuts.insert((from, to));
     }
 
     /// Restores all links.
-    pub fn heal(&mut self) {
+    #[cfg(test)]
+    pub(crate) fn heal(&mut self) {
         self.cuts.clear();
     }
 
@@ -230,7 +232,8 @@ impl<P: Member> Net<P> {
     }
 
     /// Makes a call and advances time until it ends, at the latest at its deadline.
-    pub fn ask(&mut self, on: NodeId, call: Call, deadline_ticks: u64) -> Outcome {
+    #[cfg(test)]
+    pub(crate) fn ask(&mut self, on: NodeId, call: Call, deadline_ticks: u64) -> Outcome {
         let request = self.call(on, call, deadline_ticks);
         for _ in 0..deadline_ticks + 2 {
             if let Some(outcome) = self.take(request) {

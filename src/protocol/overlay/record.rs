@@ -18,7 +18,7 @@ pub enum Namespace {
 
 impl Namespace {
     /// All namespaces, with their names in the database.
-    pub const ALL: [(Self, &'static str); 4] =
+    pub(crate) const ALL: [(Self, &'static str); 4] =
         [(Self::Dht, "dht"), (Self::Flood, "flood"), (Self::Index, "index"), (Self::Directory, "directory")];
 
     /// The name in the database.

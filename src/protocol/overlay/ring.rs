@@ -27,7 +27,7 @@ pub struct Point {
 
 /// The points of a node, in the order of the ring.
 #[must_use]
-pub fn points_of(node: NodeId, virtual_nodes: u32) -> Vec<Point> {
+pub(crate) fn points_of(node: NodeId, virtual_nodes: u32) -> Vec<Point> {
     let mut points: Vec<Point> =
         (0..virtual_nodes).map(|number| Point { at: Position::of_node(node, number), node }).collect();
     points.sort_unstable();
@@ -49,7 +49,8 @@ impl Ring {
     }
 
     /// Removes a node.
-    pub fn remove(&mut self, node: NodeId) {
+    #[cfg(test)]
+    pub(crate) fn remove(&mut self, node: NodeId) {
         self.points.retain(|_, owner| *owner != node);
     }
 

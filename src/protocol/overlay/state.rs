@@ -35,7 +35,7 @@ pub struct DurableState {
 impl DurableState {
     /// The last number that may have been used.
     #[must_use]
-    pub fn reserved(&self, shelf: Namespace) -> u64 {
+    pub(crate) fn reserved(&self, shelf: Namespace) -> u64 {
         self.reserved.get(&shelf).copied().unwrap_or(0)
     }
 

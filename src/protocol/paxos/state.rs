@@ -19,7 +19,7 @@ pub struct InstanceState {
 impl InstanceState {
     /// The state that is equivalent to an archived value: see [`super::archive`].
     #[must_use]
-    pub fn archived(ballot: Ballot, value: Value) -> Self {
+    pub(crate) fn archived(ballot: Ballot, value: Value) -> Self {
         let chosen = Some((ballot, value));
         Self { promised: Some(ballot), accepted: chosen.clone(), is_inherited: true, decided: chosen }
     }

@@ -77,9 +77,13 @@ const fn parameter(name: &'static str, types: &'static [&'static str]) -> Parame
 #[derive(Serialize)]
 #[serde(untagged)]
 pub enum Params<'a, E> {
+    /// Of `prepare`.
     Prepare(Ballot, &'a Instance, E),
+    /// Of `accept` and `commit`.
     Value(Ballot, &'a Value, &'a Instance, E),
+    /// Of `learn`.
     Learn(&'a learner::Ask, E),
+    /// Of `paxos.batch`.
     Batch(&'a Batch, E),
 }
 

@@ -235,8 +235,11 @@ pub struct InquiryResponse {
 /// The newest boot ID of a node that a responder has saved, and the number of batches that this boot had synced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SeenBoot {
+    /// The node.
     pub node: NodeId,
+    /// Its boot ID.
     pub life: BootId,
+    /// Its synced batches.
     #[serde(rename = "batches")]
     pub progress: u64,
 }

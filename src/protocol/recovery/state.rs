@@ -35,7 +35,7 @@ impl BootId {
 
     /// The next incarnation after `highest`, with 24 random bits.
     #[must_use]
-    pub const fn renewed(highest: u64, random: u64, has_lost_all: bool) -> u64 {
+    pub(crate) const fn renewed(highest: u64, random: u64, has_lost_all: bool) -> u64 {
         let known = (highest >> 24) & MAX_AGE;
         let ago = if has_lost_all { 0 } else { known + (known < MAX_AGE) as u64 };
         (((highest >> 32) + 1) << 32) | (ago << 24) | (random & 0xff_ffff)
@@ -43,7 +43,7 @@ impl BootId {
 
     /// Whether the node lost all its state after incarnation `earlier`, and no later than incarnation `later`.
     #[must_use]
-    pub const fn has_lost_all_between(earlier: u64, later: u64) -> bool {
+    pub(crate) const fn has_lost_all_between(earlier: u64, later: u64) -> bool {
         let ago = (later >> 24) & MAX_AGE;
         ago < MAX_AGE && (later >> 32).saturating_sub(ago) > earlier >> 32
     }
@@ -72,7 +72,7 @@ impl BootId {
     /// Whether this boot can descend from boot `earlier`. A descendant's nonce contains the random bits of the earlier
     /// starts. After a rollback those bits differ, even if the number of starts has caught up.
     #[must_use]
-    pub const fn goes_on_from(self, earlier: Self) -> bool {
+    pub(crate) const fn goes_on_from(self, earlier: Self) -> bool {
         let Some(starts) = self.start.checked_sub(earlier.start) else { return false };
         // The nonces are not compared if `earlier` was never started, or if it is so old that too few of its bits are
         // left.
@@ -325,7 +325,7 @@ impl Default for DurableState {
 impl DurableState {
     /// The state of an empty disk.
     #[must_use]
-    pub fn empty() -> Self {
+    pub(crate) fn empty() -> Self {
         Self { is_founded: false, ..Self::default() }
     }
 
@@ -341,7 +341,7 @@ impl DurableState {
     }
 
     /// Applies a record.
-    pub fn apply(&mut self, record: &Record) {
+    pub(crate) fn apply(&mut self, record: &Record) {
         match record {
             Record::Start { life } => self.life = *life,
             Record::Found => self.is_founded = true,

@@ -37,7 +37,7 @@ impl Acceptors {
 
     /// The previous acceptors; `None` outside a handoff.
     #[must_use]
-    pub fn previous(&self) -> Option<Membership> {
+    pub(crate) fn previous(&self) -> Option<Membership> {
         Membership::decode(&self.previous)
     }
 

@@ -497,7 +497,7 @@ impl<'a> Command<'a> {
 }
 
 /// Writes the log time that the leader proposes into an encoded command. Does nothing to an empty entry.
-pub fn stamp(bytes: &mut [u8], time_ms: u64) {
+pub(crate) fn stamp(bytes: &mut [u8], time_ms: u64) {
     if let Some(field) = bytes.get_mut(1..HEADER) {
         field.copy_from_slice(&time_ms.to_le_bytes());
     }
@@ -505,7 +505,7 @@ pub fn stamp(bytes: &mut [u8], time_ms: u64) {
 
 /// Sets an encoded command's version to the newest one, so that applying it raises the cluster's version. Does nothing
 /// to an empty entry.
-pub fn raise(bytes: &mut [u8]) {
+pub(crate) fn raise(bytes: &mut [u8]) {
     if let Some(version) = bytes.first_mut() {
         *version = VERSION;
     }
@@ -627,6 +627,7 @@ impl<'a> Action<'a> {
         Parts { name, owner: None, text, fence }
     }
 
+    /// Refuses the action if it exceeds a limit.
     pub fn check(&self, limits: &Limits) -> Result<(), Refusal> {
         let Parts { name, owner, text, .. } = self.parts();
         name.map_or(Ok(()), |(what, name)| limits.name(what, name))?;

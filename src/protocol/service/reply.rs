@@ -199,7 +199,7 @@ pub enum Outcome {
 impl Reply {
     /// Encodes the reply for the node that received the call.
     #[must_use]
-    pub fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         // Appending to a vector cannot fail; see `Command::encode`.
         postcard::to_vec(self).unwrap_or_default()
     }
@@ -208,7 +208,7 @@ impl Reply {
     ///
     /// # Errors
     /// The bytes are not a valid reply.
-    pub fn decode(bytes: &[u8]) -> Result<Self, Undecodable> {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Undecodable> {
         match postcard::take_from_bytes(bytes)? {
             (reply, []) => Ok(reply),
             _ => Err(Undecodable::Invalid),

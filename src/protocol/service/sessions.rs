@@ -55,7 +55,7 @@ pub enum SessionIds {
 impl SessionIds {
     /// The IDs.
     #[must_use]
-    pub fn as_slice(&self) -> &[u64] {
+    pub(crate) fn as_slice(&self) -> &[u64] {
         match self {
             Self::One(id) => std::slice::from_ref(id),
             Self::Many(ids) => ids,

@@ -340,7 +340,7 @@ impl Services {
     ///
     /// # Errors
     /// The bytes are not a snapshot of a supported version, or are corrupt.
-    pub fn restore_with_limits(bytes: &[u8], limits: Limits) -> Result<Self, RestoreError> {
+    pub(crate) fn restore_with_limits(bytes: &[u8], limits: Limits) -> Result<Self, RestoreError> {
         Self::decode(bytes.strip_prefix(&MAGIC).ok_or(RestoreError::Version)?, None, limits)
     }
 

@@ -125,6 +125,7 @@ impl<'a> Txn<'a> {
         self.writes().filter_map(Action::session)
     }
 
+    /// Decodes the form that a log entry has.
     pub fn decode(bytes: &'a [u8]) -> Result<Self, Refusal> {
         match postcard::take_from_bytes(bytes) {
             Ok((txn, [])) => Ok(txn),

@@ -144,7 +144,15 @@ const FORMER_LEADER_TICKS: u64 = 200;
 
 impl Replica {
     /// Handles a client's command; `keyed` if it has a request id. The answer is [`ClientResult::Applied`].
-    pub fn command(&mut self, request: RequestId, command: Vec<u8>, keyed: bool, deadline_ticks: u64, out: &mut Out) {
+    #[cfg(test)]
+    pub(crate) fn command(
+        &mut self,
+        request: RequestId,
+        command: Vec<u8>,
+        keyed: bool,
+        deadline_ticks: u64,
+        out: &mut Out,
+    ) {
         self.command_in(None, request, (command, keyed), deadline_ticks, out);
     }
 
@@ -199,17 +207,11 @@ impl Replica {
     }
 
     /// Handles a client's read that tolerates a staleness of `most_ms`. It completes with [`ClientResult::Readable`].
-    pub fn read_within(&mut self, request: RequestId, most_ms: u64, deadline_ticks: u64, out: &mut Out) {
+    pub(crate) fn read_within(&mut self, request: RequestId, most_ms: u64, deadline_ticks: u64, out: &mut Out) {
         if self.behind_ms().is_some_and(|behind| behind <= most_ms) {
             return out.done(request, ClientResult::Readable(Ok(())));
         }
         self.read(request, None, deadline_ticks, out);
-    }
-
-    /// Drops a call whose client no longer waits.
-    pub fn forget(&mut self, request: RequestId) {
-        self.calls.remove(&request);
-        self.reads.remove(&request);
     }
 
     /// How many calls are waiting on this node.

@@ -83,7 +83,7 @@ impl DiskState {
 ///
 /// # Errors
 /// Always: the call had no effect, or its outcome is unknown.
-pub fn withheld(
+pub(crate) fn withheld(
     node: NodeId,
     result: Result<Reply, Failure>,
     entry: Option<u64>,

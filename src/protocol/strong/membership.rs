@@ -114,7 +114,7 @@ pub(super) struct ConfigMaster {
 impl Replica {
     /// Whether this node is a learner, according to its applied state.
     #[must_use]
-    pub fn is_learner(&self) -> bool {
+    pub(crate) fn is_learner(&self) -> bool {
         !self.is_member() && self.services.learners().addresses().contains_key(&self.id)
     }
 

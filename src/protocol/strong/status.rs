@@ -5,6 +5,7 @@ pub use synod_api::cluster::StrongStatus;
 use super::Replica;
 
 impl Replica {
+    /// The state of the election, the log and the services, for observers.
     pub fn status(&self) -> StrongStatus {
         let (status, durable) = (self.bully().status(), self.log().durable());
         let (leader, epoch) = self.leader().unzip();

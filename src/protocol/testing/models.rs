@@ -7,7 +7,8 @@
 
 macro_rules! models {
     ($($group:ident in $protocol:ident::$module:ident: $($check:ident)+;)+) => {
-        $(pub mod $group {
+        $(#[allow(missing_docs, reason = "each check is documented where it is defined")]
+        pub mod $group {
             $(pub fn $check() {
                 crate::$protocol::$module::$check();
             })+

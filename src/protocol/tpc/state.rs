@@ -18,7 +18,7 @@ pub(super) const MAX_ENDED: usize = 1000;
 /// An atomic change to the durable state.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 #[allow(missing_docs, reason = "the variants document their fields")]
-pub enum Record {
+pub(crate) enum Record {
     /// An account was opened with this balance.
     Opened { account: Arc<str>, balance: i64 },
     /// Participant: this node votes yes on a transaction, and locks these accounts.
@@ -97,7 +97,7 @@ impl DurableState {
     }
 
     /// Applies a record, and returns the rows to save.
-    pub fn apply(&mut self, record: &Record) -> Change {
+    pub(crate) fn apply(&mut self, record: &Record) -> Change {
         let mut rows = Writer::default();
         rows.put("incarnation", &self.incarnation);
         match record {

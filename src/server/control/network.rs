@@ -13,13 +13,24 @@ use crate::rpc::client::CallError;
 pub const TTL_MS: u32 = 600_000;
 
 /// A directed link: sender and receiver.
-pub type Link = (NodeId, NodeId);
+pub(crate) type Link = (NodeId, NodeId);
 
+/// A change to links.
 #[derive(Debug, Clone, Copy)]
 pub enum Change {
+    /// Drops all messages.
     Cut,
-    Delay { ms: u32 },
-    Drop { percent: u32 },
+    /// Delays each message.
+    Delay {
+        /// The delay.
+        ms: u32,
+    },
+    /// Drops some messages.
+    Drop {
+        /// The share of the messages.
+        percent: u32,
+    },
+    /// Removes the faults.
     Heal,
 }
 
@@ -52,7 +63,7 @@ pub fn partition(nodes: &impl Nodes, groups: &[Vec<NodeId>]) -> Result<Vec<Strin
 
 /// The links between different groups, in both directions.
 #[must_use]
-pub fn between(groups: &[Vec<NodeId>]) -> Vec<Link> {
+pub(crate) fn between(groups: &[Vec<NodeId>]) -> Vec<Link> {
     let nodes = || groups.iter().enumerate().flat_map(|(at, group)| group.iter().map(move |&node| (at, node)));
     let links_of = |(own, from)| nodes().filter(move |&(at, to)| at != own && to != from).map(move |to| (from, to.1));
     nodes().flat_map(links_of).collect()

@@ -152,7 +152,8 @@ impl Default for Rounds {
 
 impl Case {
     /// All cases, in the order of the lecture.
-    pub const ALL: [Self; 5] = [Self::Single, Self::AWins, Self::BWins, Self::BBWins, Self::Livelock(Rounds::DEFAULT)];
+    pub(crate) const ALL: [Self; 5] =
+        [Self::Single, Self::AWins, Self::BWins, Self::BBWins, Self::Livelock(Rounds::DEFAULT)];
 
     /// Its name, which is also that of its command.
     #[must_use]

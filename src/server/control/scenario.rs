@@ -26,10 +26,14 @@ pub use crate::rpc::topics::LastScenario;
 
 type Script = fn(&mut Run<'_>) -> Result<(), Error>;
 
+/// A scripted run of a lab.
 #[derive(Debug)]
 pub struct Scenario {
+    /// The topic that it shows.
     pub topic: Topic,
+    /// The name by which a user selects it.
     pub name: &'static str,
+    /// Its title.
     pub title: &'static str,
     script: Script,
 }
@@ -44,6 +48,7 @@ const fn scenario(topic: Topic, name: &'static str, title: &'static str, script:
     Scenario { topic, name, title, script }
 }
 
+/// All scenarios.
 pub static SCENARIOS: [Scenario; 16] = [
     scenario(Topic::Bully, "bully-crash", "The coordinator crashes", bully::crash),
     scenario(Topic::Bully, "bully-return", "The coordinator returns", bully::comeback),
@@ -66,6 +71,7 @@ pub static SCENARIOS: [Scenario; 16] = [
 /// A finished scenario.
 #[derive(Debug)]
 pub struct Played {
+    /// The events of the run.
     pub trace: Trace,
     /// The lasting changes to the lab, one sentence each.
     pub notices: Vec<String>,
@@ -74,6 +80,7 @@ pub struct Played {
 }
 
 impl Scenario {
+    /// The scenario with this name.
     #[must_use]
     pub fn named(name: &str) -> Option<&'static Self> {
         SCENARIOS.iter().find(|scenario| scenario.name.eq_ignore_ascii_case(name))

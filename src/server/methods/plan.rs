@@ -56,6 +56,7 @@ pub struct Caller<'a> {
 pub(super) type Then<A> = Box<dyn FnOnce(Option<&Host>, ClientResult) -> Plan<A> + Send>;
 
 /// The remaining steps of a call.
+#[allow(missing_docs, reason = "a variant describes its fields")]
 pub enum Plan<A> {
     /// Completes the call with this result.
     Answer(Result<A, Fault>),
@@ -97,7 +98,7 @@ pub enum Topic {
 impl Topic {
     /// Whether a watch on this topic may return early with no events, and only a position to resume from. A call that
     /// waits on any other topic must wait for its result.
-    pub const fn is_followed(&self) -> bool {
+    pub(crate) const fn is_followed(&self) -> bool {
         matches!(self, Self::Keys(_) | Self::Board | Self::Registry)
     }
 }

@@ -23,7 +23,7 @@ pub(crate) const STATUS_BYTES: usize = 8 << 20;
 
 /// The state of a node's protocols at one moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Snapshot {
+pub(crate) struct Snapshot {
     /// Counts how often the lab was wiped; the first generation is 1.
     pub generation: u64,
     /// How often the lab has deleted all Paxos instances with `restart` in this generation.
@@ -248,7 +248,7 @@ pub(super) fn describe_stale_generation(me: NodeId, generation: u64, later: u64)
 
 /// A node's state of one Paxos instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct InstanceStatus {
+pub(crate) struct InstanceStatus {
     /// The name of the instance.
     pub instance: Instance,
     /// The acceptor's and the learner's state.
@@ -259,7 +259,7 @@ pub struct InstanceStatus {
 
 /// Statistics since the process started.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Counters {
+pub(crate) struct Counters {
     /// Messages received from peers and guests.
     pub messages_in: u64,
     /// Clients' proposals.

@@ -87,7 +87,7 @@ pub enum Grant {
 impl Grant {
     /// Whether the caller may call methods that require `role`.
     #[must_use]
-    pub const fn includes(self, role: Role) -> bool {
+    pub(crate) const fn includes(self, role: Role) -> bool {
         match (self, role) {
             (Self::All | Self::Role(Role::Admin), _) => true,
             (Self::Role(Role::Client), role) => matches!(role, Role::Client | Role::Reader),
@@ -98,7 +98,7 @@ impl Grant {
 
     /// Whether the caller may send messages as a node of the cluster.
     #[must_use]
-    pub const fn is_node(self) -> bool {
+    pub(crate) const fn is_node(self) -> bool {
         matches!(self, Self::All | Self::Role(Role::Peer))
     }
 }
@@ -307,7 +307,7 @@ impl Access {
 
     /// Whether every caller has all roles.
     #[must_use]
-    pub fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         self.cluster.is_none() && self.users.read().entries.is_empty()
     }
 
@@ -356,7 +356,7 @@ impl Access {
     /// Looks up the current role and rules of a caller that authenticated earlier. Returns `None` if a reload has
     /// removed the user, or has replaced the secret that the caller used.
     #[must_use]
-    pub fn refresh(&self, known: &Principal) -> Option<Principal> {
+    pub(crate) fn refresh(&self, known: &Principal) -> Option<Principal> {
         if !known.is_revocable() {
             return Some(known.clone());
         }
@@ -376,7 +376,7 @@ impl Access {
 
     /// The `Authorization` header for calling another node on behalf of a user who presented a certificate.
     #[must_use]
-    pub fn header_for(&self, user: &str) -> Option<String> {
+    pub(crate) fn header_for(&self, user: &str) -> Option<String> {
         self.cluster.as_ref().map(|secret| basic(&format!("{ON_BEHALF_PREFIX}{user}"), secret.first()))
     }
 
@@ -391,7 +391,7 @@ impl Access {
 
     /// The authentication statistics.
     #[must_use]
-    pub fn counts(&self) -> Counts {
+    pub(crate) fn counts(&self) -> Counts {
         self.hashing.counts()
     }
 

@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde::de::{Deserializer, Error as _};
 use serde::{Deserialize, Serialize};
 use synod_api::method::{MAX_DEADLINE, method, methods, typed};
-use synod_base::clock;
 use synod_lab::explain::list;
 use synod_lab::gates;
 use synod_lab::links::{LinkStatus, Links, MAX_DELAY, file_of};
@@ -31,7 +30,7 @@ use crate::methods::{Caller, Method, Plan};
 const MAX_GATE_TTL: Duration = Duration::from_secs(600);
 const DEFAULT_GATE_TTL_MS: u32 = 30_000;
 /// The maximum duration of a link fault.
-pub const MAX_TTL: Duration = Duration::from_secs(3600);
+pub(crate) const MAX_TTL: Duration = Duration::from_secs(3600);
 const DEFAULT_TTL_MS: u32 = 300_000;
 /// The maximum number of events in one result of `lab.trace`.
 pub const MAX_EVENTS: u32 = 1000;
@@ -516,18 +515,6 @@ impl TracePage {
             started_us: handle.ring.started_us(),
             events: page.rows,
         }
-    }
-
-    /// The node's start, in microseconds after `origin`. The page was requested at `asked`, and has just arrived.
-    ///
-    /// Vector clocks do not order a client's calls to different nodes, so a merged trace orders those calls by time.
-    /// The wall clock is exact for nodes on this machine. For other nodes, the round trip bounds the error.
-    #[must_use]
-    pub fn start_after(&self, origin: Instant, asked: Instant) -> i64 {
-        let start_if_read_at = |time: Instant| (time - origin).as_micros() as i128 - i128::from(self.now_us);
-        let (earliest, latest) = (start_if_read_at(asked), start_if_read_at(Instant::now()));
-        let by_wall_clock = i128::from(self.started_us) - i128::from(clock::unix_us_at(origin));
-        i64::try_from(by_wall_clock.max(earliest).min(latest)).unwrap_or(i64::MIN)
     }
 }
 

@@ -314,7 +314,7 @@ impl Method {
 
     /// The signatures in the form of `system.methodSignature`: one for each type that a parameter takes.
     #[must_use]
-    pub fn typed_signatures(&self) -> Vec<Vec<&'static str>> {
+    pub(crate) fn typed_signatures(&self) -> Vec<Vec<&'static str>> {
         let extend = |rows: Vec<Vec<&'static str>>, kind: &&'static str| -> Vec<Vec<&'static str>> {
             // List `string` first, because a client that uses only the first signature can always send a string.
             let types: &[&'static str] = match *kind {
@@ -329,7 +329,7 @@ impl Method {
 
     /// The text of `system.methodHelp`.
     #[must_use]
-    pub fn help_text(&self) -> String {
+    pub(crate) fn help_text(&self) -> String {
         // The example leaves out optional parameters.
         let required = match &*self.usage {
             usage if usage.starts_with('[') => "",

@@ -2,7 +2,7 @@
 
 /// The maximum size of a reply's body. It is larger than the limit for a request, because a reply can contain the
 /// values of several earlier calls, wrapped in more XML.
-pub const MAX_REPLY_BYTES: usize = 16 << 20;
+pub(crate) const MAX_REPLY_BYTES: usize = 16 << 20;
 /// The status of an interim response, by which a peer reports that a request's body is still arriving.
 pub(crate) const PROCESSING: u16 = 102;
 const MAX_HEADERS: usize = 64;
@@ -10,7 +10,7 @@ const MAX_HEAD_BYTES: usize = 16 << 10;
 
 /// The parsed head of a reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ReplyHead {
+pub(crate) struct ReplyHead {
     /// The length of the head in bytes.
     pub bytes: usize,
     /// The length of the body in bytes.
@@ -26,7 +26,7 @@ impl ReplyHead {
     ///
     /// # Errors
     /// The head is malformed or unsupported. The string is a short reason.
-    pub fn parse(bytes: &[u8]) -> Result<Option<Self>, String> {
+    pub(crate) fn parse(bytes: &[u8]) -> Result<Option<Self>, String> {
         let mut headers = [httparse::EMPTY_HEADER; MAX_HEADERS];
         let mut response = httparse::Response::new(&mut headers);
         let head_bytes = match response.parse(bytes) {

@@ -64,8 +64,10 @@ method! {
 /// The result of `lab.replay`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct LastScenario {
+    /// The scenario's trace, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trace: Option<String>,
+    /// Its sequence number.
     pub seq: u64,
     /// When the node received it, as a Unix time in microseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -21,7 +21,7 @@ use synod_xmlrpc as xmlrpc;
 
 /// The sender and the receiver of a message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Envelope {
+pub(crate) struct Envelope {
     /// The sender.
     pub from: NodeId,
     /// The receiver, so that a node notices a call that was meant for another node.
@@ -56,12 +56,6 @@ pub struct Envelope {
 
 impl Envelope {
     /// The sender, as the protocols see it.
-    #[must_use]
-    pub fn sender(&self) -> Sender {
-        self.clone().into_sender()
-    }
-
-    /// Like [`Self::sender`], without copying.
     pub(super) fn into_sender(self) -> Sender {
         let Self { from, generation, life, cluster, alone, progress, lab, pre_vote, .. } = self;
         Sender { from, generation: Some(generation), identity: identity(life, cluster, alone, progress, lab, pre_vote) }

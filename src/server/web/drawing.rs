@@ -218,7 +218,7 @@ pub fn value(text: &str) -> Html {
 
 /// Renders a ballot, an epoch or a timestamp as `round.node`.
 #[must_use]
-pub fn ballot(text: &str) -> Html {
+pub(crate) fn ballot(text: &str) -> Html {
     let Some((round, node)) = text.split_once('.') else { return html! { (text) } };
     html! {
         span class="ballot" title={ "round " (round) ", node " (node) } {
@@ -237,7 +237,7 @@ pub fn prose(text: &str, nodes: &[u32]) -> Html {
 
 /// A space-time diagram with one row marked. It has two layouts; the style sheet shows the one that fits the screen.
 #[must_use]
-pub fn diagram(picture: &Picture, marked: Option<usize>) -> Html {
+pub(crate) fn diagram(picture: &Picture, marked: Option<usize>) -> Html {
     let layouts = [("wide", (svg::lane_names(picture), svg::embedded(picture))), ("narrow", svg::narrow(picture))];
     let mark = |rows: String| match marked {
         Some(row) => rows.replace(&format!(r#""r" data-step="{row}""#), &format!(r#""r now" data-step="{row}""#)),

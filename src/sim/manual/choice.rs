@@ -106,7 +106,7 @@ impl Request {
     /// Returns one example of each request that the protocol supports. `calls`, the number of calls so far, varies the
     /// example values.
     #[must_use]
-    pub fn examples(protocol: Protocol, calls: usize) -> Vec<Self> {
+    pub(crate) fn examples(protocol: Protocol, calls: usize) -> Vec<Self> {
         const COLOURS: [&str; 6] = ["red", "blue", "green", "gold", "pink", "grey"];
         let colour = || COLOURS[calls % COLOURS.len()].to_owned();
         match protocol {

@@ -107,7 +107,7 @@ impl ArchiveReader {
 
     /// Why a read has failed. The node must then stop, because results may have been incomplete.
     #[must_use]
-    pub fn failure(&self) -> Option<&str> {
+    pub(crate) fn failure(&self) -> Option<&str> {
         self.failure.get().map(String::as_str)
     }
 

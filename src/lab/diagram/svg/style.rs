@@ -70,6 +70,7 @@ fn colours(theme: Theme) -> String {
     rules.concat()
 }
 
+/// The CSS class of a tone.
 pub const fn class_of(tone: Tone) -> &'static str {
     match tone {
         Tone::Prepare => "prepare",

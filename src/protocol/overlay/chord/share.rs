@@ -33,7 +33,7 @@ pub(super) struct Cluster {
 
 impl Chord {
     /// Sets the members of the cluster.
-    pub fn meet(&mut self, members: &Members) {
+    pub(crate) fn meet(&mut self, members: &Members) {
         if self.cluster.members.as_ref() != Some(members) {
             self.contacts = members.others(self.me).collect();
             self.cluster.members = Some(members.clone());

@@ -155,7 +155,7 @@ impl Chord {
     }
 
     /// The waiting clients.
-    pub fn waiting(&self) -> impl Iterator<Item = RequestId> + '_ {
+    pub(crate) fn waiting(&self) -> impl Iterator<Item = RequestId> + '_ {
         let leaving = match &self.phase {
             Phase::Leaving { waiting, .. } => waiting.as_slice(),
             _ => &[],

@@ -111,7 +111,7 @@ impl VirtualNode {
     /// The owners of the keys that directly follow this virtual node: the first `count` distinct nodes of the successor
     /// list that are not in `silent`. If there are too few, this node is appended.
     #[must_use]
-    pub fn owners(&self, me: NodeId, count: usize, silent: &[NodeId]) -> Vec<Point> {
+    pub(crate) fn owners(&self, me: NodeId, count: usize, silent: &[NodeId]) -> Vec<Point> {
         let answers = |point: &Point| !silent.contains(&point.node);
         distinct_nodes(self.successors.iter().copied().filter(answers), Point { at: self.at, node: me }, count)
     }
@@ -123,7 +123,7 @@ impl VirtualNode {
 
     /// The owners of this virtual node's own keys.
     #[must_use]
-    pub fn own(&self, me: NodeId, count: usize) -> Vec<Point> {
+    pub(crate) fn own(&self, me: NodeId, count: usize) -> Vec<Point> {
         let own = Point { at: self.at, node: me };
         distinct_nodes(std::iter::once(own).chain(self.successors.iter().copied()), own, count)
     }

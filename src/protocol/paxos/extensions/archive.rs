@@ -304,7 +304,7 @@ impl Paxos {
 
     /// Returns the state of an instance for a client. If the decision is not durable yet, the node saves it first. So a
     /// decision that a client has seen survives even a power failure.
-    pub fn report_instance(&mut self, instance: &Instance, out: &mut Out) -> Option<InstanceState> {
+    pub(crate) fn report_instance(&mut self, instance: &Instance, out: &mut Out) -> Option<InstanceState> {
         let known = self.state(instance);
         if let Some((ballot, value)) = known.as_ref().and_then(|known| known.decided.clone()) {
             self.sync_decision(instance, ballot, value, out);

@@ -64,7 +64,7 @@ impl Paxos {
     }
 
     /// Sends the requests in the outbox. The driver calls this after the last input of each turn.
-    pub fn flush(&mut self, out: &mut Out) {
+    pub(crate) fn flush(&mut self, out: &mut Out) {
         self.batched(out, Self::start_queued);
         let may_wait = |message: &Message| match message {
             Message::Commit { ballot, .. } => is_fast(*ballot),

@@ -18,7 +18,7 @@ use crate::paxos::{Outcome, Paxos};
 use crate::types::{Instance, Value};
 
 /// The default limit on instances.
-pub const DEFAULT_INSTANCES: usize = 2_000_000;
+pub(crate) const DEFAULT_INSTANCES: usize = 2_000_000;
 /// The highest limit that can be set.
 pub(crate) const MAX_INSTANCES: u64 = 1_000_000_000;
 /// The default limit on the bytes of learned values. `MAX_BYTES` is the highest limit that can be set.
@@ -108,7 +108,7 @@ impl Paxos {
 
     /// Sets the cluster's [limit](crate::paxos::limit) on instances; with `None`,
     /// [`Options::max_instances`](crate::paxos::Options::max_instances) applies.
-    pub const fn set_instance_limit(&mut self, limit: Option<usize>) {
+    pub(crate) const fn set_instance_limit(&mut self, limit: Option<usize>) {
         self.ext.limits.instances = limit;
     }
 

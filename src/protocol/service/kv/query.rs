@@ -38,6 +38,7 @@ impl Range<'_> {
 
 /// A row in a listing with a delimiter: a key, or a common prefix as in a directory listing.
 pub enum Child {
+    /// A key, with its entry.
     Key((Arc<str>, KvEntry)),
     /// Represents all keys with this prefix, which ends with the delimiter.
     Prefix(String),
@@ -131,7 +132,7 @@ fn bytes((key, entry): &(Arc<str>, KvEntry)) -> usize {
 impl Services {
     /// Whether the history of keys is kept.
     #[must_use]
-    pub fn keeps_history(&self) -> bool {
+    pub(crate) fn keeps_history(&self) -> bool {
         self.state.kv.history.is_kept()
     }
 

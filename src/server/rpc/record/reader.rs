@@ -83,7 +83,7 @@ impl Reader {
     /// A reader that saves memory by keeping only the newest `max_others` events of each node that do not belong to
     /// single-decree Paxos.
     #[must_use]
-    pub fn keeping(max_others: usize) -> Self {
+    pub(crate) fn keeping(max_others: usize) -> Self {
         Self { max_others: Some(max_others), ..Self::default() }
     }
 
@@ -163,7 +163,7 @@ impl Reader {
 
     /// By how many microseconds the time of an event may be wrong.
     #[must_use]
-    pub fn error_us(&self) -> u64 {
+    pub(crate) fn error_us(&self) -> u64 {
         let foreign = self.nodes.values().filter(|record| record.storage() != Some(Storage::Shared));
         foreign.map(|record| record.error_us).max().unwrap_or(0)
     }
@@ -230,7 +230,7 @@ impl NodeRecord {
 
 /// Whether the history of a Paxos instance may depend on this event.
 #[must_use]
-pub fn is_needed_by_paxos(row: &Row) -> bool {
+pub(crate) fn is_needed_by_paxos(row: &Row) -> bool {
     is_of_paxos(row) || is_of_all_topics(row)
 }
 
