@@ -5,8 +5,7 @@ use serde::{Deserialize, Serialize};
 /// How often a lab has deleted Paxos state in one generation. A later count compares as greater.
 ///
 /// Messages and the store carry the count as one `u64`, with the resets in the upper half. Resets therefore need no new
-/// message or database format. A release that does not know resets sees such a number as an implausibly high restart
-/// count. Its nodes do not adopt the number, and exchange no Paxos messages with the nodes that were reset.
+/// message or database format.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RestartCount {
     /// Restarts, each of which deletes all instances.

@@ -12,8 +12,8 @@
 //!   session. So its first command, whatever it does, has the newest version, unless a member has reported an older
 //!   one. If its clients use only Paxos instances, the leader appends that command itself, once all members have
 //!   reported the newest version.
-//! - Until the version is raised, any node may be downgraded. A node that is downgraded later, or joins with an older
-//!   version, finds entries that it does not support. It stores them and votes, but it does not apply them, serve
+//! - Until the version is raised, any node may be downgraded. A node that is downgraded later, or joins with the last
+//!   release, finds entries that it does not support. It stores them and votes, but it does not apply them, serve
 //!   linearizable reads or lead until it is upgraded.
 
 use std::sync::Arc;

@@ -25,6 +25,7 @@ use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use log::{debug, warn};
@@ -51,8 +52,8 @@ use self::http::{ReadError, ResponseReader};
 use self::queue::SendQueue;
 pub(super) use self::reachability::Reachability;
 use self::stream::Stream;
-use super::client::{CallError, Calling, PEER_TIMEOUT, decode};
-use super::release_gate::Evidence;
+use super::client::{CallError, Calling, Client, PEER_TIMEOUT, decode};
+use super::system::Version;
 use super::wire::{self, Envelope, Item};
 use crate::node::Transfer;
 use crate::node::combining_queue::{CombiningQueue, Ended};
@@ -250,6 +251,7 @@ impl PeerConnection {
     fn begin_call(&self, state: &mut State) -> Option<Vec<u8>> {
         if self.peer.release_gate().is_closed() {
             state.messages = SendQueue::default();
+            self.query_release_if_due();
             return None;
         }
         let mut request = state.take();
@@ -359,7 +361,14 @@ impl PeerConnection {
         if answer.from.is_some_and(|from| from != self.peer.peer()) {
             return None;
         }
-        let (release, is_complete) = (answer.release, answer.life.is_some() && answer.progress.is_some());
+        let (release, boot_id) = (answer.release, answer.life.as_ref().map(|identity| identity.life));
+        let is_admitted = self.peer.release_gate().admits_response(release, boot_id);
+        if release.is_none() {
+            self.query_release_if_due();
+        }
+        if !is_admitted {
+            return None;
+        }
         let identity = wire::identity(
             answer.life.take(),
             answer.cluster.take(),
@@ -381,15 +390,6 @@ impl PeerConnection {
         let elsewhere =
             (generation != request.generation || identity.as_ref().is_some_and(is_news)).then_some(Message::Elsewhere);
         let message = answer.understood(&request.message).or(elsewhere);
-        let boot_id = identity.as_ref().map(|identity| identity.life);
-        if !self.peer.release_gate().admits_response(Evidence {
-            release,
-            boot_id,
-            is_complete,
-            message: message.as_ref(),
-        }) {
-            return None;
-        }
         self.resend_if_refused(request, message.as_ref());
         let message = message?;
         let sender = Sender { from: self.peer.peer(), generation: Some(generation), identity };
@@ -401,6 +401,24 @@ impl PeerConnection {
         // The driver may be asleep.
         _ = self.shared.inputs.send(Input::Waiting);
         None
+    }
+
+    /// Asks the peer for its release on a thread of its own, if the gate needs to know.
+    fn query_release_if_due(&self) {
+        if !self.peer.release_gate().begin_query() {
+            return;
+        }
+        let (peer, calling) = (Arc::clone(&self.peer), self.shared.calling.clone());
+        let query = move || match Client::calling(peer.address(), &calling).call::<_, Version>("synod.version", &()) {
+            Ok(version) => {
+                version.synod.parse().into_iter().for_each(|release| peer.release_gate().on_release(release))
+            }
+            Err(error) if error.is_refused() => peer.release_gate().forget(),
+            Err(error) => debug!("cannot ask {} for its release: {error}", peer.peer()),
+        };
+        if let Err(error) = thread::Builder::new().name(format!("{} release", self.shared.me)).spawn(query) {
+            warn!("cannot start the thread that asks {} for its release: {error}", self.peer.peer());
+        }
     }
 
     /// Resends a message after a delay if the peer refused it. A peer refuses messages from a new process until it has
@@ -563,7 +581,6 @@ impl Thread<'_> {
         for Outgoing { clock, message, .. } in messages {
             shared.ring.message(TraceKind::Lose, clock, Some(MessageId::of(shared.me, clock)), peer.peer(), message);
         }
-        peer.release_gate().on_exit();
         // The peer's process has ended. The driver learns this at once instead of after a timeout.
         shared.inputs.send(Input::Disconnected(peer.peer()))
     }

@@ -21,7 +21,6 @@ use synod_protocol::types::{Ballot, Instance, NodeId, Value};
 use synod_xmlrpc::Fault;
 
 use super::http::ServerCertificate;
-use super::release_gate;
 pub use super::restart::{RestartOptions, Restarted};
 use super::run::stopped;
 use crate::formats::{self, Versions};
@@ -283,11 +282,7 @@ fn status(handle: &Handle, snapshot: Snapshot) -> Status {
         memory: snapshot.memory,
         clock: ClockRow::from(&snapshot.clock),
         formats: formats::all(),
-        problems: snapshot
-            .problems
-            .into_iter()
-            .chain(handle.peers.refused().into_iter().map(release_gate::problem))
-            .collect(),
+        problems: snapshot.problems.into_iter().chain(handle.peers.problems()).collect(),
         data_dir: absolute_path(&handle.data),
         seal_dir: handle.seal.as_deref().and_then(absolute_path),
         counters: [

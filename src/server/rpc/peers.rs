@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use log::{debug, info, warn};
 use parking_lot::{Mutex, RwLock};
+use synod_api::release::Release;
 use synod_lab::gates::Gates;
 use synod_lab::links::{FaultAction, Late, Links};
 use synod_lab::trace::Kind as TraceKind;
@@ -16,13 +17,14 @@ use synod_lab::trace::ring::Ring;
 use synod_protocol::Message;
 use synod_protocol::delivery::Arrival;
 use synod_protocol::delivery::{Kind, Outgoing};
+use synod_protocol::host::Problem;
 use synod_protocol::host::Sender;
+use synod_protocol::recovery::state::BootId;
 use synod_protocol::types::NodeId;
 
 use super::client::{Calling, Traffic};
 use super::connection::stepped::PeerRequest;
 use super::connection::{PeerConnection, Reachability, Shared};
-use super::release_gate::Evidence;
 use crate::node::combining_queue::CombiningQueue;
 use crate::node::input::Input;
 use crate::node::{Transfer, Transport};
@@ -127,17 +129,16 @@ impl Peers {
     }
 
     /// Whether the release of a caller is supported, as far as this node knows.
-    pub(super) fn admits_call(&self, from: NodeId, evidence: Evidence<'_>) -> bool {
+    pub(super) fn admits_call(&self, from: NodeId, release: Option<Release>, boot_id: Option<BootId>) -> bool {
         match self.connections.read().get(&from) {
-            Some(both) => both.peer.release_gate().admits_call(evidence),
-            None => evidence.is_supported() != Some(false),
+            Some(both) => both.peer.release_gate().admits_call(release, boot_id),
+            None => release.is_none_or(Release::is_supported),
         }
     }
 
-    /// The peers that this node refuses because of their release.
-    pub(super) fn refused(&self) -> Vec<NodeId> {
-        let connections = self.connections.read();
-        connections.iter().filter(|(_, both)| both.peer.release_gate().is_closed()).map(|(peer, _)| *peer).collect()
+    /// A problem for each peer that this node refuses because of its release.
+    pub(super) fn problems(&self) -> Vec<Problem> {
+        self.connections.read().values().filter_map(|both| both.peer.release_gate().problem()).collect()
     }
 
     /// The peers and their addresses.

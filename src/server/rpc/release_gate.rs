@@ -1,198 +1,208 @@
 //! Refuses a peer whose release is too old for a rolling upgrade: its messages are dropped, and it gets none.
 //!
-//! Every envelope and every response names the sender's release. 0.6.0 is the only supported release that names none, so
-//! a peer without one is judged by [`is_supported_by_content`]. Few messages are conclusive there, so the gate remembers
-//! the process that has sent one.
+//! Every envelope and every response names the sender's release. 0.6.0 and older releases name none, so this node asks
+//! such a process with `synod.version`. Its messages count for the round trip that this takes, because a witness of 0.6.0
+//! must not be late for a restart. A refused peer is asked again whenever messages for it are dropped, at most once a
+//! second, so that its upgrade is noticed.
 //!
-//! Any process can call with a member's ID, but only the member responds at its address. So only a response stops this
-//! node from sending, and a stray process of an old release cannot cut a healthy member off.
+//! Any process can call with a member's ID, but only the member responds at its address. So only responses close the
+//! gate, and a stray process of an old release cannot cut a healthy member off.
 
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
 use log::error;
 use parking_lot::Mutex;
 use synod_api::release::{Release, UPGRADE_PROCEDURE};
+use synod_base::clock;
 use synod_protocol::host::Problem;
 use synod_protocol::recovery::state::BootId;
 use synod_protocol::types::NodeId;
-use synod_protocol::{Message, bully};
 
-/// The version of the log commands in the heartbeats of 0.6.0.
-const COMMANDS_OF_OLDEST_SUPPORTED: u8 = 11;
+/// The least time between two calls of `synod.version` to one process.
+const QUERY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What a call or a response shows of the process that sent it.
-#[derive(Clone, Copy)]
-pub(super) struct Evidence<'a> {
-    pub(super) release: Option<Release>,
-    pub(super) boot_id: Option<BootId>,
-    /// Whether the sender has reported its progress, or need not, because a lab also takes hand-made envelopes.
-    pub(super) is_complete: bool,
-    pub(super) message: Option<&'a Message>,
-}
-
-impl Evidence<'_> {
-    /// Whether the sender's release is supported; `None` if this message does not show it.
-    pub(super) fn is_supported(&self) -> Option<bool> {
-        match self.release {
-            Some(release) => Some(release.is_supported()),
-            None => is_supported_by_content(self),
-        }
-    }
-}
-
-fn is_supported_by_content(evidence: &Evidence<'_>) -> Option<bool> {
-    match evidence.message {
-        _ if !evidence.is_complete => Some(false),
-        Some(Message::Bully(bully::Message::Heartbeat(beat))) => Some(beat.version >= COMMANDS_OF_OLDEST_SUPPORTED),
-        _ => None,
-    }
-}
-
-/// Says why a peer is refused.
-pub(super) fn refusal(peer: NodeId) -> String {
-    let (oldest, current) = (Release::OLDEST_SUPPORTED, Release::CURRENT);
-    format!("node {peer} runs a release before {oldest}, which cannot be in one cluster with {current}")
-}
-
-/// The entry for a refused peer in this node's status.
-pub(super) fn problem(peer: NodeId) -> Problem {
-    Problem { name: Problem::UNSUPPORTED_RELEASE.to_owned(), what: refusal(peer), peers: vec![peer], refuses: false }
-}
-
-/// What this node knows of one peer's release.
+/// What this node knows of the release at one peer's address.
 #[derive(Debug)]
 pub(super) struct ReleaseGate {
     peer: NodeId,
-    /// The refused process that has this peer's ID.
-    refused: Mutex<Option<Process>>,
-    /// Whether the process at the peer's address is refused.
+    /// The last process that has responded without naming a supported release.
+    process: Mutex<Option<Process>>,
+    /// Whether that process is refused. This copy spares the messages of supported peers the lock.
     is_closed: AtomicBool,
 }
 
-/// A process, named by its boot ID if its release sends one.
-#[derive(Debug, Clone, Copy)]
-struct Process(Option<BootId>);
+#[derive(Debug)]
+struct Process {
+    /// `None` for a release that sends no boot ID, which is too old in any case.
+    boot_id: Option<BootId>,
+    release: Option<Release>,
+    queried: Option<Instant>,
+}
 
 impl Process {
-    fn is(self, other: Self) -> bool {
-        match (self.0, other.0) {
+    fn has(&self, boot_id: Option<BootId>) -> bool {
+        match (self.boot_id, boot_id) {
             (Some(own), Some(other)) => own.is_same_process(other),
             (own, other) => own == other,
         }
+    }
+
+    fn is_refused(&self) -> bool {
+        self.release.map_or(self.boot_id.is_none(), |release| !release.is_supported())
     }
 }
 
 impl ReleaseGate {
     pub(super) fn new(peer: NodeId) -> Self {
-        Self { peer, refused: Mutex::default(), is_closed: AtomicBool::new(false) }
-    }
-
-    /// Whether a call with this peer's ID may be handled.
-    pub(super) fn admits_call(&self, evidence: Evidence<'_>) -> bool {
-        let is_admitted = self.admits(evidence);
-        // The peer may have been upgraded. If it has not, its next response closes the gate again.
-        if is_admitted && self.is_closed() {
-            self.is_closed.store(false, Ordering::Relaxed);
-        }
-        is_admitted
-    }
-
-    /// Whether a response from this peer's address may be handled.
-    pub(super) fn admits_response(&self, evidence: Evidence<'_>) -> bool {
-        let is_admitted = self.admits(evidence);
-        self.is_closed.store(!is_admitted, Ordering::Relaxed);
-        is_admitted
-    }
-
-    fn admits(&self, evidence: Evidence<'_>) -> bool {
-        let is_supported = evidence.is_supported();
-        if is_supported == Some(true) {
-            return true;
-        }
-        let (mut refused, sender) = (self.refused.lock(), Process(evidence.boot_id));
-        if refused.is_some_and(|refused| refused.is(sender)) {
-            return false;
-        }
-        if is_supported.is_none() {
-            return true;
-        }
-        error!("{}, so this node refuses it; {UPGRADE_PROCEDURE}", refusal(self.peer));
-        *refused = Some(sender);
-        false
-    }
-
-    /// Called when no process listens at the peer's address. The next one there may run another release.
-    pub(super) fn on_exit(&self) {
-        self.is_closed.store(false, Ordering::Relaxed);
+        Self { peer, process: Mutex::default(), is_closed: AtomicBool::new(false) }
     }
 
     /// Whether this node must send nothing to the peer.
     pub(super) fn is_closed(&self) -> bool {
         self.is_closed.load(Ordering::Relaxed)
     }
+
+    /// Whether a call with this peer's ID may be handled.
+    pub(super) fn admits_call(&self, release: Option<Release>, boot_id: Option<BootId>) -> bool {
+        match release {
+            Some(release) => self.admits_named(release),
+            None => !self.is_closed() || self.process.lock().as_ref().is_none_or(|process| !process.has(boot_id)),
+        }
+    }
+
+    /// A supported release opens the gate at once. If an old process still has the address, its next response closes it.
+    fn admits_named(&self, release: Release) -> bool {
+        if release.is_supported() && self.is_closed() {
+            self.forget();
+        }
+        release.is_supported()
+    }
+
+    /// Whether a response from this peer's address may be handled.
+    pub(super) fn admits_response(&self, release: Option<Release>, boot_id: Option<BootId>) -> bool {
+        if release.is_some_and(|release| self.admits_named(release)) {
+            return true;
+        }
+        let mut process = self.process.lock();
+        process.take_if(|process| !process.has(boot_id));
+        let process = process.get_or_insert(Process { boot_id, release: None, queried: None });
+        self.update(process, release);
+        !process.is_refused()
+    }
+
+    /// Whether the caller must now call `synod.version` at the peer's address, and report the result to this gate.
+    pub(super) fn begin_query(&self) -> bool {
+        let mut process = self.process.lock();
+        let Some(process) = process.as_mut() else { return false };
+        let is_due = (process.release.is_none() || process.is_refused())
+            && process.queried.is_none_or(|at| clock::since(at) >= QUERY_INTERVAL);
+        if is_due {
+            process.queried = Some(clock::now());
+        }
+        is_due
+    }
+
+    /// Records the release that the peer's address has reported.
+    pub(super) fn on_release(&self, release: Release) {
+        self.process.lock().iter_mut().for_each(|process| self.update(process, Some(release)));
+    }
+
+    /// Forgets the process, because it has ended. The next one at its address may run another release.
+    pub(super) fn forget(&self) {
+        let mut process = self.process.lock();
+        *process = None;
+        self.is_closed.store(false, Ordering::Relaxed);
+    }
+
+    fn update(&self, process: &mut Process, release: Option<Release>) {
+        if let Some(release) = release
+            && process.release.replace(release) != Some(release)
+            && !release.is_supported()
+        {
+            error!("{}; {UPGRADE_PROCEDURE}", describe(self.peer, release));
+        }
+        self.is_closed.store(process.is_refused(), Ordering::Relaxed);
+    }
+
+    /// The entry for this node's status, if the peer is refused.
+    pub(super) fn problem(&self) -> Option<Problem> {
+        let release = self.process.lock().as_ref()?.release.filter(|release| !release.is_supported())?;
+        let (name, what) = (Problem::UNSUPPORTED_RELEASE.to_owned(), describe(self.peer, release));
+        Some(Problem { name, what, peers: vec![self.peer], refuses: false })
+    }
+}
+
+fn describe(peer: NodeId, release: Release) -> String {
+    let (oldest, current) = (Release::OLDEST_SUPPORTED, Release::CURRENT);
+    format!(
+        "node {peer} is refused: it runs version {release}, but a rolling upgrade to {current} starts from {oldest}"
+    )
 }
 
 #[cfg(test)]
 mod tests {
-    use synod_protocol::bully::{Heartbeat, Rank};
-
     use super::*;
 
-    fn peer() -> NodeId {
-        NodeId::new(2).unwrap()
+    fn gate() -> ReleaseGate {
+        ReleaseGate::new(NodeId::new(2).unwrap())
     }
 
-    fn heartbeat(version: u8) -> Message {
-        Message::Bully(bully::Message::Heartbeat(Heartbeat {
-            rank: Rank { epoch: None, counter: 0, id: peer() },
-            coordinator: None,
-            hears_coordinator: false,
-            eligible: false,
-            hears: [].into(),
-            asks: false,
-            version,
-            time: None,
-            quiet: false,
-        }))
+    fn process(start: u64) -> Option<BootId> {
+        Some(BootId { start, ..BootId::default() })
     }
 
-    /// A message without a release number, from the process with this start count.
-    fn unnamed(start: u64, message: Option<&Message>) -> Evidence<'_> {
-        Evidence { release: None, boot_id: Some(BootId { start, ..BootId::default() }), is_complete: true, message }
+    /// A gate whose peer has responded as process 1 without naming its release, and then reported this one.
+    fn asked(release: &str) -> ReleaseGate {
+        let gate = gate();
+        assert!(gate.admits_response(None, process(1)) && gate.begin_query());
+        gate.on_release(release.parse().unwrap());
+        gate
     }
 
     #[test]
     fn a_named_release_decides() {
         for (release, is_admitted) in [("0.5.9", false), ("0.6.0", true), ("0.8.0", true)] {
-            let evidence = Evidence { release: release.parse().ok(), ..unnamed(1, None) };
-            assert_eq!(ReleaseGate::new(peer()).admits_call(evidence), is_admitted, "{release}");
+            let (gate, release) = (gate(), release.parse().ok());
+            assert_eq!(gate.admits_call(release, process(1)), is_admitted);
+            assert_eq!(gate.admits_response(release, process(1)), is_admitted);
+            assert_eq!((gate.is_closed(), gate.problem().is_some()), (!is_admitted, !is_admitted));
         }
     }
 
     #[test]
-    fn an_old_heartbeat_refuses_its_process_until_another_starts() {
-        let gate = ReleaseGate::new(peer());
-        assert!(gate.admits_call(unnamed(1, Some(&heartbeat(11)))));
-        assert!(!gate.admits_call(unnamed(2, Some(&heartbeat(10)))));
-        assert!(!gate.admits_call(unnamed(2, None)));
-        assert!(!gate.admits_response(unnamed(2, None)) && gate.is_closed());
-        assert!(gate.admits_call(unnamed(3, None)) && !gate.is_closed());
+    fn each_process_of_the_last_release_is_asked_once() {
+        let gate = asked("0.6.0");
+        assert!(gate.admits_response(None, process(1)) && gate.admits_call(None, process(1)) && !gate.begin_query());
+        assert!(gate.admits_response(None, process(2)) && gate.begin_query());
     }
 
     #[test]
-    fn a_peer_without_progress_is_refused_at_its_first_response() {
-        let gate = ReleaseGate::new(peer());
-        assert!(!gate.admits_response(Evidence { boot_id: None, is_complete: false, ..unnamed(1, None) }));
-        assert!(gate.is_closed());
-        gate.on_exit();
-        assert!(!gate.is_closed());
+    fn an_older_process_is_refused_until_its_address_shows_an_upgrade() {
+        let upgrades: [fn(&ReleaseGate); 3] = [
+            |gate| assert!(gate.admits_call(Some(Release::CURRENT), process(2))),
+            |gate| gate.on_release(Release::OLDEST_SUPPORTED),
+            ReleaseGate::forget,
+        ];
+        for upgrade in upgrades {
+            let gate = asked("0.5.0");
+            assert!(!gate.admits_call(None, process(1)) && !gate.admits_response(None, process(1)) && gate.is_closed());
+            assert!(gate.problem().unwrap().what.starts_with("node 2 is refused: it runs version 0.5.0"));
+            upgrade(&gate);
+            assert!(!gate.is_closed() && gate.problem().is_none());
+        }
+    }
+
+    #[test]
+    fn a_peer_without_a_boot_id_is_refused_at_its_first_response() {
+        let gate = gate();
+        assert!(!gate.admits_response(None, None) && gate.is_closed() && gate.begin_query());
     }
 
     #[test]
     fn a_stray_old_process_does_not_cut_off_the_member() {
-        let gate = ReleaseGate::new(peer());
-        assert!(!gate.admits_call(unnamed(7, Some(&heartbeat(10)))));
-        assert!(!gate.is_closed());
-        assert!(gate.admits_response(unnamed(1, None)) && gate.admits_call(unnamed(1, None)));
+        let gate = asked("0.6.0");
+        assert!(!gate.admits_call("0.5.0".parse().ok(), process(7)));
+        assert!(!gate.is_closed() && gate.admits_response(None, process(1)));
     }
 }

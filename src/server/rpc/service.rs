@@ -30,7 +30,6 @@ use super::json;
 use super::methods::{Method, Request};
 use super::multicall;
 use super::problem::problem;
-use super::release_gate::{self, Evidence};
 use super::run::{
     Defer, MethodResult, Planned, Recipient, Share, Start, Started, Waiter, cannot_encode, outcome, panic_message,
 };
@@ -376,7 +375,7 @@ impl Service {
                 return Err(IGNORED.fault(text));
             }
             Some(envelope) => {
-                self.check_release(&envelope, &message)?;
+                self.check_release(&envelope)?;
                 envelope.into_sender()
             }
             None if self.handle.node_info.lab => Sender::GUEST,
@@ -392,16 +391,17 @@ impl Service {
         Ok(PeerMessage { arrival: Arrival { sender, message, clock }, refusal, is_peer })
     }
 
-    /// Refuses a message from a release that is too old.
-    fn check_release(&self, envelope: &wire::Envelope, message: &Message) -> Result<(), Fault> {
-        let boot_id = envelope.life.as_ref().map(|identity| identity.life);
-        let is_complete = if boot_id.is_some() { envelope.progress.is_some() } else { self.handle.node_info.lab };
-        let evidence = Evidence { release: envelope.release, boot_id, is_complete, message: Some(message) };
-        if self.handle.peers.admits_call(envelope.from, evidence) {
+    /// Refuses a message from a release that is too old. Every supported release sends its boot ID; only a hand-made
+    /// message to a lab node may lack it.
+    fn check_release(&self, envelope: &wire::Envelope) -> Result<(), Fault> {
+        let (from, boot_id) = (envelope.from, envelope.life.as_ref().map(|identity| identity.life));
+        let is_complete = boot_id.is_some() || self.handle.node_info.lab;
+        if is_complete && self.handle.peers.admits_call(from, envelope.release, boot_id) {
             return Ok(());
         }
+        let oldest = Release::OLDEST_SUPPORTED;
         Err(UNAVAILABLE
-            .fault(format!("{}; nothing was changed; {UPGRADE_PROCEDURE}", release_gate::refusal(envelope.from))))
+            .fault(format!("{from} runs a release before {oldest}; nothing was changed; {UPGRADE_PROCEDURE}")))
     }
 }
 

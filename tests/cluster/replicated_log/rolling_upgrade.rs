@@ -1,6 +1,9 @@
 //! A cluster is upgraded from the last release, one node at a time, under load. An older release is refused.
 
+use std::fs;
 use std::process::Command;
+
+use synod::xmlrpc::Value;
 
 use super::load::Writers;
 use super::{all_but, assert_states_converge, leader_among, wait_until_caught_up};
@@ -48,7 +51,7 @@ fn a_node_of_0_5_0_is_refused_until_it_is_upgraded() {
         wait_for("node 1 to be refused", || problems()[0]["name"] == "unsupported_release");
         assert_eq!(problems()[0]["peers"], serde_json::json!([1]));
         let log = cluster.read_log(node);
-        assert!(log.contains("node 1 runs a release before 0.6.0") && log.contains(PROCEDURE), "{log}");
+        assert!(log.contains("node 1 is refused: it runs version 0.5.0") && log.contains(PROCEDURE), "{log}");
     }
 
     // The upgraded majority serves, and sends the refused node none of its entries.
@@ -66,4 +69,42 @@ fn a_node_of_0_5_0_is_refused_until_it_is_upgraded() {
     cluster.assert_intact(&THREE);
     assert_eq!(cluster.get(1, "mixed").as_deref(), Some("acknowledged"));
     assert_eq!(cluster.status(2)["problems"], serde_json::json!([]));
+}
+
+/// A node that is not a member sends no heartbeats.
+#[test]
+fn a_joining_node_of_0_5_0_is_refused() {
+    let mut cluster = Cluster::new(2);
+    cluster.start(&[1], &[1], &["--new"]);
+    cluster.put(1, "key", "before");
+    cluster.program = binary_of("57fec12");
+    cluster.start(&[2], &[1], &["--join"]);
+    let added = cluster.call::<Value>(1, "cluster.add", &(2, cluster.address(2)));
+    assert!(added.is_err(), "{added:?}");
+    assert!(cluster.read_log(1).contains("node 2 is refused: it runs version 0.5.0"), "{}", cluster.read_log(1));
+    assert_eq!(cluster.status(1)["members"].as_array().unwrap().len(), 1);
+    cluster.put(1, "key", "after");
+}
+
+/// Without its database, a node of 0.6.0 responds without its progress, as older releases do.
+#[test]
+fn a_node_of_the_last_release_that_can_save_nothing_is_not_refused() {
+    let mut cluster = Cluster::new(3);
+    cluster.program = earlier_binary();
+    cluster.start(&THREE, &THREE, &["--new"]);
+    cluster.put(1, "key", "before");
+    cluster.program = SYNOD.into();
+    for node in [2, 3] {
+        cluster.terminate(node);
+        cluster.start(&[node], &THREE, &[]);
+    }
+    fs::remove_file(cluster.data(1).join("node.db")).unwrap();
+    wait_for("node 1 to miss its database", || {
+        cluster.put(2, "key", "after");
+        cluster.status(1)["problems"][0]["name"] == "database_missing"
+    });
+    for node in [2, 3] {
+        cluster.put(node, "key", "later");
+        assert_eq!(cluster.status(node)["problems"], serde_json::json!([]));
+    }
 }

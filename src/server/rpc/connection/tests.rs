@@ -142,7 +142,14 @@ impl Peer {
 
 fn promise() -> Answer {
     let ballot = Ballot { round: 1, node: node(8000) };
-    Answer { promised: Some(true), promised_ballot: Some(ballot), generation: Some(1), ..Answer::default() }
+    Answer {
+        promised: Some(true),
+        promised_ballot: Some(ballot),
+        generation: Some(1),
+        release: Some(Release::CURRENT),
+        instance: Some(Instance::default()),
+        ..Answer::default()
+    }
 }
 
 fn listen() -> (TcpListener, String) {
