@@ -169,6 +169,17 @@ fn a_failed_seed_opens_at_its_violation_and_continues_interactively() {
 }
 
 #[test]
+fn a_trace_whose_seed_takes_another_course_opens_with_a_note() {
+    for (seed, notes) in [(1, 0), (2, 1)] {
+        let (mut trace, mut file) = (sim::traced(1, Options { steps: 200, ..Options::default() }).1, Vec::new());
+        trace.header.seed = Some(seed);
+        trace.write(&mut file).unwrap();
+        let (_, found) = Session::open(&String::from_utf8(file).unwrap()).unwrap();
+        assert_eq!(found.iter().filter(|note| note.contains("takes another course")).count(), notes, "{found:?}");
+    }
+}
+
+#[test]
 fn a_seeded_run_of_each_protocol_continues_interactively() {
     for (protocol, seed) in Protocol::ALL.into_iter().flat_map(|it| (0..3).map(move |seed| (it, seed))) {
         let mut session = play(&format!("{protocol} 3; seed {seed} 1000 all; replay 600"));

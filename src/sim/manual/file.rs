@@ -117,9 +117,23 @@ fn from_sim_trace(trace: &Trace, seed: u64, options: Options) -> Result<(Session
         }
     }
     let had_failed = trace.events.last().is_some_and(|event| event.kind == Kind::Violation);
-    let differs = had_failed && session.state.world.broken().is_none();
-    let note = differs.then(|| "The trace ends with a violation that this build does not reproduce.".to_owned());
-    Ok((session, note.into_iter().collect()))
+    let note = if had_failed && session.state.world.broken().is_none() {
+        Some("The trace ends with a violation that this build does not reproduce.")
+    } else if !is_reproduced(trace, seed, options) {
+        Some(
+            "Another build wrote this trace, and its seed takes another course here; 'diagram --from' draws the trace.",
+        )
+    } else {
+        None
+    };
+    Ok((session, note.into_iter().map(str::to_owned).collect()))
+}
+
+/// Whether this build runs the seed as the trace records it. Any change to a protocol can change the course of a seed.
+fn is_reproduced(trace: &Trace, seed: u64, options: Options) -> bool {
+    let (_, own) = crate::traced(seed, options);
+    let outline = |event: &Event| (event.step, event.node, event.kind);
+    trace.events.iter().zip(&own.events).all(|(theirs, ours)| outline(theirs) == outline(ours))
 }
 
 /// Replays a trace of real nodes on simulated nodes. Only the Paxos instance of the last proposal is replayed, from the
