@@ -13,6 +13,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use log::error;
 use serde_json::json;
+use synod_base::text;
 use tar::{Builder, Header};
 use tempfile::NamedTempFile;
 
@@ -97,17 +98,23 @@ fn cluster_parts(observation: &Observation, findings: &[Finding]) -> Vec<Part> {
 
 /// The redacted traces and diagnostic logs from the command line.
 fn user_files(args: &ReportArgs) -> Result<Vec<Part>, String> {
-    let read = |files: &[PathBuf], kind: &str, redact: fn(&str) -> Result<String, String>| {
-        let files = files.iter().enumerate().map(|(at, file)| {
-            let text =
-                synod_base::text::read_up_to(file, synod_base::text::MAX_DATA_BYTES).map_err(|error| error.to_string());
-            let text = text.and_then(|text| redact(&text)).map_err(|why| format!("{}: {why}", file.display()))?;
-            // Use a numbered file name, because the original name may be sensitive.
-            Ok(text_file(&format!("{kind}-{}.jsonl", at + 1), text))
-        });
-        files.collect::<Result<Vec<_>, String>>()
+    let mut parts = Vec::new();
+    let mut add = |kind: &str, at: usize, file: &PathBuf, text: Result<String, String>| {
+        let text = text.map_err(|why| format!("{}: {why}", file.display()))?;
+        // Use a numbered file name, because the original name may be sensitive.
+        parts.push(text_file(&format!("{kind}-{}.jsonl", at + 1), text));
+        Ok::<_, String>(())
     };
-    Ok([read(&args.traces, "trace", redact::trace)?, read(&args.logs, "log", redact::log)?].concat())
+    for (at, file) in args.traces.iter().enumerate() {
+        let trace = text::read_up_to(file, text::MAX_DATA_BYTES).map_err(|error| error.to_string());
+        add("trace", at, file, trace.and_then(|trace| redact::trace(&trace)))?;
+    }
+    for (at, file) in args.logs.iter().enumerate() {
+        // A power failure can leave a gap of NULs in a log.
+        let log = text::read_corrupt(file, text::MAX_DATA_BYTES).map_err(|error| error.to_string());
+        add("log", at, file, log.and_then(|log| redact::log(&log)))?;
+    }
+    Ok(parts)
 }
 
 fn text_file(name: &str, text: String) -> Part {

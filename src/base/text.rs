@@ -65,6 +65,18 @@ pub fn read_lossy(path: impl AsRef<Path>) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
+/// Like [`read_up_to`], for a file that a crash may have corrupted. Invalid bytes are replaced, and NULs stay.
+///
+/// # Errors
+/// The file cannot be read, or is too large.
+pub fn read_corrupt(path: impl AsRef<Path>, max_bytes: u64) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    if open(path.as_ref(), max_bytes)?.take(max_bytes.saturating_add(1)).read_to_end(&mut bytes)? as u64 > max_bytes {
+        return Err(too_large(max_bytes));
+    }
+    Ok(UTF_8.decode(&bytes).0.into_owned())
+}
+
 /// Decodes a stream lazily, so that a line is available as soon as it has arrived.
 ///
 /// Invalid UTF-8 stays invalid, so that the caller can reject that line and continue. A NUL or invalid UTF-16 ends the

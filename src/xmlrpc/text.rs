@@ -94,7 +94,10 @@ fn decode<'a>(encoding: &'static Encoding, bytes: &'a [u8]) -> Result<Cow<'a, st
             .map_err(|error| DecodeError::character(format!("invalid UTF-8 at byte {}", error.valid_up_to())));
     }
     let text = encoding.decode_without_bom_handling_and_without_replacement(bytes);
-    text.ok_or_else(|| DecodeError::character(format!("the body is not valid {}", encoding.name())))
+    // The standard maps the five undefined bytes of windows-1252 to control characters.
+    let is_undefined = |c| encoding == WINDOWS_1252 && ('\u{80}'..='\u{9f}').contains(&c);
+    text.filter(|text| !text.contains(is_undefined))
+        .ok_or_else(|| DecodeError::character(format!("the body is not valid {}", encoding.name())))
 }
 
 /// Whether this is a valid method name: one or more of `A-Za-z0-9_.:/`.

@@ -152,7 +152,8 @@ fn a_support_bundle_contains_no_user_data() {
     Shell::connect(nodes.ports.at(0)).commands([format!("trace save {}", trace.display())]).success();
     assert!(fs::read_to_string(&trace).unwrap().contains(MARK));
     let entry = json!({ "at": "x", "level": "ERROR", "target": "synod_protocol::paxos", "message": "decided as ZebraDecision" });
-    fs::write(&log, format!("{}{entry}\n", nodes.read_log(0))).unwrap();
+    // A power failure can leave NULs in a log.
+    fs::write(&log, format!("{}\0\0\0{entry}\n", nodes.read_log(0))).unwrap();
 
     let report = |more: &[&str]| {
         let shell = Shell::bare().env("SYNOD_SECRET", "ZebraSecret").with(["report", "--user", "ZebraUser"]);

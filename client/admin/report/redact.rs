@@ -40,9 +40,10 @@ pub(super) fn trace(text: &str) -> Result<String, String> {
 
 /// Redacts the messages of a diagnostic log that may quote user data. Lines that are not JSON are dropped.
 pub(super) fn log(text: &str) -> Result<String, String> {
-    let lines: Vec<Map<String, Json>> = text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
+    let lines: Vec<Map<String, Json>> =
+        text.split(['\n', '\r', '\0']).filter_map(|line| serde_json::from_str(line).ok()).collect();
     if lines.is_empty() && !text.trim().is_empty() {
-        return Err("not a diagnostic log in JSON lines format".to_owned());
+        return Err("not a diagnostic log in JSON lines format; if it is one, save it as UTF-8".to_owned());
     }
     Ok(lines.iter().map(|line| format!("{}\n", redact_line(line))).collect())
 }

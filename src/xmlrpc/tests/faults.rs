@@ -294,6 +294,7 @@ fn a_declared_encoding_is_decoded_exactly() {
         Ok::<_, i32>(text.split_once("?>").unwrap().1.to_owned())
     };
     assert_eq!(read("Windows-1252", b"\x80 \x93a\x94 \x9f \xe9").unwrap(), "€ “a” Ÿ é");
+    assert!(read("Windows-1252", b"\x81").is_err());
     for latin1 in ["ISO-8859-1", "latin1", "latin-1"] {
         assert_eq!(read(latin1, b"\x80\xe9").unwrap(), "\u{80}é");
     }
