@@ -16,7 +16,7 @@ pub(crate) const MAX_BYTES: u64 = 16 << 20;
 /// The size limit of files that hold data: traces, histories, diagnostic logs and imports.
 pub const MAX_DATA_BYTES: u64 = 256 << 20;
 
-/// Reads a whole text file of at most [`MAX_BYTES`].
+/// Reads a whole text file of at most `MAX_BYTES`.
 ///
 /// # Errors
 /// The file cannot be read, it is too large ([`ErrorKind::FileTooLarge`]), or a line, which the error names, is not text.

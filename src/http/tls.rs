@@ -181,21 +181,20 @@ impl ServerCertificate {
         Ok(Self(Arc::new(Inner { files, loaded })))
     }
 
-    /// Reads the same files again.
-    ///
-    /// # Errors
-    ///
-    /// The same as for [`ServerCertificate::read`], or the new certificate is not valid now; then the old one stays in use.
+    /// Reloads without a check for the peers.
     #[cfg(test)]
     pub(crate) fn reload(&self) -> Result<(), TlsError> {
         self.reload_if(|_| Ok(()))
     }
 
-    /// Like [`ServerCertificate::reload`], for peers that trust these CA certificates (DER) and connect to this host.
+    /// Reads the same files again.
+    ///
+    /// The node's peers trust these CA certificates (DER), and connect to this host.
     ///
     /// # Errors
     ///
-    /// Also if they would reject the new certificate.
+    /// The same as for [`ServerCertificate::read`], or the new certificate is not valid now, or the peers would reject it.
+    /// The old certificate then stays in use.
     pub fn reload_for_peers(&self, authorities: &[&[u8]], host: Option<&str>) -> Result<(), TlsError> {
         // The host name is checked only if the current certificate has it; otherwise the peers connect by another name.
         let name = host.filter(|host| self.names(host)).and_then(|host| ServerName::try_from(host).ok());

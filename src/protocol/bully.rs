@@ -5,8 +5,8 @@
 //! # Guarantees
 //!
 //! The election is only an optimisation: the log is safe even if several nodes consider themselves coordinator, and
-//! winning confers no authority. The winner requests a new epoch from the log ([`Bully::take_victory`]), and becomes
-//! coordinator only once a majority has promised it ([`Bully::established`]). There is therefore at most one
+//! winning confers no authority. The winner requests a new epoch from the log (`Bully::take_victory`), and becomes
+//! coordinator only once a majority has promised it (`Bully::established`). There is therefore at most one
 //! coordinator per epoch. An epoch is a ballot owned by one node; the log makes epochs durable, and the election has no
 //! persistent state.
 //!
@@ -139,7 +139,7 @@ pub struct Options {
     pub preempt: bool,
     /// The interval between heartbeats, in ticks.
     pub heartbeat_ticks: u64,
-    /// The failure detector's timeout, in ticks without a message; at least [`MIN_SILENCE_TICKS`].
+    /// The failure detector's timeout, in ticks without a message; at least `MIN_SILENCE_TICKS`.
     pub silence_ticks: u64,
     /// How long a candidate waits for an Answer, in ticks.
     pub answer_ticks: u64,

@@ -3,7 +3,7 @@
 //! - [`Lamport`]'s clock is one number ("Time, Clocks, and the Ordering of Events in a Distributed System", 1978). If
 //!   one event could have caused another, its number is lower. The reverse does not hold.
 //! - A [`VectorClock`] counts the events of each node separately (Fidge, Mattern, 1988). One event could have caused
-//!   another *exactly if* no entry of its clock is higher and some entry is lower ([`VectorClock::compare`]); if each
+//!   another *exactly if* no entry of its clock is higher and some entry is lower; if each
 //!   clock has a higher entry, the two events are [`Relation::Concurrent`].
 //!
 //! Both follow the same rules. Every event of a node increments the node's own count. A message carries its sender's

@@ -2,7 +2,7 @@
 //!
 //! The design is in `synod::guide::membership`. A [`Cluster`] has three fields: the ID, the initial members and the
 //! acceptors. A field only changes from unknown to known, or to a newer value. So a node merges the fields that it
-//! receives ([`Cluster::merged`]), and saves the result before it handles the message.
+//! receives (`Cluster::merged`), and saves the result before it handles the message.
 
 use std::collections::BTreeMap;
 use std::fmt;

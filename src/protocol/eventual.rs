@@ -9,7 +9,7 @@
 //!
 //! Each operation has a [`Stamp`]: (Lamport clock, server). The clock is one above the highest that the server has
 //! seen, so an operation is ordered after all that its server knew. A post's stamp is the permanent ID of its entry.
-//! For each entry one operation *wins*, regardless of arrival order ([`Operation::beats`]): a delete beats every write,
+//! For each entry one operation *wins*, regardless of arrival order (`Operation::beats`): a delete beats every write,
 //! and between writes the higher stamp wins (last writer wins). Merging is thus commutative, associative and
 //! idempotent, and nodes with the same operations have the same board.
 //!
@@ -70,7 +70,7 @@
 //! - A server's stamps increase and are never reused, even after a crash.
 //! - A deleted entry never reappears: no write beats a delete, and a tombstone is collected only when it is no longer
 //!   needed. (A node that detects state loss may show the entry until it has received its peers' state.)
-//! - No stamp wins forever: one message raises a node's clock by at most [`MAX_LEAP`], and an operation beyond that is
+//! - No stamp wins forever: one message raises a node's clock by at most `MAX_LEAP`, and an operation beyond that is
 //!   ignored. Correct nodes' clocks never differ by that much, and if they did, each message would narrow the
 //!   difference. Clocks are therefore never exhausted, and every entry can be modified again.
 //!

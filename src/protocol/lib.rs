@@ -402,7 +402,7 @@ impl Out {
 
     /// Whether there are no effects.
     #[must_use]
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.effects.is_empty()
     }
 

@@ -159,7 +159,7 @@ pub(crate) fn single_decree() -> Vec<(String, &'static str)> {
 /// Gives all nodes of this process a defect, until it ends. Only in builds with debug assertions.
 ///
 /// # Errors
-/// The name is not in [`single_decree`] (the message lists the valid names), or the process already has a mutant.
+/// The name is not in `single_decree` (the message lists the valid names), or the process already has a mutant.
 #[cfg(debug_assertions)]
 pub fn switch_on(name: &str) -> Result<(), String> {
     let found = Mutant::ALL.iter().find(|mutant| mutant.is_single_decree() && format!("{mutant:?}") == name);

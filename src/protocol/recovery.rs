@@ -44,7 +44,7 @@
 //!
 //! The member sets come from the responses, never from the node's own state. `synod::guide::membership` has the design,
 //! and [`super::host::Host`] implements it. A new acceptor copies the old acceptors' state with the same messages
-//! ([`Recovery::copy`]).
+//! (`Recovery::copy`).
 //!
 //! # Bootstrap
 //!

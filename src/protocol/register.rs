@@ -39,7 +39,7 @@
 //!   durable.
 //! - A timestamp identifies one value: the writer persists it locally before sending it, and uses only timestamps above
 //!   that of its own copy.
-//! - A node accepts a timestamp at most [`MAX_LEAP`] above its own, so that no single message can exhaust the
+//! - A node accepts a timestamp at most `MAX_LEAP` above its own, so that no single message can exhaust the
 //!   timestamps. A recovering node is exempt, because it has lost its own.
 //!
 //! # Failures
@@ -187,6 +187,7 @@ impl Register {
     }
 
     /// Writes a register for a client, and responds by the deadline.
+    #[cfg(any(test, feature = "testing"))]
     pub(crate) fn write(&mut self, request: RequestId, name: &str, value: Value, deadline_ticks: u64, out: &mut Out) {
         self.begin(request, name, Operation::Write(value), deadline_ticks, out);
     }

@@ -15,7 +15,7 @@
 //!
 //! 1. *Fault phase*: all faults of this seed are enabled, and clients make calls.
 //! 2. *Core phase*: a random majority (or more) of the nodes, the *core*, is healed, with the links among them; the
-//!    other nodes keep failing. The core must make progress within [`LIVENESS_TICKS`]. (If one of its nodes has a
+//!    other nodes keep failing. The core must make progress within `LIVENESS_TICKS`. (If one of its nodes has a
 //!    corrupt disk or is recovering, or the protocol needs every node, all nodes form the core.)
 //! 3. *Quiescent phase*: every node is healed. All must make progress, and learn everything that any of them has
 //!    learned.

@@ -140,7 +140,7 @@ impl Session {
     /// Applies a choice at the current step. If the same choice was made here before, re-enters its existing branch.
     ///
     /// # Errors
-    /// The choice is not possible now, or the session has [`MAX_STEPS`]; nothing has changed.
+    /// The choice is not possible now, or the session has `MAX_STEPS`; nothing has changed.
     pub fn choose(&mut self, choice: Choice) -> Result<(), String> {
         let here = self.branch[self.position];
         let known = self.steps[here].children.iter().find(|&&child| self.steps[child].choice.as_ref() == Some(&choice));

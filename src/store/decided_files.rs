@@ -161,7 +161,7 @@ impl DecidedFiles {
         Ok(())
     }
 
-    /// Begins a [`DecidedFiles::rebuild`] that the caller advances one file at a time. It leaves the files of the
+    /// Begins a `DecidedFiles::rebuild` that the caller advances one file at a time. It leaves the files of the
     /// values in `archive` alone.
     ///
     /// # Errors

@@ -217,7 +217,7 @@ impl Board {
         (since <= self.durable.changes).then(|| numbered.skip(skip as usize))
     }
 
-    /// Like [`Board::changes_since`], as a list that does not borrow the board.
+    /// The changes after change number `since`; `None` if some are no longer kept.
     #[must_use]
     pub fn copy_changes_since(&self, since: u64) -> Option<ChangeList> {
         let count = usize::try_from(self.durable.changes.checked_sub(since)?).ok()?;
@@ -239,6 +239,12 @@ impl Board {
     #[must_use]
     pub fn len(&self) -> usize {
         self.durable.entries.len()
+    }
+
+    /// Whether the board has no entries or tombstones.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.durable.entries.is_empty()
     }
 
     /// The total size of all texts.

@@ -59,7 +59,7 @@ pub enum Begun {
         /// The entry's slot.
         slot: u64,
     },
-    /// The new node must first receive the log; a [`Notice`] reports the entry.
+    /// The new node must first receive the log; a `Notice` reports the entry.
     Preparing,
 }
 
@@ -279,7 +279,7 @@ impl Log {
         Some((epoch, self.durable.length()))
     }
 
-    /// Begins a linearizable read. A [`Notice`] reports when a majority has confirmed the leadership, and gives the
+    /// Begins a linearizable read. A `Notice` reports when a majority has confirmed the leadership, and gives the
     /// read index. Returns `false` if this node does not lead.
     pub fn read(&mut self, read: u64) -> bool {
         let Role::Leader(leading) = &mut self.role else { return false };

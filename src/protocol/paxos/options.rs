@@ -18,7 +18,7 @@ pub struct Options {
     /// not be synced. `None` in the lab, where a node acts only on a client's call.
     pub finish_ticks: Option<u64>,
     /// Whether the node uses the [`fast_ballot`](super::fast_ballot), and sends a [`batch`](super::batch) of requests
-    /// at each [`Paxos::flush`](super::Paxos::flush).
+    /// at each `Paxos::flush`.
     pub fast: bool,
     /// Whether the node moves learned values to the [`archive`](super::archive). Requires `finish_ticks`.
     pub archive: bool,

@@ -20,7 +20,7 @@ pub struct BootId {
     pub incarnation: u64,
     /// The number of the start, from 1; 0 if the node was never started.
     pub start: u64,
-    /// The random bits of this start, preceded by those of the last few starts: see [`BootId::goes_on_from`].
+    /// The random bits of this start, preceded by those of the last few starts: see `BootId::goes_on_from`.
     pub nonce: u64,
     /// How many batches the node had synced at this start.
     pub progress: u64,

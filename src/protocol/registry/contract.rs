@@ -23,7 +23,7 @@ pub struct Start<'a> {
     pub founders: &'a Members,
     /// The current members, as far as this node knows.
     pub members: &'a Members,
-    /// The node's recovery state. A protocol can pass the current incarnation to [`BootId::has_lost_all_between`], to
+    /// The node's recovery state. A protocol can pass the current incarnation to `BootId::has_lost_all_between`, to
     /// find out whether data saved in an earlier incarnation may be stale.
     pub recovery: &'a RecoveryState,
 }
@@ -136,7 +136,7 @@ pub trait Protocol: Recoverable + Sized {
     /// Called on the new instance after a lab's restart. `before` is the instance that it replaces.
     fn follow(&mut self, _before: &Self, _out: &mut Out) {}
 
-    /// Starts a client's call; [`Out::done`] ends it by the deadline or slightly later.
+    /// Starts a client's call; `Out::done` ends it by the deadline or slightly later.
     fn ask(&mut self, request: RequestId, ask: Self::Ask, deadline_ticks: u64, out: &mut Out);
 
     /// Called when a save has failed on a full disk, just before the node reloads the state `kept` from disk. Ends all

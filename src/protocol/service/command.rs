@@ -4,8 +4,8 @@
 //!
 //! | bytes | content |
 //! |---|---|
-//! | 1 | the version of this format that introduced the action, unless [`raise`] has changed it; at most [`VERSION`] |
-//! | 8 | the log time that the leader proposes, little-endian; [`stamp`] writes it in place |
+//! | 1 | the version of this format that introduced the action, unless `raise` has changed it; at most [`VERSION`] |
+//! | 8 | the log time that the leader proposes, little-endian; `stamp` writes it in place |
 //! | … | postcard: the author and the request |
 //! | … | postcard: the [`Action`], until the end |
 //!

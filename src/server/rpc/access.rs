@@ -32,7 +32,7 @@
 //! - The node compares secrets in constant time and never logs them; `Debug` hides them.
 //! - A check that is running while the credentials file is reloaded counts only for the old users, so a replaced secret
 //!   never stays valid. Running calls and streams are authorised again before they deliver anything: see
-//!   [`Access::refresh`].
+//!   `Access::refresh`.
 
 mod files;
 mod hashing;

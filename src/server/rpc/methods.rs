@@ -159,7 +159,7 @@ pub struct Method {
     /// The name on the wire.
     pub name: &'static str,
     /// The method's signatures, one for each possible number of parameters. A signature lists the result type and then
-    /// the parameter types. Besides the XML-RPC types, it may use `any` and `ballot`; see [`Method::typed_signatures`].
+    /// the parameter types. Besides the XML-RPC types, it may use `any` and `ballot`; see `Method::typed_signatures`.
     pub signatures: Vec<Vec<&'static str>>,
     /// The parameters, as a user writes them.
     pub usage: String,

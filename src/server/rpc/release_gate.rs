@@ -49,7 +49,10 @@ impl Process {
     }
 
     fn is_refused(&self) -> bool {
-        self.release.map_or(self.boot_id.is_none(), |release| !release.is_supported())
+        match self.release {
+            Some(release) => !release.is_supported(),
+            None => self.boot_id.is_none(),
+        }
     }
 }
 

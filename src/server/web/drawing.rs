@@ -227,7 +227,7 @@ pub(crate) fn ballot(text: &str) -> Html {
     }
 }
 
-/// Renders a sentence, with the ballots of these nodes styled as by [`ballot`].
+/// Renders a sentence, with the ballots of these nodes styled as by `ballot`.
 #[must_use]
 pub fn prose(text: &str, nodes: &[u32]) -> Html {
     html! {

@@ -250,8 +250,7 @@ fn diverged_state_is_detected() {
         cluster.run(&format!("synod backup --connect {} {name}", cluster.address(1)));
     }
     cluster.wipe(&THREE);
-    let mut options = synod::store::backup::RestoreOptions::default();
-    options.highest = Some(1000);
+    let options = synod::store::backup::RestoreOptions { highest: Some(1000), ..Default::default() };
     for name in ["a", "b"] {
         let dirs = THREE.map(|node| (node.to_string().parse().unwrap(), cluster.root().join(format!("{name}{node}"))));
         synod::store::backup::restore_with(&cluster.root().join(name), &dirs, &options, 7).unwrap();

@@ -400,7 +400,7 @@ impl Paxos {
         })
     }
 
-    /// The learned values from `first` on, in name order. Call [`Paxos::report_instance`] before reporting one.
+    /// The learned values from `first` on, in name order. Call `Paxos::report_instance` before reporting one.
     pub fn decisions_from(&self, first: Bound<&str>) -> impl Iterator<Item = Known> + use<'_> {
         self.states_from(first)
             .filter_map(|(instance, state)| state.decided.map(|(ballot, value)| Known { instance, ballot, value }))

@@ -1,7 +1,7 @@
 //! Batches: a production node ([`crate::paxos::Options::fast`]) sends the requests of many instances as one message per
 //! peer, and gets the responses as one.
 //!
-//! Requests wait in an outbox until [`Paxos::flush`]. That only delays them, so they still follow the records that they
+//! Requests wait in an outbox until `Paxos::flush`. That only delays them, so they still follow the records that they
 //! depend on. Those to the node itself leave last, so that its own acceptor syncs while the others do. The Commits of
 //! fast ballots wait for the next request or tick, because no client waits for them; on a busy node, up to 50 ms.
 //! Chosen messages wait in the same way. Chosen replaces the Commit for an acceptor that has voted for the value, and
