@@ -172,7 +172,7 @@ fn only_lab_nodes_adopt_a_peers_restart_count_and_only_if_plausible() {
         durable.apply(&Record::Promise { instance: instance(), ballot: ballot(4) });
         let mut host =
             Host::new(me, Members::new([me, from]).unwrap(), Options { lab, ..Options::default() }, durable, 7);
-        let identity = Some(Arc::new(Identity { restarts, ..Identity::default() }));
+        let identity = Some(Arc::new(Identity { restarts, is_lab: true, ..Identity::default() }));
         let prepare = paxos::Message::Prepare { instance: instance(), ballot: ballot(round) };
         host.on_message(Sender { from, generation: Some(1), identity }, prepare.into(), &mut Out::default());
         let promised = host.paxos().cached_state(&instance()).unwrap().promised.unwrap();

@@ -162,7 +162,7 @@ fn a_node_that_missed_a_restart_or_reset_deletes_only_the_affected_instances() {
         }
         let (members, options) = (Members::new([me, from]).unwrap(), Options { lab, ..Options::default() });
         let (mut host, mut out) = (Host::new(me, members, options, durable.clone(), 7), Out::default());
-        let identity = Some(Identity { restarts: packed(theirs), ..Identity::default() }.into());
+        let identity = Some(Identity { restarts: packed(theirs), is_lab: true, ..Identity::default() }.into());
         host.on_message(Sender { from, generation: Some(1), identity }, Message::Elsewhere, &mut out);
         for effect in out.drain() {
             if let Effect::Save(record) = effect {
