@@ -170,6 +170,7 @@ fn peer_message(method: &str, node: &Value) -> Value {
         "recovery.remember" | "recovery.progress" => vec![("life", "0.0.0.0".into()), ("batches", number(0))],
         "recovery.inquire" | "recovery.told" => vec![("part", "single".into()), ("incarnation", number(0))],
         "log.copied" => vec![("slot", number(1))],
+        "log.fetch" => vec![("rows", Value::Base64(vec![]))],
         "log.fetched" => vec![("entries", Value::Base64(vec![]))],
         "log.change" | "log.transfer" => vec![("node", number(7))],
         "log.unchanged" => vec![("unchanged", "Busy".into())],
