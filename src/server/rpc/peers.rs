@@ -19,7 +19,6 @@ use synod_protocol::delivery::Arrival;
 use synod_protocol::delivery::{Kind, Outgoing};
 use synod_protocol::host::Problem;
 use synod_protocol::host::Sender;
-use synod_protocol::recovery::state::BootId;
 use synod_protocol::types::NodeId;
 
 use super::client::{Calling, Traffic};
@@ -129,9 +128,9 @@ impl Peers {
     }
 
     /// Whether the release of a caller is supported, as far as this node knows.
-    pub(super) fn admits_call(&self, from: NodeId, release: Option<Release>, boot_id: Option<BootId>) -> bool {
+    pub(super) fn admits_call(&self, from: NodeId, release: Option<Release>) -> bool {
         match self.connections.read().get(&from) {
-            Some(both) => both.peer.release_gate().admits_call(release, boot_id),
+            Some(both) => both.peer.release_gate().admits_call(release),
             None => release.is_none_or(Release::is_supported),
         }
     }

@@ -1,9 +1,9 @@
 //! Refuses a peer whose release is too old for a rolling upgrade: its messages are dropped, and it gets none.
 //!
 //! Every envelope and every response names the sender's release. 0.6.0 and older releases name none, so this node asks
-//! such a process with `synod.version`. Its messages count for the round trip that this takes, because a witness of 0.6.0
-//! must not be late for a restart. A refused peer is asked again whenever messages for it are dropped, at most once a
-//! second, so that its upgrade is noticed.
+//! such a process with `synod.version`. Its messages count until that call returns. Otherwise a restarted node could miss
+//! the report of a 0.6.0 peer that its directory was rolled back. A refused peer is asked again whenever messages for it
+//! are dropped, at most once a second, so that its upgrade is noticed.
 //!
 //! Any process can call with a member's ID, but only the member responds at its address. So only responses close the
 //! gate, and a stray process of an old release cannot cut a healthy member off.
@@ -67,11 +67,8 @@ impl ReleaseGate {
     }
 
     /// Whether a call with this peer's ID may be handled.
-    pub(super) fn admits_call(&self, release: Option<Release>, boot_id: Option<BootId>) -> bool {
-        match release {
-            Some(release) => self.admits_named(release),
-            None => !self.is_closed() || self.process.lock().as_ref().is_none_or(|process| !process.has(boot_id)),
-        }
+    pub(super) fn admits_call(&self, release: Option<Release>) -> bool {
+        release.map_or_else(|| !self.is_closed(), |release| self.admits_named(release))
     }
 
     /// A supported release opens the gate at once. If an old process still has the address, its next response closes it.
@@ -167,7 +164,7 @@ mod tests {
     fn a_named_release_decides() {
         for (release, is_admitted) in [("0.5.9", false), ("0.6.0", true), ("0.8.0", true)] {
             let (gate, release) = (gate(), release.parse().ok());
-            assert_eq!(gate.admits_call(release, process(1)), is_admitted);
+            assert_eq!(gate.admits_call(release), is_admitted);
             assert_eq!(gate.admits_response(release, process(1)), is_admitted);
             assert_eq!((gate.is_closed(), gate.problem().is_some()), (!is_admitted, !is_admitted));
         }
@@ -176,20 +173,20 @@ mod tests {
     #[test]
     fn each_process_of_the_last_release_is_asked_once() {
         let gate = asked("0.6.0");
-        assert!(gate.admits_response(None, process(1)) && gate.admits_call(None, process(1)) && !gate.begin_query());
+        assert!(gate.admits_response(None, process(1)) && gate.admits_call(None) && !gate.begin_query());
         assert!(gate.admits_response(None, process(2)) && gate.begin_query());
     }
 
     #[test]
     fn an_older_process_is_refused_until_its_address_shows_an_upgrade() {
         let upgrades: [fn(&ReleaseGate); 3] = [
-            |gate| assert!(gate.admits_call(Some(Release::CURRENT), process(2))),
+            |gate| assert!(gate.admits_call(Some(Release::CURRENT))),
             |gate| gate.on_release(Release::OLDEST_SUPPORTED),
             ReleaseGate::forget,
         ];
         for upgrade in upgrades {
             let gate = asked("0.5.0");
-            assert!(!gate.admits_call(None, process(1)) && !gate.admits_response(None, process(1)) && gate.is_closed());
+            assert!(!gate.admits_call(None) && !gate.admits_response(None, process(1)) && gate.is_closed());
             assert!(gate.problem().unwrap().what.starts_with("node 2 is refused: it runs version 0.5.0"));
             upgrade(&gate);
             assert!(!gate.is_closed() && gate.problem().is_none());
@@ -205,7 +202,7 @@ mod tests {
     #[test]
     fn a_stray_old_process_does_not_cut_off_the_member() {
         let gate = asked("0.6.0");
-        assert!(!gate.admits_call("0.5.0".parse().ok(), process(7)));
+        assert!(!gate.admits_call("0.5.0".parse().ok()));
         assert!(!gate.is_closed() && gate.admits_response(None, process(1)));
     }
 }

@@ -396,7 +396,7 @@ impl Service {
     fn check_release(&self, envelope: &wire::Envelope) -> Result<(), Fault> {
         let (from, boot_id) = (envelope.from, envelope.life.as_ref().map(|identity| identity.life));
         let is_complete = boot_id.is_some() || self.handle.node_info.lab;
-        if is_complete && self.handle.peers.admits_call(from, envelope.release, boot_id) {
+        if is_complete && self.handle.peers.admits_call(from, envelope.release) {
             return Ok(());
         }
         let oldest = Release::OLDEST_SUPPORTED;

@@ -64,6 +64,14 @@ fn a_node_of_0_5_0_is_refused_until_it_is_upgraded() {
     assert!(finding.starts_with("error: node 1 runs version 0.5.0") && finding.contains(PROCEDURE), "{finding}");
     assert_eq!(length(), before);
 
+    // A stopped node is not reported as refused, and its next process of the same release is refused again.
+    cluster.terminate(1);
+    wait_for("the report to end", || cluster.status(2)["problems"] == serde_json::json!([]));
+    cluster.program = binary_of("57fec12");
+    cluster.start(&[1], &THREE, &[]);
+    wait_for("a second refusal", || cluster.read_log(2).matches("node 1 is refused").count() >= 2);
+
+    cluster.program = SYNOD.into();
     cluster.terminate(1);
     cluster.start(&[1], &THREE, &[]);
     cluster.assert_intact(&THREE);
