@@ -180,6 +180,16 @@ fn a_trace_whose_seed_takes_another_course_opens_with_a_note() {
 }
 
 #[test]
+fn a_seeded_run_of_another_release_opens_with_a_note() {
+    let earlier = "synod-run 1\ncluster paxos 3\nseed 1 200 all\nreplay 50\n";
+    let (session, notes) = Session::open(earlier).unwrap();
+    assert!(notes.concat().contains("may take another course"), "{notes:?}");
+    assert!(Session::open(&session.save()).unwrap().1.is_empty());
+    let error = Session::open(&format!("{earlier}drop 8000 8001 Prepare 999.8000\n")).unwrap_err();
+    assert!(error.starts_with("line 5") && error.contains("may take another course"), "{error}");
+}
+
+#[test]
 fn a_seeded_run_of_each_protocol_continues_interactively() {
     for (protocol, seed) in Protocol::ALL.into_iter().flat_map(|it| (0..3).map(move |seed| (it, seed))) {
         let mut session = play(&format!("{protocol} 3; seed {seed} 1000 all; replay 600"));

@@ -9,10 +9,11 @@
 //! ```
 //!
 //! The `mistake` line is optional, and so is a `seed SEED STEPS FAULTS` line after `cluster`. Then each line is a
-//! [`Choice`].
+//! [`Choice`]. A seed's course depends on the release, so a run with a seed names its release in a comment.
 
 use std::collections::BTreeSet;
 
+use synod_api::release::Release;
 use synod_lab::trace::{Event, Kind, Name, Trace};
 use synod_protocol::types::NodeId;
 
@@ -21,6 +22,7 @@ use super::{Choice, Handling, MAX_STEPS, MessageName, Session, Setup};
 use crate::{MAX_NODES, Options, Protocol, museum};
 
 const FIRST_LINE: &str = "synod-run 1";
+const OTHER_RELEASE: &str = "Another release saved this run, and its seed may take another course here.";
 /// When a seed's trace is opened, its last `LAST_STEPS` steps can be undone one by one. Earlier steps are grouped into
 /// `EARLIER_PARTS` undo steps.
 const LAST_STEPS: usize = 20;
@@ -36,6 +38,7 @@ impl Session {
         let mut lines = vec![FIRST_LINE.to_owned(), format!("cluster {protocol} {nodes}")];
         lines.extend(mistake.map(|mistake| format!("mistake {}", mistake.name)));
         lines.extend(seed.map(|(seed, options)| format!("seed {seed} {} {}", options.steps, options.faults)));
+        lines.extend(seed.map(|_| release_comment()));
         lines.extend(self.choices().iter().map(Choice::to_string));
         lines.join("\n") + "\n"
     }
@@ -47,7 +50,7 @@ impl Session {
     /// The text is none of these, or one of its lines is wrong; the message names the line.
     pub fn open(text: &str) -> Result<(Self, Vec<String>), String> {
         if !text.starts_with('{') {
-            return Ok((read(text)?, Vec::new()));
+            return read(text);
         }
         let trace = Trace::read(text)?;
         match (trace.header.seed, Options::of(&trace.header)) {
@@ -58,7 +61,11 @@ impl Session {
     }
 }
 
-fn read(text: &str) -> Result<Session, String> {
+fn release_comment() -> String {
+    format!("# Saved by Synod {}", Release::CURRENT)
+}
+
+fn read(text: &str) -> Result<(Session, Vec<String>), String> {
     let lines = text.lines().map(str::trim).zip(1..).filter(|(line, _)| !line.is_empty() && !line.starts_with('#'));
     let mut lines = lines.peekable();
     if lines.next().is_none_or(|(line, _)| line != FIRST_LINE) {
@@ -75,10 +82,12 @@ fn read(text: &str) -> Result<Session, String> {
         _ => None,
     });
     session.state.prepare_replays(replayed.collect());
+    let is_foreign = session.setup().seed.is_some() && !text.lines().any(|line| line.trim() == release_comment());
+    let cause = if is_foreign { format!(". {OTHER_RELEASE}") } else { String::new() };
     for (line, at) in lines {
-        line.parse().and_then(|choice| session.choose(choice)).map_err(|why| format!("line {at}: {why}"))?;
+        line.parse().and_then(|choice| session.choose(choice)).map_err(|why| format!("line {at}: {why}{cause}"))?;
     }
-    Ok(session)
+    Ok((session, Vec::from_iter(is_foreign.then(|| OTHER_RELEASE.to_owned()))))
 }
 
 fn read_setting(setup: Option<Setup>, line: &str) -> Result<Setup, String> {
