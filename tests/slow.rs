@@ -86,6 +86,7 @@ mod admin {
     mod doctor;
     mod idle;
     mod imports;
+    mod old_node;
     mod operators;
     mod packaging;
     mod production;

@@ -4,14 +4,13 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::sync::Arc;
-use std::thread;
 
 use flate2::read::GzDecoder;
 use serde::de::IgnoredAny;
 use serde_json::{Value as Json, json};
 use tempfile::TempDir;
 
+use super::old_node::OldNode;
 use crate::support::http::get;
 use crate::support::nodes::{Nodes, address_of, wait_until_settled};
 use crate::support::shell::Shell;
@@ -81,47 +80,9 @@ fn unpack(file: &Path) -> Vec<(String, String)> {
     entries.collect()
 }
 
-/// Replays the responses of a one-node cluster of release 2ffe049, recorded with curl after one `put` and one decision.
-struct RecordedNode(Arc<tiny_http::Server>);
-
-impl RecordedNode {
-    const RECORDED_ADDRESS: &str = "127.0.0.1:23701";
-
-    fn start() -> Self {
-        let node = Self(Arc::new(tiny_http::Server::http("127.0.0.1:0").unwrap()));
-        let (server, address) = (Arc::clone(&node.0), node.address());
-        thread::spawn(move || {
-            for mut request in server.incoming_requests() {
-                let mut call = String::new();
-                request.as_reader().read_to_string(&mut call).unwrap();
-                let body = match request.url() {
-                    "/metrics" => include_str!("../data/doctor/2ffe049/metrics.txt"),
-                    "/readyz" => "ok\n",
-                    _ if call.contains(">status<") => include_str!("../data/doctor/2ffe049/status.xml"),
-                    _ if call.contains(">synod.version<") => include_str!("../data/doctor/2ffe049/synod.version.xml"),
-                    url => panic!("no recorded response: {url} {call}"),
-                };
-                let body = body.replace(Self::RECORDED_ADDRESS, &address);
-                request.respond(tiny_http::Response::from_data(body)).unwrap();
-            }
-        });
-        node
-    }
-
-    fn address(&self) -> String {
-        self.0.server_addr().to_string()
-    }
-}
-
-impl Drop for RecordedNode {
-    fn drop(&mut self) {
-        self.0.unblock();
-    }
-}
-
 #[test]
 fn doctor_reports_an_unsupported_release_as_old_and_not_as_corrupt() {
-    let node = RecordedNode::start();
+    let node = OldNode::start();
     let synod = |args: &[&str]| Shell::bare().with(args).with(["--connect", &node.address()]).run("");
 
     let ran = synod(&["doctor", "--output", "json"]);
