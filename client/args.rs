@@ -150,7 +150,7 @@ pub(crate) enum Action {
     Restore(RestoreArgs),
     /// Export keys, files, queues and posts to stdout as JSON lines.
     Export(ExportArgs),
-    /// Import an export of Synod, etcd or Consul (idempotent; keeps existing data).
+    /// Import an export of Synod, etcd or Consul (repeatable; keeps existing data).
     Import(ImportArgs),
     /// Measure throughput, latency and failover time.
     #[command(after_help = bench::args::EXAMPLES)]

@@ -34,12 +34,14 @@ mod cluster {
 
 /// Keys, files, boards, locks, queues, transactions, registers and overlays.
 mod services {
+    mod copies;
     mod expiry;
     mod guarantees;
     mod leaderless;
     mod limits;
     mod locks;
     mod overlays;
+    mod pages;
     mod readback;
     mod recipes;
     mod transactions;

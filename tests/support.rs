@@ -1,6 +1,7 @@
 //! Shared test helpers.
 
 pub(crate) mod cluster;
+pub(crate) mod exports;
 pub(crate) mod files;
 pub(crate) mod http;
 pub(crate) mod load;

@@ -16,6 +16,7 @@ use serde_json::json;
 use synod::api::Status;
 
 use self::fixture::{Fixture, Recorded, call, file};
+use crate::support::exports::records;
 use crate::support::nodes::{Nodes, SYNOD, address_of};
 use crate::support::process::Ran;
 use crate::support::releases::releases;
@@ -317,7 +318,8 @@ fn export_imports_intact(release: &str) {
     Ran::run(synod("import").arg(&export), "").assert_exit(0);
     // TTLs keep counting down.
     let masked = |text: &str| regex::Regex::new(r#""ttl_ms":[0-9]+"#).unwrap().replace_all(text, "ttl").into_owned();
-    assert_eq!(masked(&Ran::run(&mut synod("export"), "").stdout), masked(&fs::read_to_string(export).unwrap()));
+    let exported = records(&Ran::run(&mut synod("export"), "").stdout);
+    assert_eq!(masked(&exported), masked(&fs::read_to_string(export).unwrap()));
 }
 
 #[test]

@@ -17,6 +17,7 @@ use synod::protocol::types::NodeId;
 use synod::rpc::client::{CallError, Calling, Client};
 use synod::store::backup::{self, BackupError, Contents, Head, RestoreOptions, Restored, Writer};
 use synod::xmlrpc::Bytes;
+use synod_api::release::Release;
 
 use super::doctor::{probe::query_all, rules::lacks_database};
 use super::release;
@@ -257,7 +258,7 @@ fn fetch(args: &BackupArgs, file: &Path) -> Result<Head, Failure> {
     })?;
     let failed = |source| Failure::Call { node: address.clone(), source };
     let version = client.call("synod.version", &()).map_err(failed)?;
-    release::check(&version, "no backup was written").map_err(Failure::Release)?;
+    release::check(&version, Release::OLDEST_SUPPORTED, "no backup was written").map_err(Failure::Release)?;
     writer.add(&chunk.rows.0)?;
     while let Some(next) = &chunk.next {
         chunk = client.call(method, &(next,)).map_err(failed)?;

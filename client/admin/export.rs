@@ -1,17 +1,21 @@
 //! `synod export`: keys, files, queue items and posts as JSON lines.
 //!
-//! An export reads page by page from a live cluster, so unlike a backup it is not a consistent snapshot. It reports on
-//! stderr what it leaves out.
+//! An export reads one revision, whose state a node keeps for it, or fails. Only a complete export has its end mark. It
+//! reports on stderr what it leaves out.
 
 pub(super) mod line;
+pub(super) mod marks;
 
 use std::io::{self, BufWriter, ErrorKind, Write};
 
 use line::Line;
 use log::error;
-use synod::api::{FileAnswer, FileRow, KeyRow, Listed, ListedItems, ListedQueues, PostRow, ReadOptions};
+use synod::api::{
+    FileAnswer, FileRow, ItemRow, KeyOptions, KeyRow, Listed, ListedItems, ListedQueues, PageStart, PostRow,
+    ReadOptions, Revision, each_row,
+};
 use synod::protocol::faults::{FORBIDDEN, NOT_FOUND};
-use synod::protocol::types::Value;
+use synod_api::release::Release;
 
 use super::release;
 use crate::cluster::caller::Caller;
@@ -20,8 +24,8 @@ use crate::connection::{ConnectArgs, Connection};
 use crate::output;
 use crate::status::Status;
 
-/// The number of board posts to read per call.
-const PAGE_POSTS: u32 = 1000;
+/// The first release whose nodes keep a state for an export.
+const OLDEST_RELEASE: Release = Release::new(0, 7, 0);
 
 const NEVER_EXPORTED: &str = "locks, sessions, limits, key history, Paxos instances, registers and the eventual board, \
                               which are never exported ('synod backup' saves the whole state)";
@@ -40,7 +44,7 @@ pub(crate) struct ExportArgs {
 
 pub(crate) fn run(args: &ExportArgs) -> Status {
     conclude(
-        connect(&args.connection, "nothing was exported")
+        connect(&args.connection, OLDEST_RELEASE, "nothing was exported")
             .and_then(|mut caller| export(&mut caller, args.prefix.as_deref())),
     )
 }
@@ -59,11 +63,11 @@ pub(super) fn stdout_error(error: &io::Error) -> Failed {
     Failed::new(status, format!("cannot write to stdout: {error}"))
 }
 
-/// Connects to a cluster of a supported release. The error for another release names the `outcome`.
-pub(super) fn connect(args: &ConnectArgs, outcome: &str) -> Result<Caller, Failed> {
+/// Connects to a cluster of the release `oldest` or a later one. The error for another release names the `outcome`.
+pub(super) fn connect(args: &ConnectArgs, oldest: Release, outcome: &str) -> Result<Caller, Failed> {
     let mut caller = Caller::new(&Connection::open(args)?)?;
     let version = caller.ask("synod.version", &())?.answer;
-    release::check(&version, outcome).map_err(Failed::refused)?;
+    release::check(&version, oldest, outcome).map_err(Failed::refused)?;
     Ok(caller)
 }
 
@@ -75,25 +79,19 @@ pub(super) fn report_left_out(what: &str) {
 type Sink<'a> = dyn FnMut(Line) -> Result<(), Failed> + 'a;
 
 fn export(caller: &mut Caller, prefix: Option<&str>) -> Result<(), Failed> {
-    let mut out = BufWriter::new(output::stdout());
-    let write: &mut Sink<'_> = &mut |line| {
-        out.write_all(&line.to_json()).and_then(|()| out.write_all(b"\n")).map_err(|error| stdout_error(&error))
-    };
-    // Access rules may limit a user to a key prefix, and forbid all other data.
-    let if_allowed = |what: &str, exported: Result<(), Failed>| match exported {
-        Err(failed) if failed.is(FORBIDDEN) => {
-            report_left_out(&format!("{what}, because this user may not list them"));
-            Ok(())
-        }
-        exported => exported,
-    };
-    let start = prefix.unwrap_or_default();
-    export_keys(caller, start, write)?;
-    if_allowed("files", export_files(caller, start, write))?;
-    if_allowed("queues", export_queues(caller, start, write))?;
+    let (start, mut out) = (prefix.unwrap_or_default(), BufWriter::new(output::stdout()));
+    let at = Some(keep_state(caller, start)?);
+    let mut write_line =
+        |line: &[u8]| out.write_all(line).and_then(|()| out.write_all(b"\n")).map_err(|error| stdout_error(&error));
+    write_line(marks::header().as_bytes())?;
+    let write: &mut Sink<'_> = &mut |line| write_line(&line.to_json());
+    export_keys(caller, start, at, write)?;
+    if_allowed("files", export_files(caller, start, at, write))?;
+    if_allowed("queues", export_queues(caller, start, at, write))?;
     if prefix.is_none() {
-        if_allowed("posts", posts(caller, |post| write(Line::Post { post })))?;
+        if_allowed("posts", posts(caller, at, |post| write(Line::Post { post: post.text })))?;
     }
+    write_line(marks::END.as_bytes())?;
     out.flush().map_err(|error| stdout_error(&error))?;
     if prefix.is_none() {
         report_left_out(NEVER_EXPORTED);
@@ -101,56 +99,83 @@ fn export(caller: &mut Caller, prefix: Option<&str>) -> Result<(), Failed> {
     Ok(())
 }
 
-fn export_keys(caller: &mut Caller, prefix: &str, write: &mut Sink<'_>) -> Result<(), Failed> {
-    let (mut after, mut of_sessions) = (None, 0);
-    loop {
-        let page: Listed =
-            caller.read("kv.list", |options| (prefix, ReadOptions { after: after.clone(), ..options }))?.answer;
-        after = page.entries.last().map(|row| row.key.clone());
-        for KeyRow { key, value, session, expires_in_ms, .. } in page.entries {
-            match session {
-                Some(_) => of_sessions += 1,
-                None => write(Line::Key { key, value, ttl_ms: expires_in_ms.map(|ms| ms.max(1)) })?,
-            }
+/// Makes a node keep its current state, and returns the revision. All later calls go to that node.
+fn keep_state(caller: &mut Caller, prefix: &str) -> Result<u64, Failed> {
+    let one_key =
+        |options| KeyOptions { limit: Some(1), keys: Some(true), ..key_options(&PageStart::default(), options) };
+    let page = caller.read::<_, Listed>("kv.list", |options| (prefix, one_key(options)))?;
+    caller.pin(Some(page.node))?;
+    page.answer.revision.ok_or_else(|| Failed::refused("the node named no revision; nothing was exported"))
+}
+
+fn key_options(start: &PageStart, options: ReadOptions) -> KeyOptions {
+    let (after, at) = (start.after.clone(), start.at.map(Revision::At));
+    KeyOptions { deadline_ms: options.deadline_ms, after, at, snapshot: Some(true), ..KeyOptions::default() }
+}
+
+/// Access rules may limit a user to a key prefix, and forbid all other data.
+fn if_allowed(what: &str, exported: Result<(), Failed>) -> Result<(), Failed> {
+    match exported {
+        Err(failed) if failed.is(FORBIDDEN) => {
+            report_left_out(&format!("{what}, because this user may not list them"));
+            Ok(())
         }
-        if !page.more {
-            break;
-        }
+        exported => exported,
     }
+}
+
+fn export_keys(caller: &mut Caller, prefix: &str, at: Option<u64>, write: &mut Sink<'_>) -> Result<(), Failed> {
+    let mut of_sessions = 0;
+    let read = |start: &PageStart| {
+        caller.read::<_, Listed>("kv.list", |options| (prefix, key_options(start, options))).map(|page| page.answer)
+    };
+    each_row(at, read, |KeyRow { key, value, session, expires_in_ms, .. }| {
+        if session.is_some() {
+            of_sessions += 1;
+            return Ok(());
+        }
+        write(Line::Key { key, value, ttl_ms: expires_in_ms.map(|ms| ms.max(1)) })
+    })?;
     if of_sessions > 0 {
         report_left_out(&format!("keys that end with a session ({of_sessions})"));
     }
     Ok(())
 }
 
-fn export_files(caller: &mut Caller, prefix: &str, write: &mut Sink<'_>) -> Result<(), Failed> {
-    let files: Vec<FileRow> = caller.read("files.list", |options| (options,))?.answer;
+fn export_files(caller: &mut Caller, prefix: &str, at: Option<u64>, write: &mut Sink<'_>) -> Result<(), Failed> {
+    let files: Vec<FileRow> = caller.read("files.list", |options| (ReadOptions { at, ..options },))?.answer;
     for FileRow { name: file, .. } in files.into_iter().filter(|row| row.name.starts_with(prefix)) {
-        if let Some(lines) = lines_of(caller, &file)? {
+        if let Some(lines) = lines_of(caller, &file, at)? {
             write(Line::File { file, lines })?;
         }
     }
     Ok(())
 }
 
-pub(super) fn export_queues(caller: &mut Caller, prefix: &str, write: &mut Sink<'_>) -> Result<(), Failed> {
-    let mut after = None;
-    loop {
-        let page: ListedQueues =
-            caller.read("queue.names", |options| (ReadOptions { after: after.clone(), ..options },))?.answer;
-        for queue in page.entries.iter().filter(|queue| queue.name.starts_with(prefix)) {
-            items(caller, &queue.name, |value| write(Line::Item { queue: queue.name.clone(), value }))?;
-        }
-        if !page.more {
-            return Ok(());
-        }
-        after = page.entries.last().map(|queue| queue.name.clone());
+pub(super) fn export_queues(
+    caller: &mut Caller,
+    prefix: &str,
+    at: Option<u64>,
+    write: &mut Sink<'_>,
+) -> Result<(), Failed> {
+    let mut queues = Vec::new();
+    let read = |start: &PageStart| {
+        caller.read::<_, ListedQueues>("queue.names", |options| (start.options(options),)).map(|page| page.answer)
+    };
+    each_row(at, read, |queue| {
+        queues.extend(queue.name.starts_with(prefix).then_some(queue.name));
+        Ok(())
+    })?;
+    for queue in queues {
+        items(caller, &queue, at, |item| write(Line::Item { queue: queue.clone(), value: item.value }))?;
     }
+    Ok(())
 }
 
 /// The lines of a file, which may contain line feeds; `None` if it does not exist.
-pub(super) fn lines_of(caller: &mut Caller, file: &str) -> Result<Option<Vec<String>>, Failed> {
-    let FileAnswer { text, lines, .. } = match caller.read("files.read", |options| (file, options)) {
+pub(super) fn lines_of(caller: &mut Caller, file: &str, at: Option<u64>) -> Result<Option<Vec<String>>, Failed> {
+    let params = |options| (file, ReadOptions { at, ..options });
+    let FileAnswer { text, lines, .. } = match caller.read("files.read", params) {
         Err(failed) if failed.is(NOT_FOUND) => return Ok(None),
         read => read?.answer,
     };
@@ -158,7 +183,7 @@ pub(super) fn lines_of(caller: &mut Caller, file: &str) -> Result<Option<Vec<Str
     if split.len() as u64 == lines {
         return Ok(Some(split));
     }
-    match caller.read("files.lines", |options| (file, options)) {
+    match caller.read("files.lines", params) {
         Err(failed) if failed.is(NOT_FOUND) => Ok(None),
         read => Ok(Some(read?.answer)),
     }
@@ -168,28 +193,23 @@ pub(super) fn lines_of(caller: &mut Caller, file: &str) -> Result<Option<Vec<Str
 pub(super) fn items(
     caller: &mut Caller,
     queue: &str,
-    mut take: impl FnMut(Value) -> Result<(), Failed>,
+    at: Option<u64>,
+    take: impl FnMut(ItemRow) -> Result<(), Failed>,
 ) -> Result<(), Failed> {
-    let mut after = None;
-    loop {
-        let page: ListedItems =
-            caller.read("queue.list", |options| (queue, ReadOptions { after: after.clone(), ..options }))?.answer;
-        after = page.entries.last().map(|item| item.id.to_string());
-        page.entries.into_iter().try_for_each(|item| take(item.value))?;
-        if !page.more {
-            return Ok(());
-        }
-    }
+    let read = |start: &PageStart| {
+        caller.read::<_, ListedItems>("queue.list", |options| (queue, start.options(options))).map(|page| page.answer)
+    };
+    each_row(at, read, take)
 }
 
 /// Visits the posts of the replicated board, in order.
-pub(super) fn posts(caller: &mut Caller, mut take: impl FnMut(String) -> Result<(), Failed>) -> Result<(), Failed> {
-    let mut after: Option<String> = None;
-    loop {
-        let params = |options| (ReadOptions { after: after.clone(), limit: Some(PAGE_POSTS), ..options },);
-        let page: Vec<PostRow> = caller.read("board.strong.list", params)?.answer;
-        let Some(last) = page.last() else { return Ok(()) };
-        after = Some(last.id.to_string());
-        page.into_iter().try_for_each(|row| take(row.text))?;
-    }
+pub(super) fn posts(
+    caller: &mut Caller,
+    at: Option<u64>,
+    take: impl FnMut(PostRow) -> Result<(), Failed>,
+) -> Result<(), Failed> {
+    let read = |start: &PageStart| {
+        caller.read::<_, Vec<PostRow>>("board.strong.list", |options| (start.options(options),)).map(|page| page.answer)
+    };
+    each_row(at, read, take)
 }

@@ -1,9 +1,10 @@
 //! `synod import`: writes an export to a running cluster.
 //!
-//! An import adds what is missing, so it is idempotent, and it deletes nothing except with `--replace`. It reads its
+//! An import adds what is missing, so it can be repeated, and it deletes nothing except with `--replace`. It reads its
 //! whole input ([`source`]), parses it ([`mod@format`], [`input`]), compares it with the cluster ([`plan`]) and checks
 //! the [`limits`] before its first write. It is not atomic: a failure or another client can still stop it halfway.
 
+mod appends;
 mod foreign;
 mod format;
 mod input;
@@ -11,17 +12,21 @@ mod json;
 mod limits;
 mod multicall;
 mod plan;
+mod progress;
 mod source;
 
 use std::path::PathBuf;
 
+use appends::Append;
 use format::Format;
 use input::Input;
 use log::warn;
 use multicall::{Call, batches, call_all, key_batches, result};
 use plan::{FileWrite, Plan, Planner, Put};
+use progress::Progress;
 use synod::api::{OperationRow, TxnAnswer, WriteOptions, Wrote};
 use synod::protocol::service::txn;
+use synod_api::release::Release;
 use synod_base::text;
 
 use super::export::{conclude, connect, stdout_error};
@@ -72,10 +77,11 @@ fn import(ImportArgs { connection, replace, format, max_mib, max_entries, file }
     let untouched = stopped("nothing was imported");
     let text = source::read(file, *max_mib).map_err(Failed::usage);
     let input = text.and_then(|text| Input::parse(&text, *format, *replace, *max_entries)).map_err(untouched)?;
-    let (mut caller, unit) = (connect(connection, "nothing was imported")?, input.unit);
-    let plan = Planner { caller: &mut caller, replaces: *replace, unit }.plan(&input).map_err(untouched)?;
+    let (mut caller, unit) = (connect(connection, Release::OLDEST_SUPPORTED, "nothing was imported")?, input.unit);
+    let progress = Progress::of(&input, &mut caller).map_err(untouched)?;
+    let plan = Planner { caller: &mut caller, replaces: *replace, unit }.plan(&input, &progress).map_err(untouched)?;
     limits::check(&mut caller, &plan, unit).map_err(untouched)?;
-    let mut writer = Writer { caller, replaces: *replace, unit };
+    let mut writer = Writer { caller, progress, replaces: *replace, unit };
     writer.write(plan).map_err(stopped("other entries may have been imported"))?;
     if input.count == 0 {
         warn!("{}: the input has nothing to import", file.display());
@@ -87,6 +93,7 @@ fn import(ImportArgs { connection, replace, format, max_mib, max_entries, file }
 /// Carries out a [`Plan`].
 struct Writer {
     caller: Caller,
+    progress: Progress,
     /// Whether the import overwrites existing keys and files whose content differs.
     replaces: bool,
     /// The unit of input positions in messages: line or record.
@@ -111,11 +118,24 @@ impl Writer {
         for file in plan.files {
             self.write_file(file)?;
         }
-        for (queue, value) in plan.items {
-            self.caller.write::<_, Wrote>("queue.put", |options| (queue, value, options))?;
+        for (step, append) in plan.appends {
+            self.append(step, append).map_err(advise_repeating)?;
         }
-        let posts = plan.posts.into_iter().cloned();
-        self.append(posts.map(|post| OperationRow { post: Some(post), ..OperationRow::default() }))
+        Ok(())
+    }
+
+    fn append(&mut self, step: usize, append: Append<'_>) -> Result<(), Failed> {
+        let identify = self.progress.next_request(step);
+        match append {
+            Append::Item { queue, value } => {
+                self.caller.write::<_, Wrote>("queue.put", |options| (queue, value, identify(options))).map(drop)
+            }
+            Append::Posts(posts) => {
+                let row = |post: &String| OperationRow { post: Some(post.clone()), ..OperationRow::default() };
+                let rows: Vec<OperationRow> = posts.into_iter().map(row).collect();
+                self.caller.write::<_, TxnAnswer>("kv.txn", |options| (NONE, &rows, NONE, identify(options))).map(drop)
+            }
+        }
     }
 
     fn put(&mut self, puts: &[&Put<'_>]) -> Result<(), Failed> {
@@ -145,23 +165,24 @@ impl Writer {
         if replaces || old_bytes.is_none() {
             self.caller.write::<_, Wrote>("files.create", |options| (name, options))?;
         }
-        self.append(appends.into_iter().map(|line| OperationRow {
-            append: Some(name.to_owned()),
-            line: Some(line),
-            ..OperationRow::default()
-        }))
-    }
-
-    /// Writes posts or lines in transactions: in order, exactly once, and with few disk syncs.
-    fn append(&mut self, operations: impl Iterator<Item = OperationRow>) -> Result<(), Failed> {
-        let bytes = |row: &OperationRow| {
-            [&row.append, &row.line, &row.post].into_iter().flatten().map(String::len).sum::<usize>()
-        };
-        let none: &[OperationRow] = &[];
-        for batch in batches(operations, txn::MOST, bytes) {
-            self.caller.write::<_, TxnAnswer>("kv.txn", |options| (none, &batch, none, options))?;
+        // Transactions write the lines in order, exactly once, and with few disk syncs.
+        for lines in batches(appends.into_iter(), txn::MOST, |line| name.len() + line.len()) {
+            let row = |line| OperationRow { append: Some(name.to_owned()), line: Some(line), ..OperationRow::default() };
+            let rows: Vec<OperationRow> = lines.into_iter().map(row).collect();
+            self.caller.write::<_, TxnAnswer>("kv.txn", |options| (NONE, &rows, NONE, options))?;
         }
         Ok(())
+    }
+}
+
+/// The comparisons, and the alternative operations, of an unconditional transaction.
+const NONE: &[OperationRow] = &[];
+
+/// Replaces the advice to look up an indefinite write, because the next run of the import does that itself.
+fn advise_repeating(failed: Failed) -> Failed {
+    match failed.status {
+        Status::Unknown => Failed { text: "outcome unknown: a write got no response; repeat the import".into(), ..failed },
+        _ => failed,
     }
 }
 

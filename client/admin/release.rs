@@ -3,15 +3,14 @@
 use synod::rpc::system::Version;
 use synod_api::release::Release;
 
-/// Checks a node's release. The error says that `outcome` is the result, and what to do.
-pub(super) fn check(version: &Version, outcome: &str) -> Result<(), String> {
+/// Checks that a node's release is at least `oldest`. The error says that `outcome` is the result, and what to do.
+pub(super) fn check(version: &Version, oldest: Release, outcome: &str) -> Result<(), String> {
     let release = &version.synod;
-    if release.parse().is_ok_and(Release::is_supported) {
+    if release.parse().is_ok_and(|release: Release| release >= oldest) {
         return Ok(());
     }
-    let oldest = Release::OLDEST_SUPPORTED;
     Err(format!(
-        "the cluster runs Synod {release}, and this program needs {oldest} or later; {outcome}; use the \
+        "the cluster runs Synod {release}, and this command needs {oldest} or later; {outcome}; use the \
          program of release {release}, or upgrade the cluster"
     ))
 }

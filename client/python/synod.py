@@ -2071,7 +2071,7 @@ class Keys:
 
         `at` is as for `list`.
         """
-        options: dict[str, Any] = {"delimiter": delimiter} if at is None else {"delimiter": delimiter, "at": at}
+        options: dict[str, Any] = {"delimiter": delimiter, "at": "now" if at is None else at}
         level = Level([], [])
         while True:
             page = self._cluster.call("kv.list", prefix, options)
@@ -2080,8 +2080,7 @@ class Keys:
             if not page["more"]:
                 return level
             options["after"] = max([row["key"] for row in page["entries"][-1:]] + page["prefixes"][-1:])
-            if "revision" in page:
-                options["at"] = int(page["revision"])
+            options.update(_same_revision(page))
 
     def list(
         self,
@@ -2094,12 +2093,11 @@ class Keys:
     ) -> Iterator[Entry]:
         """The keys that begin like this, in order. They are fetched as they are needed.
 
-        With `at`, all are as they were after the change with this counter, or at the moment of the first page for 'now'.
+        All are as they were at the moment of the first page, or with `at` after the change with this counter.
         `start` is the first key that is wanted, and `until` the first that is not. With `newest`, the key that was written last
         comes first.
         """
-        # The order in which keys were written changes, so all pages must show one moment.
-        wanted = {"at": "now" if newest and at is None else at, "from": start, "until": until, "newest": newest or None}
+        wanted = {"at": "now" if at is None else at, "from": start, "until": until, "newest": newest or None}
         options: dict[str, Any] = {name: value for name, value in wanted.items() if value is not None}
         yield from _entries(partial(self._cluster._ask, "kv.list", (prefix,)), options)
 
@@ -2133,8 +2131,12 @@ def _entries(ask: Callable[[dict[str, Any]], _Call], options: dict[str, Any]) ->
         if not page["more"]:
             return
         options["after"] = page["entries"][-1]["key"]
-        if "revision" in page:
-            options["at"] = int(page["revision"])
+        options.update(_same_revision(page))
+
+
+def _same_revision(page: dict[str, Any]) -> dict[str, Any]:
+    """The option with which the next page shows the same state as this one."""
+    return {"at": int(page["revision"])} if "revision" in page else {}
 
 
 class Files:
@@ -2191,15 +2193,15 @@ class Board:
         self._cluster._write("board.strong.delete", (id,), **options)
 
     def list(self) -> Iterator[Post]:
-        """The posts, in order. They are fetched as they are needed."""
-        after: dict[str, Any] = {}
+        """The posts at the moment of the first page, in order. They are fetched as they are needed."""
+        options: dict[str, Any] = {"limit": 1000}
         while True:
-            rows = self._cluster.call("board.strong.list", after)
-            if not rows:
-                return
+            rows = self._cluster.call("board.strong.list", options)
             for row in rows:
                 yield Post(int(row["id"]), row["text"], int(row["author"]))
-            after = {"after": str(int(rows[-1]["id"]))}
+            if not rows or rows[-1].get("more") is False:
+                return
+            options = {"limit": 1000, "after": str(int(rows[-1]["id"])), **_same_revision(rows[-1])}
 
 
 class Decision(NamedTuple):
@@ -2858,14 +2860,17 @@ class Queue:
         return item
 
     def list(self) -> Iterator[dict[str, Any]]:
-        """The items: `id`, `value`, `deliveries`, and `owner` and `token` if a client has it. Fetched as needed."""
+        """The items: `id`, `value`, `deliveries`, and `owner` and `token` if a client has it.
+
+        All are as they were at the moment of the first page. They are fetched as they are needed.
+        """
         after: dict[str, Any] = {}
         while True:
             page = self._cluster.call("queue.list", self.name, after)
             yield from page["entries"]
             if not page["more"]:
                 return
-            after = {"after": str(int(page["entries"][-1]["id"]))}
+            after = {"after": str(int(page["entries"][-1]["id"])), **_same_revision(page)}
 
 
 class _ItemField:

@@ -30,7 +30,8 @@ method! {
 method! {
     /// Lists the posts in log order. Returns an array of structs of id, text, author (node), epoch and `counter`. A
     /// page has at most 2 MiB of text: continue after the last post until a page is empty. Options: limit (int), after
-    /// (string: start after this post ID), newest (boolean: the last posts instead of the first).
+    /// (string: start after this post ID), newest (boolean: the last posts instead of the first), at (int: see
+    /// queue.names). With limit and without newest, the last post also has the page's more and revision.
     reads(Board "strong") "board.strong.list" as List(; options: ReadOptions) -> [PostRow]
 }
 
@@ -43,6 +44,10 @@ pub struct PostRow {
     pub author: u32,
     pub epoch: u64,
     pub counter: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub more: Option<bool>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revision: Option<u64>,
 }
 
 method! {

@@ -65,6 +65,9 @@ pub struct ReadOptions {
     /// For a list: start after this key or ID.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "string_or_u64")]
     pub after: Option<String>,
+    /// For a list or a file: the revision of an earlier page, whose state is read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub at: Option<u64>,
     /// For a list: the maximum number of rows.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub limit: Option<u32>,

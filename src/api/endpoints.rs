@@ -58,7 +58,8 @@ method! {
 
 method! {
     /// Lists the registered instances of a service. Returns entries (an array of structs of id and address) and more
-    /// (boolean). Options: limit (int, default and at most 1000), after (string: start after this ID).
+    /// (boolean). Options: limit (int, default and at most 1000), after (string: start after this ID), at (int: see
+    /// queue.names).
     lists(Kv name) "service.list" as List(name: ServiceName; options: ReadOptions) -> ListedEndpoints
 }
 
@@ -69,6 +70,8 @@ flattened! {
     pub struct ListedEndpoints {
         pub entries: Vec<EndpointRow>,
         pub more: bool,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub revision: Option<u64>,
         flat freshness: Freshness,
     }
 }

@@ -168,8 +168,8 @@ pub const FORGOTTEN: FaultKind = FaultKind {
     code: 123,
     name: "forgotten",
     definite: true,
-    meaning: "the requested revision has been compacted, or key history is disabled. List again, and continue from the \
-              current revision.",
+    meaning: "the requested revision has been compacted, key history is disabled, or the node no longer has the state of a \
+              list's first page. List again, and continue from the current revision.",
 };
 
 /// The node to be added is already a member.

@@ -61,6 +61,9 @@ pub struct KeyOptions {
     /// Lists one level of keys, whose levels this string separates.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub delimiter: Option<String>,
+    /// For a list: read a state that the node keeps whole, instead of the key history.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub snapshot: Option<bool>,
 }
 
 impl Options for KeyOptions {

@@ -87,8 +87,10 @@ method! {
     /// newest (boolean: most recently written first), keys (boolean: return the array keys instead of entries) and
     /// count (boolean: return only the number of keys). With delimiter (string) it lists one level: keys that contain it
     /// after the prefix are left out, and the array prefixes has their distinct beginnings through the delimiter;
-    /// continue after the greater of the last key and the last prefix. Without at, newest and delimiter, an entry has
-    /// session or expires_in_ms as in kv.get.
+    /// continue after the greater of the last key and the last prefix. Without newest and delimiter, a result with
+    /// more has revision: pass it as at with the next page, so that all pages show one state. Its entries have session or
+    /// expires_in_ms as in kv.get, unless they come from the key history. With snapshot (boolean) they never do, and the
+    /// node keeps the state of every page, so that other lists and files can be read at that revision; fault 123 if it has not kept the state of at.
     lists(Kv prefix) "kv.list" as List(prefix: String; options: KeyOptions) -> Listed
 }
 

@@ -22,6 +22,7 @@ pub mod locks;
 pub mod method;
 pub mod outcome;
 pub mod overlay;
+pub mod pages;
 pub mod paxos;
 pub mod queues;
 pub mod register;

@@ -39,7 +39,7 @@ method! {
 method! {
     /// Lists the items of a queue, in order. Returns entries (an array of structs of id, value, deliveries and, for a
     /// leased item, owner and token) and more (boolean). Options: limit (int, default and at most 1000), after (string:
-    /// start after this ID). lock.list shows the waiting clients.
+    /// start after this ID), at (int: see queue.names). lock.list shows the waiting clients.
     reads(Lock name) "queue.list" as List(name: String; options: ReadOptions) -> ListedItems
 }
 
@@ -50,6 +50,8 @@ flattened! {
     pub struct ListedItems {
         pub entries: Vec<ItemRow>,
         pub more: bool,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub revision: Option<u64>,
         flat freshness: Freshness,
     }
 }
@@ -69,8 +71,9 @@ pub struct ItemRow {
 
 method! {
     /// Lists the non-empty queues by name. Returns entries (an array of structs of name and items, the item count) and
-    /// more (boolean). Options: limit (int, default and at most 1000), after (string: start after this name). Requires
-    /// read access to all locks.
+    /// more (boolean). Options: limit (int, default and at most 1000), after (string: start after this name). If more
+    /// is true, the result also has revision: pass it as at (int) with the next page, so that all pages show one state.
+    /// Fault 123 if the node has not kept that state. Requires read access to all locks.
     lists(Lock "") "queue.names" as Names(; options: ReadOptions) -> ListedQueues
 }
 
@@ -81,6 +84,8 @@ flattened! {
     pub struct ListedQueues {
         pub entries: Vec<QueueRow>,
         pub more: bool,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub revision: Option<u64>,
         flat freshness: Freshness,
     }
 }

@@ -24,6 +24,12 @@ impl Release {
     /// The oldest release that may run in one cluster with this one: the last release.
     pub const OLDEST_SUPPORTED: Self = Self([0, 6, 0]);
 
+    /// The release with these numbers.
+    #[must_use]
+    pub const fn new(major: u32, minor: u32, patch: u32) -> Self {
+        Self([major, minor, patch])
+    }
+
     /// Whether nodes of this release may run beside this program.
     #[must_use]
     pub fn is_supported(self) -> bool {

@@ -64,7 +64,7 @@ method! {
 method! {
     /// Lists the open sessions, oldest first. Returns entries (an array of structs of id, ttl_ms, keys and locks (the
     /// numbers bound to the session) and, if set, name) and more (boolean). Options: limit (int, default and at most
-    /// 1000), after (string: start after this ID). Requires read access to all locks.
+    /// 1000), after (string: start after this ID), at (int: see queue.names). Requires read access to all locks.
     lists(Lock "") "session.list" as List(; options: ReadOptions) -> ListedSessions
 }
 
@@ -75,6 +75,8 @@ flattened! {
     pub struct ListedSessions {
         pub entries: Vec<SessionRow>,
         pub more: bool,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub revision: Option<u64>,
         flat freshness: Freshness,
     }
 }

@@ -1,8 +1,8 @@
 //! The strong board, which is in the replicated log, and the eventual board, which each node serves alone.
 
 use synod_api::board::{self as strong, BoardRow, PostRow};
-use synod_api::calls::ReadOptions;
 use synod_api::eventual::{self, EntryRow, ListOptions};
+use synod_api::pages::all_rows;
 
 use crate::failover::Effect;
 use crate::{Client, Result, Watch};
@@ -56,13 +56,10 @@ impl Client {
         self.write::<strong::Delete, _>(|options| (id, options)).map(drop)
     }
 
-    /// Returns all posts, in order.
+    /// Returns all posts of one revision, in order.
     pub fn posts(&self) -> Result<Vec<Post>> {
-        all_pages(|last: Option<&Post>| {
-            let after = last.map(|post| post.id.to_string());
-            let page = self.read::<strong::List, _>(|options| (ReadOptions { after: after.clone(), ..options },))?;
-            Ok(page.into_iter().map(|PostRow { id, text, .. }| Post { id, text }).collect())
-        })
+        let rows = all_rows(|start| self.read::<strong::List, _>(|options| (start.options(options),)))?;
+        Ok(rows.into_iter().map(|PostRow { id, text, .. }| Post { id, text }).collect())
     }
 
     /// Watches the board for changes after a revision. To miss no change, get the revision from [`Client::revision`]
@@ -97,23 +94,15 @@ impl Client {
 
     /// Returns the posts that one node has, in the order of their IDs.
     pub fn eventual_posts(&self) -> Result<Vec<EventualPost>> {
-        let mut caller = self.caller();
-        all_pages(|last: Option<&EventualPost>| {
-            let options = ListOptions { after: last.map(|post| post.id.clone()), ..ListOptions::default() };
+        let (mut caller, mut posts) = (self.caller(), Vec::<EventualPost>::new());
+        loop {
+            let options = ListOptions { after: posts.last().map(|post| post.id.clone()), ..ListOptions::default() };
             let page = caller.call::<eventual::List, _>(Effect::Read, |_| (&options,))?;
+            if page.is_empty() {
+                return Ok(posts);
+            }
             let post = |EntryRow { id, text, .. }| EventualPost { id: id.to_string(), text: text.unwrap_or_default() };
-            Ok(page.into_iter().map(post).collect())
-        })
-    }
-}
-
-fn all_pages<T>(mut page_after: impl FnMut(Option<&T>) -> Result<Vec<T>>) -> Result<Vec<T>> {
-    let mut all = Vec::new();
-    loop {
-        let page = page_after(all.last())?;
-        if page.is_empty() {
-            return Ok(all);
+            posts.extend(page.into_iter().map(post));
         }
-        all.extend(page);
     }
 }

@@ -34,6 +34,7 @@ mod clock;
 pub(crate) mod deadlines;
 pub mod disk_full;
 pub(crate) mod forwarded;
+pub mod kept;
 pub(crate) mod leadership_transfer;
 mod membership;
 pub(super) mod message;
@@ -53,6 +54,7 @@ use clock::{CHECKPOINT_MS, Clock, TICK_MS};
 use deadlines::Deadlines;
 use disk_full::DiskState;
 use forwarded::Forwarded;
+use kept::KeptStates;
 use leadership_transfer::PendingTransfer;
 use membership::{Addition, ConfigMaster};
 pub use message::{Failure, Message};
@@ -140,6 +142,7 @@ pub struct Replica {
     reported: Reported,
     compaction: Compaction,
     backup: BackupSource,
+    kept: KeptStates,
     disk: DiskState,
     /// Whether the log contains commands that this build does not support.
     is_too_old: bool,
@@ -199,6 +202,7 @@ impl Replica {
             reported: Reported::default(),
             compaction: Compaction::default(),
             backup: BackupSource::default(),
+            kept: KeptStates::default(),
             disk: DiskState::default(),
             is_too_old: false,
             is_diverged: false,
@@ -242,6 +246,7 @@ impl Replica {
         // Heartbeats carry the log time only while some session, lock or key can expire.
         self.bully.set_time(self.clock.shared_bound().filter(|_| self.services.can_expire()));
         self.backup.on_tick(self.now_ticks);
+        self.kept.on_tick(self.now_ticks);
         self.disk.yield_if_full(&self.log, self.now_ticks);
         self.bully.on_tick(out);
         self.log.set_quiet(self.bully.is_quiet());
@@ -536,6 +541,7 @@ impl Replica {
         if let Some(snapshot) = self.log.durable().snapshot.as_ref().filter(|snapshot| snapshot.slot > self.applied) {
             (self.services, self.applied) = (snapshot.state.clone(), snapshot.slot);
             self.reported.snapshot = self.applied;
+            self.kept.on_snapshot();
             self.clock.observe_snapshot(self.id, &self.log, &self.services);
             // The results of entries that the snapshot covers are unknown.
             self.fail_calls_through(self.applied, out);
@@ -855,6 +861,7 @@ impl Replica {
             let command = calls::with_log_time(command.to_vec(), self.now_ticks * TICK_MS);
             return self.services.apply(at, &command, &mut self.changes);
         });
+        self.kept.on_applied(command.len());
         self.services.apply(at, command, &mut self.changes)
     }
 

@@ -16,6 +16,7 @@ pub use synod_api::locks::{LockAnswer, LockOptions, LockRow};
 pub use synod_api::method::AnswerOptions;
 pub use synod_api::outcome::OutcomeAnswer;
 pub use synod_api::overlay::{FingerRow, KeyAnswer, OverlayOptions, OwnRow, PointRow, RingAnswer};
+pub use synod_api::pages::{PageStart, all_rows, each_row};
 pub use synod_api::paxos::{
     Decided, DecidedOptions, DecisionOptions, DecisionRow, ListedDecisions, ProposeOptions, Proposed, Whose,
 };

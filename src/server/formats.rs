@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 use synod_protocol::service::command;
 use {synod_history as history, synod_lab as lab, synod_store as store};
 
+/// The version of the export format.
+pub const EXPORT: u32 = 3;
+
 /// The supported versions of one format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versions {
@@ -24,7 +27,7 @@ pub fn all() -> BTreeMap<String, Versions> {
         ("commands", 1, command::VERSION.into()),
         ("database", store::OLDEST_FORMAT as u32, store::FORMAT_WITH_VOTES as u32),
         ("explorer_run", 1, 1),
-        ("export", 1, 2),
+        ("export", 1, EXPORT),
         ("history", 1, history::VERSION as u32),
         ("journal", 1, store::journal::Format::Exact as u32),
         ("seal", 1, 3),

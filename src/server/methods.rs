@@ -23,6 +23,7 @@ mod kv;
 mod locks;
 mod outcome;
 mod overlay;
+mod pages;
 mod paxos;
 mod plan;
 mod queues;

@@ -20,6 +20,7 @@ use synod::xmlrpc::Value;
 use tempfile::TempDir;
 
 use crate::cluster::replicated_log::load::to_change;
+use crate::support::exports::records;
 use crate::support::nodes::{Nodes, SYNOD, address_of, fault, retry_unavailable};
 use crate::support::ports::Ports;
 use crate::support::process::Process;
@@ -338,7 +339,7 @@ fn import_reproduces_keys_files_and_posts_idempotently() {
     let _: Wrote = to.call(0, "files.append", &("file", "one"));
     let export = |nodes: &Nodes, arguments: &[&str]| {
         let address = address_of(nodes.ports.at(0));
-        stdout_of(synod(&[&["export", "--connect", &*address][..], arguments].concat(), &[]))
+        records(&stdout_of(synod(&[&["export", "--connect", &*address][..], arguments].concat(), &[])))
     };
     let exported = export(&from, &[]);
     assert_eq!(exported.lines().count(), 1206 + 2 + 2);

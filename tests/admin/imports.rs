@@ -10,6 +10,7 @@ use synod::api::{Got, Wrote};
 use synod::protocol::service::limits::Limits;
 use tempfile::TempDir;
 
+use crate::support::exports::records;
 use crate::support::nodes::{Nodes, SYNOD, address_of};
 use crate::support::process::{Process, Ran};
 
@@ -28,7 +29,7 @@ fn import(nodes: &Nodes, options: &[&str], input: &str) -> Ran {
 fn export(nodes: &Nodes) -> String {
     let ran = Ran::run(&mut synod(nodes, &["export"]), "");
     ran.assert_exit(0);
-    ran.stdout
+    records(&ran.stdout)
 }
 
 fn lines(records: impl IntoIterator<Item = Json>) -> String {

@@ -129,7 +129,7 @@ fn synod_clients_decode_large_numbers_in_every_field() {
     let (version, epoch, counter, session, expires_in_ms) = (long, long, long, long, long);
     assert_round_trip(&Got { found: true, value: None, version, epoch, counter, session, expires_in_ms, freshness });
     let row = SessionRow { id: LONG, name: None, ttl_ms: LONG, keys: LONG, locks: LONG };
-    assert_round_trip(&ListedSessions { entries: vec![row], more: false, freshness });
+    assert_round_trip(&ListedSessions { entries: vec![row], more: false, revision: long, freshness });
     assert_round_trip(&Renewed { ttl_ms: LONG });
     assert_round_trip(&Listed { count: Some(LONG), revision: Some(LONG), freshness, ..Listed::default() });
     assert_round_trip(&Watched { events: vec![], next: LONG, position: None });

@@ -17,6 +17,7 @@ use synod::protocol::values::shown;
 use synod::xmlrpc::{Value, to_fragment};
 
 use crate::support::http::{get, post};
+use crate::support::exports::records;
 use crate::support::nodes::{Nodes, address_of, fault};
 use crate::support::shell::Shell;
 use crate::support::{until, wait_for};
@@ -113,7 +114,7 @@ fn shell(nodes: &Nodes, command: &str) -> Json {
 fn export(nodes: &Nodes) -> String {
     let ran = Shell::bare().with(["export", "--connect", &address_of(nodes.ports.first())]).run("");
     assert_eq!(ran.code, Some(0), "{}", ran.stderr);
-    ran.stdout
+    records(&ran.stdout)
 }
 
 #[track_caller]

@@ -1,4 +1,4 @@
-//! The lines of an export. Version 2 adds `ttl_ms` and queue items.
+//! The lines of an export. Version 2 adds `ttl_ms` and queue items, and version 3 the [marks](super::marks).
 
 use std::collections::BTreeMap;
 
@@ -124,7 +124,8 @@ impl Line {
 /// Whether a JSON object with these member names resembles an export line, despite extra or missing members.
 pub(crate) fn is_like_a_line<N: Iterator<Item = String>>(names: impl Fn() -> N) -> bool {
     let has = |wanted: &str| names().any(|name| name == wanted);
-    KINDS.iter().any(|(kind, contents, _)| has(kind) && contents.iter().any(|content| has(content)))
+    has(super::marks::MEMBER)
+        || KINDS.iter().any(|(kind, contents, _)| has(kind) && contents.iter().any(|content| has(content)))
         || names().all(|name| KINDS.iter().any(|(kind, contents, _)| is_member(kind, contents, &name)))
 }
 

@@ -11,6 +11,7 @@ use super::foreign::Converter;
 use super::format::{Format, recognize};
 use super::json;
 use crate::admin::export::line::{Line, truncate};
+use crate::admin::export::marks::{self, Marks};
 use crate::cluster::failed::Failed;
 
 #[cfg(test)]
@@ -59,6 +60,7 @@ impl Input {
         let (keys, files, queues, posts) = Default::default();
         let mut input = Self { format, unit, count: 0, keys, files, queues, posts };
         let (mut converter, mut entries) = (Converter::new(format, given.is_some()), 0);
+        let mut marks = Marks::default();
         for record in records.iter() {
             let (number, record) = record.map_err(Failed::usage)?;
             if record.len() > MAX_RECORD_BYTES {
@@ -67,6 +69,10 @@ impl Input {
                     "{unit} {number}: {}{why}; split it, or remove it",
                     subject(format, record)
                 )));
+            }
+            if format == Format::Synod && is_mark(record) {
+                marks.add(record).map_err(|why| Failed::usage(format!("{unit} {number}: {why}")))?;
+                continue;
             }
             let line = if format == Format::Synod { Line::read(record).map(Some) } else { converter.convert(record) };
             let invalid = |why| {
@@ -86,6 +92,7 @@ impl Input {
                 input.add(number, record, line, replaces)?;
             }
         }
+        marks.check().map_err(Failed::usage)?;
         converter.finish().map_err(Failed::usage)?;
         Ok(input)
     }
@@ -118,6 +125,11 @@ impl Input {
             None => Ok(()),
         }
     }
+}
+
+/// The search for the name saves parsing the members of every record.
+fn is_mark(record: &str) -> bool {
+    record.contains(marks::MEMBER) && json::members(record).any(|(name, _)| name == marks::MEMBER)
 }
 
 /// Names a record's key, queue or file for a message, as in `key 'a': `; empty if it has no readable name.

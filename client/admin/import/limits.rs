@@ -5,6 +5,7 @@ use synod::api::{FileRow, LimitsAnswer};
 use synod::protocol::faults::FORBIDDEN;
 use synod::protocol::service::limits::Limits;
 
+use super::appends::Append;
 use super::plan::{FileWrite, Plan, Put, Size};
 use crate::admin::export::export_queues;
 use crate::admin::export::line::Line;
@@ -20,20 +21,25 @@ pub(super) fn check(caller: &mut Caller, plan: &Plan<'_>, unit: &str) -> Result<
         check_files(caller, &plan.files)?;
     }
     let limits = Limits::default();
-    if !plan.items.is_empty() {
+    let (mut items, mut posts) = (Vec::new(), Vec::new());
+    for (_, append) in &plan.appends {
+        match append {
+            Append::Item { queue, value } => items.push((None, (queue.len() + value.as_str().len()) as u64)),
+            Append::Posts(batch) => posts.extend(batch.iter().map(|post| (None, post.len() as u64))),
+        }
+    }
+    if !items.is_empty() {
         let mut used = Size::default();
-        let listed = export_queues(caller, "", &mut |line| {
+        let listed = export_queues(caller, "", None, &mut |line| {
             if let Line::Item { queue, value } = line {
                 used.add((queue.len() + value.as_str().len()) as u64);
             }
             Ok(())
         });
         unless_forbidden("queues", listed)?;
-        let items = plan.items.iter().map(|(queue, value)| (None, (queue.len() + value.as_str().len()) as u64));
-        check_fixed("queue items", usage(used, items), limits.items, limits.items_bytes)?;
+        check_fixed("queue items", usage(used, items.into_iter()), limits.items, limits.items_bytes)?;
     }
-    let posts = plan.posts.iter().map(|post| (None, post.len() as u64));
-    check_fixed("posts", usage(plan.board, posts), limits.posts, limits.board_bytes)
+    check_fixed("posts", usage(plan.board, posts.into_iter()), limits.posts, limits.board_bytes)
 }
 
 fn check_keys(caller: &mut Caller, puts: &[Put<'_>], unit: &str) -> Result<(), Failed> {

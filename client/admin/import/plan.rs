@@ -1,16 +1,14 @@
 //! Compares an import with the cluster, and finds the writes that it needs. Nothing here writes.
 
-use std::collections::HashMap;
-use std::hash::Hash;
-
 use synod::protocol::service::limits::Limits;
-use synod::protocol::types;
 use synod::xmlrpc::Value;
 
+use super::appends::{self, Append};
 use super::input::{Input, Key};
 use super::multicall::{Call, call_all, key_batches, result};
+use super::progress::Progress;
 use crate::admin::export::line::encode_value;
-use crate::admin::export::{items, lines_of, posts};
+use crate::admin::export::lines_of;
 use crate::cluster::caller::Caller;
 use crate::cluster::failed::Failed;
 
@@ -18,9 +16,8 @@ use crate::cluster::failed::Failed;
 pub(super) struct Plan<'a> {
     pub(super) puts: Vec<Put<'a>>,
     pub(super) files: Vec<FileWrite<'a>>,
-    /// Items with the names of their queues.
-    pub(super) items: Vec<(&'a str, &'a types::Value)>,
-    pub(super) posts: Vec<&'a String>,
+    /// The missing items and posts in the order of their writes, each with the index of its step.
+    pub(super) appends: Vec<(usize, Append<'a>)>,
     /// The size of the board's existing posts; zero if the input has no posts.
     pub(super) board: Size,
 }
@@ -80,8 +77,8 @@ pub(super) struct Planner<'a> {
 }
 
 impl Planner<'_> {
-    pub(super) fn plan<'a>(&mut self, input: &'a Input) -> Result<Plan<'a>, Failed> {
-        let (mut puts, mut files, mut missing_items) = (Vec::new(), Vec::new(), Vec::new());
+    pub(super) fn plan<'a>(&mut self, input: &'a Input, progress: &Progress) -> Result<Plan<'a>, Failed> {
+        let (mut puts, mut files) = (Vec::new(), Vec::new());
         for batch in key_batches(input.keys.values(), |key| *key) {
             puts.extend(self.puts(&batch)?);
         }
@@ -90,18 +87,8 @@ impl Planner<'_> {
             files.extend(self.file_write(name, *number, lines)?);
         }
         files.sort_by_key(|file| file.old_bytes < Some(file.new_bytes));
-        for (queue, values) in &input.queues {
-            let values = missing(values, |visit| items(self.caller, queue, visit))?;
-            missing_items.extend(values.into_iter().map(|value| (queue.as_str(), value)));
-        }
-        let mut board = Size::default();
-        let posts = missing(&input.posts, |visit| {
-            posts(self.caller, |post| {
-                board.add(post.len() as u64);
-                visit(post)
-            })
-        })?;
-        Ok(Plan { puts, files, items: missing_items, posts, board })
+        let (appends, board) = appends::missing(self.caller, input, progress)?;
+        Ok(Plan { puts, files, appends, board })
     }
 
     /// The writes for one batch of keys.
@@ -139,7 +126,7 @@ impl Planner<'_> {
         number: usize,
         lines: &[String],
     ) -> Result<Option<FileWrite<'a>>, Failed> {
-        let old = lines_of(self.caller, name)?;
+        let old = lines_of(self.caller, name, None)?;
         let old_bytes = old.as_deref().map(file_bytes);
         let present = match &old {
             None => Some(0),
@@ -173,30 +160,6 @@ impl Planner<'_> {
     fn conflict(&self, number: usize, what: &str) -> Failed {
         Failed::refused(format!("{} {number}: {what}; use --replace to overwrite it", self.unit))
     }
-}
-
-/// Returns the posts or queue items of the input that the cluster lacks, counting duplicates. `list` reads the
-/// cluster's items. It is not called if the input has no such items, so a user needs access only to the kinds of data
-/// in the input.
-fn missing<T: Eq + Hash>(
-    wanted: &[T],
-    list: impl FnOnce(&mut dyn FnMut(T) -> Result<(), Failed>) -> Result<(), Failed>,
-) -> Result<Vec<&T>, Failed> {
-    let mut present: HashMap<T, u64> = HashMap::new();
-    if !wanted.is_empty() {
-        list(&mut |found| {
-            *present.entry(found).or_default() += 1;
-            Ok(())
-        })?;
-    }
-    let is_missing = |row: &&T| match present.get_mut(*row) {
-        Some(count @ 1..) => {
-            *count -= 1;
-            false
-        }
-        _ => true,
-    };
-    Ok(wanted.iter().filter(is_missing).collect())
 }
 
 fn file_bytes(lines: &[String]) -> u64 {

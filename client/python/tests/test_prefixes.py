@@ -19,6 +19,22 @@ class Prefixes(unittest.TestCase):
         for start in range(0, len(keys), 100):
             self.kv.txn([], [{"put": key, "value": 1} for key in keys[start : start + 100]])
 
+    def test_all_pages_show_one_revision(self):
+        self.fill([f"pages/k{number}" for number in range(1100)] + ["pages/z"])
+        keys = self.kv.list("pages/")
+        next(keys)
+        self.kv.txn([], [{"delete": "pages/z"}, {"put": "pages/a", "value": 1}])
+        self.assertEqual(list(keys)[-1].key, "pages/z")
+
+        jobs, board = self.cluster.queue("pages"), self.cluster.board
+        for add, rows in ((jobs.put, jobs.list), (board.post, board.list)):
+            for number in range(1001):
+                add(str(number))
+            listed = rows()
+            next(listed)
+            add("later")
+            self.assertEqual(len(list(listed)), 1000)
+
     def test_delete_prefix(self):
         self.fill(["a/1", "a/2", "ab"])
         with self.cluster.lock("lock", ttl=600) as lock:

@@ -76,18 +76,6 @@ fn on(port: Option<Port>) -> String {
     and(port.map(|port| format!("on {port}")))
 }
 
-/// Collects all rows of a paginated method. `page` receives the last row so far as its cursor.
-fn all_pages<T, E>(mut page: impl FnMut(Option<&T>) -> Result<Vec<T>, E>) -> Result<Vec<T>, E> {
-    let mut rows = Vec::new();
-    loop {
-        let more = page(rows.last())?;
-        if more.is_empty() {
-            return Ok(rows);
-        }
-        rows.extend(more);
-    }
-}
-
 pub(super) fn put_wrote(console: &mut Console, done: &Answered<Wrote>) {
     console.put_all(json!({ "node": done.node.number(), "epoch": done.answer.epoch, "counter": done.answer.counter }));
 }

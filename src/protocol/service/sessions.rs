@@ -182,7 +182,7 @@ impl Sessions {
     }
 
     /// The sessions with higher IDs, in order.
-    pub(crate) fn after(&self, id: u64) -> impl Iterator<Item = (u64, &Session)> {
+    pub fn after(&self, id: u64) -> impl Iterator<Item = (u64, &Session)> {
         self.open.range((Bound::Excluded(id), Bound::Unbounded)).map(|(id, session)| (*id, session))
     }
 

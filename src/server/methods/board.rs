@@ -11,8 +11,9 @@ use synod_protocol::service::reply::{Position, Reply};
 use synod_xmlrpc::Fault;
 
 use super::cursor::next_position;
+use super::pages::read_state;
 use super::plan::{Caller, Method, NodeInfo, Plan, Topic};
-use super::reads::{after_id, read, respond_with, watch};
+use super::reads::{after_id, respond_with, watch};
 use super::writes::write;
 
 impl Method for Post {
@@ -43,26 +44,30 @@ impl Method for List {
     type Node = NodeInfo;
 
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Vec<PostRow>>, Fault> {
-        read(self.options, node_info, |strong, options| {
-            let row = |(id, post): (u64, Entry)| PostRow {
-                id,
-                text: post.text.to_string(),
-                author: post.author,
-                epoch: post.at.epoch,
-                counter: post.at.counter,
-            };
-            let after = after_id(options, "a post ID")?;
-            let limit = options.limit.map_or(usize::MAX, |limit| limit as usize);
-            let posts = match options.newest {
-                Some(true) if after > 0 => {
-                    return Err(BAD_OPTION.fault("the options after and newest are mutually exclusive"));
-                }
-                Some(true) => strong.services().board_newest(limit),
-                _ => strong.services().board_list(after, limit).entries,
-            };
-            Ok(posts.into_iter().map(row).collect())
+        let after = after_id(&self.options, "a post ID")?;
+        let (is_newest, is_limited) = (self.options.newest == Some(true), self.options.limit.is_some());
+        if is_newest && after > 0 {
+            return Err(BAD_OPTION.fault("the options after and newest are mutually exclusive"));
+        }
+        read_state(self.options, node_info, move |reading| {
+            let (services, limit) = (&reading.state.services, reading.options.limit.map_or(usize::MAX, |it| it as usize));
+            if is_newest {
+                let rows = services.board_newest(limit).into_iter().map(post_row).collect();
+                return Ok(reading.respond(false, rows));
+            }
+            let page = services.board_list(after, limit);
+            let mut rows: Vec<PostRow> = page.entries.into_iter().map(post_row).collect();
+            if is_limited && let Some(last) = rows.last_mut() {
+                (last.more, last.revision) = (Some(page.more), reading.revision_if(page.more));
+            }
+            Ok(reading.respond(is_limited && page.more, rows))
         })
     }
+}
+
+fn post_row((id, post): (u64, Entry)) -> PostRow {
+    let Position { epoch, counter } = post.at;
+    PostRow { id, text: post.text.to_string(), author: post.author, epoch, counter, more: None, revision: None }
 }
 
 impl Method for Watch {

@@ -6,12 +6,11 @@ use synod_api::calls::Wrote;
 use synod_api::endpoints::{EndpointRow, Follow, List, ListedEndpoints, Register, ServiceName};
 use synod_api::faults::BAD_OPTION;
 use synod_api::kv::{Put, Watch, WatchOptions, Watched};
-use synod_protocol::service::kv::KvEntry;
-use synod_protocol::service::limits::Limits;
+use synod_protocol::service::kv::{KvEntry, Page};
 use synod_xmlrpc::Fault;
 
+use super::pages::read_state;
 use super::plan::{Caller, Method, NodeInfo, Plan};
-use super::reads::{freshness, read};
 
 impl Method for Register {
     type Node = NodeInfo;
@@ -32,16 +31,16 @@ impl Method for List {
 
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<ListedEndpoints>, Fault> {
         let Self { name: ServiceName(prefix), options } = self;
-        read(options, node_info, move |strong, options| {
-            let after = options.after.as_ref().map(|id| format!("{prefix}{id}"));
-            let most = options.limit.map_or(Limits::PAGE, |limit| limit as usize).min(Limits::PAGE);
-            let page = strong.services().kv_list(&prefix, after.as_deref(), most);
+        read_state(options, node_info, move |reading| {
+            let after = reading.options.after.as_ref().map(|id| format!("{prefix}{id}"));
+            let Page { entries, more } = reading.state.services.kv_list(&prefix, after.as_deref(), reading.limit());
             let row = |(key, KvEntry { value: address, .. }): (Arc<str>, KvEntry)| EndpointRow {
                 id: key.strip_prefix(&*prefix).unwrap_or(&key).to_owned(),
                 address,
             };
-            let entries = page.entries.into_iter().map(row).collect();
-            Ok(ListedEndpoints { entries, more: page.more, freshness: freshness(options, strong) })
+            let (entries, revision) = (entries.into_iter().map(row).collect(), reading.revision_if(more));
+            let page = ListedEndpoints { entries, more, revision, freshness: reading.freshness };
+            Ok(reading.respond(more, page))
         })
     }
 }

@@ -11,8 +11,9 @@ use synod_protocol::service::reply::Position;
 use synod_xmlrpc::Fault;
 
 use super::cursor::{HistoryId, Relation, foreign_fault, next_position, relation};
+use super::pages::read_copy;
 use super::plan::{Caller, Method, NodeInfo, Plan};
-use super::reads::{is_local, log_of, read_copy, read_host};
+use super::reads::{is_local, log_of, read_host};
 use super::writes::fenced_write;
 
 impl Method for Create {

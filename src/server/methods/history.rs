@@ -11,15 +11,15 @@ use synod_protocol::service::reply::{Position, Reply};
 use synod_xmlrpc::Fault;
 
 use super::kv::event_row;
+use super::pages::read_copy;
 use super::plan::{Caller, Method, NodeInfo, Plan};
-use super::reads::read_copy;
 use super::writes::write;
 
 /// The options that all reads share.
 pub(super) fn read_options(options: &KeyOptions) -> ReadOptions {
     let KeyOptions { read, max_behind_ms, deadline_ms, i8, limit, newest, .. } = *options;
     // All fields are listed, so that the compiler flags a new option.
-    ReadOptions { read, max_behind_ms, deadline_ms, i8, after: options.after.clone(), limit, newest }
+    ReadOptions { read, max_behind_ms, deadline_ms, i8, after: options.after.clone(), at: None, limit, newest }
 }
 
 /// The maximum number of rows in a response.

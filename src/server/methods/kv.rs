@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use synod_api::calls::{Freshness, Wrote};
+use synod_api::calls::{Freshness, ReadOptions, Wrote};
 use synod_api::faults::BAD_OPTION;
 use synod_api::history::{HistoryRow, KeyOptions, Revision};
 use synod_api::kv::{
@@ -20,13 +20,13 @@ use synod_protocol::service::kv::query::{Child, Range};
 use synod_protocol::service::kv::{KvChange, KvEntry, Page};
 use synod_protocol::service::limits::Limits;
 use synod_protocol::service::reply::{Position, Reply};
-use synod_protocol::strong::Replica;
 use synod_xmlrpc::Fault;
 
 use super::cursor::{HistoryId, next_position};
 use super::history::{page_limit, read_options, revision_number};
+use super::pages::{Reading, read_copy, read_history, read_state};
 use super::plan::{Caller, Method, NodeInfo, Plan, Topic};
-use super::reads::{freshness, read, read_copy, respond_with, watch};
+use super::reads::{freshness, read, respond_with, watch};
 use super::writes::{fence, fenced_write, plan_command, put_action, write};
 
 impl Method for Put {
@@ -91,18 +91,18 @@ impl Method for Get {
         read(read_options(&options), node_info, move |strong, options| {
             let services = strong.services();
             let got = key_result(services.kv_get(&key).as_ref(), freshness(options, strong));
-            let (session, expires_in_ms) = lifetime(strong, &key);
+            let (session, expires_in_ms) = lifetime(services, strong.shown_time_ms(), &key);
             Ok(Got { session, expires_in_ms, ..got })
         })
     }
 }
 
-/// A key's session, and the milliseconds left of its TTL.
-fn lifetime(strong: &Replica, key: &str) -> (Option<u64>, Option<u64>) {
-    match strong.services().kv_life(key) {
+/// A key's session, and the milliseconds left of its TTL at the log time `time_ms`.
+fn lifetime(services: &Services, time_ms: u64, key: &str) -> (Option<u64>, Option<u64>) {
+    match services.kv_life(key) {
         None => (None, None),
         Some(Lifetime::Session(id)) => (Some(id), None),
-        Some(Lifetime::Until(ends_ms)) => (None, Some(ends_ms.saturating_sub(strong.shown_time_ms()))),
+        Some(Lifetime::Until(ends_ms)) => (None, Some(ends_ms.saturating_sub(time_ms))),
     }
 }
 
@@ -131,21 +131,39 @@ impl Method for List {
                 BAD_OPTION.fault("delimiter must not be empty, and excludes newest and count; nothing was read")
             );
         }
-        if at.is_some() || scans || options.delimiter.is_some() {
-            return read_copy(read_options(&options), node_info, move |services, freshness| {
-                Ok(Listed { freshness, ..list_at(services, &prefix, &options)? })
-            });
+        let (is_plain, is_snapshot) = (!scans && options.delimiter.is_none(), options.snapshot == Some(true));
+        if is_snapshot && !is_plain {
+            return Err(BAD_OPTION.fault("snapshot excludes delimiter, newest and count; nothing was read"));
         }
-        read(read_options(&options), node_info, move |strong, reading| {
-            let (range, after) = (range(&options, &prefix), options.after.as_deref());
-            let page = strong.services().kv_list_now(&range, after, page_limit(&options));
-            let mut listed = Listed { freshness: freshness(reading, strong), ..list_result(page, &options) };
-            for row in &mut listed.entries {
-                (row.session, row.expires_in_ms) = lifetime(strong, &row.key);
+        let revision = if let Some(Revision::At(revision)) = at { Some(revision) } else { None };
+        let reading = ReadOptions { at: revision, ..read_options(&options) };
+        if is_snapshot || is_plain && revision.is_none() {
+            return read_state(reading, node_info, move |reading| Ok(list_state(reading, &prefix, &options)));
+        }
+        read_history(reading, node_info, move |reading| {
+            if is_plain && revision == Some(reading.state.revision()) {
+                return list_state(reading, &prefix, &options);
             }
-            Ok(listed)
+            // Whether more pages follow is known only after the scan.
+            let may_continue = at == Some(Revision::Now) && count != Some(true);
+            reading.respond_later(may_continue, move |services, freshness| {
+                Ok(Listed { freshness, ..list_at(services, &prefix, &options)? })
+            })
         })
     }
+}
+
+/// Lists the keys of a whole state, with their sessions and TTLs.
+fn list_state(reading: Reading, prefix: &str, options: &KeyOptions) -> Plan<Listed> {
+    let services = &reading.state.services;
+    let page = services.kv_list_now(&range(options, prefix), options.after.as_deref(), reading.limit());
+    let continues = page.more || options.snapshot == Some(true);
+    let (revision, freshness) = (reading.revision_if(continues || options.at.is_some()), reading.freshness);
+    let mut listed = Listed { revision, freshness, ..list_result(page, options) };
+    for row in &mut listed.entries {
+        (row.session, row.expires_in_ms) = lifetime(services, reading.state.time_ms, &row.key);
+    }
+    reading.respond(continues, listed)
 }
 
 /// Lists keys at a given revision, or sorted by something other than the key. This may scan all keys.

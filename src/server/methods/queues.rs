@@ -5,15 +5,16 @@ use synod_api::locks::LockAnswer;
 use synod_api::queues::{Acknowledge, ItemRow, List, ListedItems, ListedQueues, Names, Put, QueueRow, Take};
 use synod_api::values::check_size;
 use synod_protocol::service::command::Action;
-use synod_protocol::service::limits::Limits;
+use synod_protocol::service::kv::Page;
 use synod_protocol::service::locks::Share;
 use synod_protocol::service::queues::Item;
 use synod_protocol::service::reply::Reply;
 use synod_xmlrpc::Fault;
 
 use super::locks::waiting::LockRequest;
+use super::pages::read_state;
 use super::plan::{Caller, Method, NodeInfo, Plan};
-use super::reads::{after_id, freshness, read};
+use super::reads::after_id;
 use super::writes::{fenced_write, write};
 
 impl Method for Put {
@@ -54,16 +55,16 @@ impl Method for List {
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<ListedItems>, Fault> {
         let Self { name, options } = self;
         let after = after_id(&options, "an item ID")?;
-        read(options, node_info, move |strong, options| {
-            let services = strong.services();
-            let limit = options.limit.map_or(Limits::PAGE, |limit| limit as usize).min(Limits::PAGE);
-            let page = services.queue_list(&name, after, limit);
+        read_state(options, node_info, move |reading| {
+            let services = &reading.state.services;
+            let Page { entries, more } = services.queue_list(&name, after, reading.limit());
             let row = |(id, item): (u64, Item)| {
                 let owner = item.token.and_then(|token| services.lock_owner(&name, token)).map(str::to_owned);
                 ItemRow { owner, token: item.token, ..item_row(id, &item) }
             };
-            let entries = page.entries.into_iter().map(row).collect();
-            Ok(ListedItems { entries, more: page.more, freshness: freshness(options, strong) })
+            let (entries, revision) = (entries.into_iter().map(row).collect(), reading.revision_if(more));
+            let page = ListedItems { entries, more, revision, freshness: reading.freshness };
+            Ok(reading.respond(more, page))
         })
     }
 }
@@ -72,12 +73,12 @@ impl Method for Names {
     type Node = NodeInfo;
 
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<ListedQueues>, Fault> {
-        read(self.options, node_info, move |strong, options| {
-            let limit = options.limit.map_or(Limits::PAGE, |limit| limit as usize).min(Limits::PAGE);
-            let page = strong.services().queue_names(options.after.as_deref().unwrap_or_default(), limit);
-            let entries =
-                page.entries.into_iter().map(|(name, items)| QueueRow { name: name.to_string(), items }).collect();
-            Ok(ListedQueues { entries, more: page.more, freshness: freshness(options, strong) })
+        read_state(self.options, node_info, move |reading| {
+            let after = reading.options.after.as_deref().unwrap_or_default();
+            let Page { entries, more } = reading.state.services.queue_names(after, reading.limit());
+            let entries = entries.into_iter().map(|(name, items)| QueueRow { name: name.to_string(), items }).collect();
+            let page = ListedQueues { entries, more, revision: reading.revision_if(more), freshness: reading.freshness };
+            Ok(reading.respond(more, page))
         })
     }
 }

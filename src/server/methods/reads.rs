@@ -8,7 +8,6 @@ use synod_api::method::DEFAULT_DEADLINE;
 use synod_http::unsent_bytes;
 use synod_protocol::ask::{ClientRequest, ClientResult};
 use synod_protocol::host::Host;
-use synod_protocol::service::Services;
 use synod_protocol::service::limits::Limits;
 use synod_protocol::strong::Replica;
 use synod_xmlrpc::{Fault, without_point};
@@ -28,6 +27,7 @@ pub(super) fn read<A: 'static>(
     node_info: &NodeInfo,
     look: impl FnOnce(&Replica, &ReadOptions) -> Result<A, Fault> + Send + 'static,
 ) -> Result<Plan<A>, Fault> {
+    refuse_revision(&options)?;
     let (deadline_ticks, node_info) = (deadline(options.deadline_ms)?, *node_info);
     let Some(ask) = read_request(&options)? else {
         return Ok(Plan::Look(Box::new(move |host| look(log_of(Some(host))?, &options))));
@@ -43,10 +43,16 @@ pub(super) fn read_host<A: 'static>(
     node_info: &NodeInfo,
     look: impl FnOnce(&Host, &ReadOptions) -> Result<A, Fault> + Send + 'static,
 ) -> Result<Plan<A>, Fault> {
+    refuse_revision(&options)?;
     let (deadline_ticks, ask) = (deadline(options.deadline_ms)?, read_request(&options)?);
     let plan = move || Plan::Look(Box::new(move |host| look(host, &options)));
     let Some(ask) = ask else { return Ok(plan()) };
     Ok(after_read(*node_info, ask, deadline_ticks, "nothing was read", move |_| Ok(plan())))
+}
+
+/// Only the reads of [`super::pages`] can see an earlier state.
+fn refuse_revision(options: &ReadOptions) -> Result<(), Fault> {
+    options.at.map_or(Ok(()), |_| Err(BAD_OPTION.fault("this method does not take the option at; nothing was read")))
 }
 
 /// The request that must complete before the read, so that this node's state is recent enough; `None` if any state
@@ -166,30 +172,4 @@ pub(super) fn respond_with<S: Clone + Send + 'static, A, F: FnOnce(&S) -> Result
     }
     let (state, short) = (state.clone(), prepare(events.min(Limits::PAGE).div_ceil(SHORT_PAGE_DIVISOR)));
     Plan::Wait(Box::new(move || if unsent_bytes() < REPLAY_BUDGET_BYTES { full(&state) } else { short(&state) }))
-}
-
-/// Runs a read on a copy of the state, in the caller's thread. Use this for reads that may scan many more rows than
-/// they return.
-pub(super) fn read_copy<A: Send + 'static>(
-    options: ReadOptions,
-    node_info: &NodeInfo,
-    look: impl FnOnce(&Services, Freshness) -> Result<A, Fault> + Send + 'static,
-) -> Result<Plan<A>, Fault> {
-    let (ask, deadline_ticks, node_info) = (read_request(&options)?, deadline(options.deadline_ms)?, *node_info);
-    let read = move |strong: &Replica| {
-        let (services, freshness) = (strong.services().clone(), freshness(&options, strong));
-        Ok(Plan::Wait(Box::new(move || look(&services, freshness))))
-    };
-    let start = if let Some(ask) = ask {
-        after_read(node_info, ask, deadline_ticks, "nothing was read", read)
-    } else {
-        // A watch of zero ticks, which checks the state once.
-        let mut read = Some(read);
-        Plan::watch(Topic::Registry, 0, move |host, _| {
-            read.take().map(|read| Plan::or_fault(log_of(Some(host)).and_then(read)))
-        })
-    };
-    // A plan that begins with an `Ask` would complete on the protocol thread. Wrapping it with an empty background plan
-    // keeps the read on the caller's thread.
-    Ok(Plan::Beside(Box::new(Plan::Answer(Ok(()))), Box::new(start)))
 }

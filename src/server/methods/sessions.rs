@@ -6,13 +6,13 @@ use synod_api::sessions::{
 };
 use synod_protocol::ask::ClientRequest;
 use synod_protocol::service::command::{Action, SessionKey};
-use synod_protocol::service::limits::Limits;
 use synod_protocol::service::reply::Reply;
 use synod_protocol::service::sessions::{SessionIds, Sessions};
 use synod_xmlrpc::Fault;
 
+use super::pages::{in_callers_thread, read_state};
 use super::plan::{Caller, Method, NodeInfo, Plan, deadline};
-use super::reads::{after_id, after_read, read_copy};
+use super::reads::{after_id, after_read};
 use super::writes::write;
 
 impl Method for Open {
@@ -79,11 +79,15 @@ impl Method for List {
 
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<ListedSessions>, Fault> {
         let after = after_id(&self.options, "a session ID")?;
-        let limit = self.options.limit.map_or(Limits::PAGE, |limit| limit as usize).min(Limits::PAGE);
-        read_copy(self.options, node_info, move |services, freshness| {
-            let page = services.sessions_list(after, limit);
-            let entries = page.entries.into_iter().map(SessionRow::from).collect();
-            Ok(ListedSessions { entries, more: page.more, freshness })
-        })
+        let plan = read_state(self.options, node_info, move |reading| {
+            let (limit, revision) = (reading.limit(), reading.state.revision());
+            let has_more = reading.state.services.sessions().after(after).nth(limit).is_some();
+            Ok(reading.respond_later(has_more, move |services, freshness| {
+                let page = services.sessions_list(after, limit);
+                let entries = page.entries.into_iter().map(SessionRow::from).collect();
+                Ok(ListedSessions { entries, more: page.more, revision: page.more.then_some(revision), freshness })
+            }))
+        });
+        plan.map(in_callers_thread)
     }
 }

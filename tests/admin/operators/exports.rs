@@ -13,6 +13,7 @@ use synod::rpc::client::Calling;
 use synod::xmlrpc::{Value, from_fragment};
 
 use super::Workdir;
+use crate::support::exports::{END, HEADER, records};
 use crate::support::nodes::{Nodes, TIMEOUT};
 
 const NAME: &str = "[a-c/é<\"]{1,3}";
@@ -103,7 +104,7 @@ fn a_user_with_one_prefix_exports_and_imports_it() {
         "export SYNOD_USER=app SYNOD_SECRET='{secret}\n'; synod put app/a 1; synod session put {session} app/b 2
          synod export --prefix app/ > e; synod del --prefix app/; synod import e; synod export --prefix app/"
     ));
-    assert!(ran.assert_exit(0).ends_with(&["Imported 1 lines.", r#"{"key":"app/a","value":1}"#]), "{ran:?}");
+    assert!(ran.assert_exit(0).ends_with(&["Imported 1 lines.", HEADER, r#"{"key":"app/a","value":1}"#, END]), "{ran:?}");
     ran.assert_stderr(&["left out: keys that end with a session (1)", "left out: files", "left out: queues"]);
 }
 
@@ -119,7 +120,7 @@ fn a_bad_import_changes_nothing_and_the_later_line_wins_with_replace() {
     ] {
         work.write("e", format!("{{\"key\": \"a\", \"value\": 1}}\n{{\"file\": \"f\", \"lines\": []}}\n{last}\n\n"));
         work.fails("synod import e", code, message);
-        assert_eq!(work.run("synod export").stdout, "");
+        assert_eq!(records(&work.run("synod export").stdout), "");
     }
     assert_eq!(work.last_line("synod import --replace e; synod get a"), "2");
 }

@@ -5,15 +5,12 @@ mod eventual;
 
 use serde::Serialize;
 use serde_json::json;
-use synod::api::{PostRow, ReadOptions, WriteOptions, Wrote};
+use synod::api::{PostRow, WriteOptions, Wrote, all_rows};
 
-use super::{all_pages, log_position, on, put_wrote};
+use super::{log_position, on, put_wrote};
 use crate::repl::command::{
     Answered, Arguments, Command, Definition, Ended, Failed, Lab, Port, Status, Typed, UsageError, one_line, word_of,
 };
-
-/// The posts per call, so that each call ends well within its timeout.
-const PAGE_POSTS: u32 = 1000;
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "board post|modify|delete|show [...]",
@@ -131,9 +128,8 @@ fn change<P: Serialize>(
 }
 
 fn show(lab: &mut Lab, &on: &Option<Port>) -> Ended {
-    let posts = all_pages(|last: Option<&PostRow>| {
-        let after = last.map(|post| post.id.to_string());
-        let options = |options| (ReadOptions { after: after.clone(), limit: Some(PAGE_POSTS), ..options },);
+    let posts = all_rows(|start| {
+        let options = |options| (start.options(options),);
         Ok::<Vec<PostRow>, Failed>(lab.caller.on(on, |caller| caller.read("board.strong.list", options))?.answer)
     })?;
     lab.console.put("posts", json!(posts));

@@ -84,8 +84,8 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
 }
 
 fn list(lab: &mut Lab, (prefix, wanted): &Query) -> Ended {
-    // The order by last write changes with every write, so all pages must be read at one revision.
-    let first = wanted.at.or_else(|| wanted.newest.map(|_| Revision::Now));
+    // All pages are read at the revision of the first.
+    let first = wanted.at.or(Some(Revision::Now));
     // A page has entries or keys.
     let (mut entries, mut keys, mut at): (Vec<KeyRow>, Vec<String>, _) = (Vec::new(), Vec::new(), first);
     let mut prefixes: Vec<String> = Vec::new();

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use serde_json::json;
-use synod::api::{ItemRow, ListedItems, LockAnswer, ReadOptions, Wrote};
+use synod::api::{ItemRow, ListedItems, LockAnswer, Wrote, all_rows};
 
-use super::{all_pages, log_position, put_wrote, value_line};
+use super::{log_position, put_wrote, value_line};
 use crate::repl::command::values::decimal_seconds;
 use crate::repl::command::{
     Answered, Arguments, Command, Definition, Ended, Failed, Kind, Lab, Literal, Notation, Status, UsageError, and,
@@ -110,10 +110,9 @@ fn acknowledge(lab: &mut Lab, (name, token): &(String, u64)) -> Ended {
 }
 
 fn list(lab: &mut Lab, name: &String) -> Ended {
-    let items = all_pages(|last: Option<&ItemRow>| {
-        let after = last.map(|row| row.id.to_string());
-        let list = |options| (name, ReadOptions { after: after.clone(), ..options });
-        lab.caller.read::<_, ListedItems>("queue.list", list).map(|page| page.answer.entries)
+    let items = all_rows(|start| {
+        let list = |options| (name, start.options(options));
+        lab.caller.read::<_, ListedItems>("queue.list", list).map(|page| page.answer)
     })?;
     lab.console.put("items", items.iter().map(json_of).collect());
     let notation = Notation::of(items.iter().map(|item| &item.value));

@@ -1,10 +1,10 @@
 //! `service`: service discovery.
 
 use serde_json::json;
-use synod::api::{EndpointRow, ListedEndpoints, ReadOptions, WriteOptions, Wrote};
+use synod::api::{EndpointRow, ListedEndpoints, WriteOptions, Wrote, all_rows};
 use synod::protocol::values::shown;
 
-use super::{all_pages, put_wrote, value_line};
+use super::{put_wrote, value_line};
 use crate::repl::command::{
     Answered, Arguments, Command, Definition, Ended, Kind, Lab, Literal, Notation, Status, UsageError, one_line,
     word_of,
@@ -61,10 +61,9 @@ fn register(lab: &mut Lab, (name, id, address, session): &(String, String, Liter
 }
 
 fn list(lab: &mut Lab, name: &String) -> Ended {
-    let instances = all_pages(|last: Option<&EndpointRow>| {
-        let after = last.map(|row| row.id.clone());
-        let list = |options| (name, ReadOptions { after: after.clone(), ..options });
-        lab.caller.read::<_, ListedEndpoints>("service.list", list).map(|page| page.answer.entries)
+    let instances = all_rows(|start| {
+        let list = |options| (name, start.options(options));
+        lab.caller.read::<_, ListedEndpoints>("service.list", list).map(|page| page.answer)
     })?;
     let as_json = |row: &EndpointRow| json!({ "id": row.id, "address": shown(&row.address), "typed_address": typed(&row.address) });
     lab.console.put("instances", instances.iter().map(as_json).collect());

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use serde_json::json;
-use synod::api::{ListedSessions, LockAnswer, ReadOptions, Renewed, SessionRow, WriteOptions, Wrote};
+use synod::api::{ListedSessions, LockAnswer, Renewed, WriteOptions, Wrote, all_rows};
 
-use super::{all_pages, log_position, put_wrote, wrote_key};
+use super::{log_position, put_wrote, wrote_key};
 use crate::repl::command::values::decimal_seconds;
 use crate::repl::command::{
     Answered, Arguments, Command, Definition, Ended, Failed, Kind, Lab, Literal, Status, UsageError, and, one_line,
@@ -142,10 +142,9 @@ fn close(lab: &mut Lab, id: &u64) -> Ended {
 }
 
 fn show(lab: &mut Lab, (): &()) -> Ended {
-    let sessions = all_pages(|last: Option<&SessionRow>| {
-        let after = last.map(|row| row.id.to_string());
-        let list = |options| (ReadOptions { after: after.clone(), ..options },);
-        lab.caller.read::<_, ListedSessions>("session.list", list).map(|page| page.answer.entries)
+    let sessions = all_rows(|start| {
+        let list = |options| (start.options(options),);
+        lab.caller.read::<_, ListedSessions>("session.list", list).map(|page| page.answer)
     })?;
     lab.console.put("sessions", json!(sessions));
     let rows = sessions.iter().map(|row| {

@@ -3,11 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
-use synod::api::{Consistency, EntryRow, PostRow, ReadOptions};
+use synod::api::{Consistency, EntryRow, PostRow, ReadOptions, all_rows};
 use synod::rpc::client::CallError;
 
 use super::eventual::entries;
-use super::{PAGE_POSTS, all_pages};
 use crate::cluster::Member;
 use crate::console::Console;
 use crate::repl::command::{Ended, Lab, Notation, Port, Status};
@@ -79,10 +78,8 @@ fn compare<K: Ord + Clone + ToString>(
 
 /// The posts of the replicated board that a node has applied.
 fn posts(member: &Member) -> Result<Vec<PostRow>, CallError> {
-    all_pages(|last: Option<&PostRow>| {
-        let after = last.map(|post| post.id.to_string());
-        let (read, limit) = (Some(Consistency::Local), Some(PAGE_POSTS));
-        let options = ReadOptions { read, after, limit, ..ReadOptions::default() };
-        member.quick.call("board.strong.list", &(options,))
+    all_rows(|start| {
+        let options = ReadOptions { read: Some(Consistency::Local), ..ReadOptions::default() };
+        member.quick.call::<_, Vec<PostRow>>("board.strong.list", &(start.options(options),))
     })
 }

@@ -7,7 +7,7 @@ use synod::rpc::client::CallError;
 
 use crate::cluster::Member;
 use crate::cluster::diagnosis::{is_closed, state_of};
-use crate::repl::command::services::{all_pages, on};
+use crate::repl::command::services::on;
 use crate::repl::command::{
     Answered, Arguments, Command, Ended, Failed, Lab, Port, Status, UsageError, one_line, word_of,
 };
@@ -71,14 +71,21 @@ fn show(lab: &mut Lab, &on: &Option<Port>) -> Ended {
     Ok(Status::Done)
 }
 
+/// The number of entries to read per call.
+const PAGE_ENTRIES: u32 = 1000;
+
 /// All entries of a node's eventual board.
 pub(super) fn entries(member: &Member) -> Result<Vec<EntryRow>, CallError> {
-    all_pages(|last: Option<&EntryRow>| {
-        let after = last.map(|entry| entry.id.to_string());
-        member
-            .quick
-            .call("board.eventual.list", &(ListOptions { after, limit: Some(super::PAGE_POSTS), newest: None },))
-    })
+    let mut entries = Vec::<EntryRow>::new();
+    loop {
+        let after = entries.last().map(|entry| entry.id.to_string());
+        let options = ListOptions { after, limit: Some(PAGE_ENTRIES), newest: None };
+        let page: Vec<EntryRow> = member.quick.call("board.eventual.list", &(options,))?;
+        if page.is_empty() {
+            return Ok(entries);
+        }
+        entries.extend(page);
+    }
 }
 
 fn status(lab: &mut Lab, (): &()) -> Ended {
