@@ -1316,10 +1316,10 @@ class Cluster:
         return [row if isinstance(row, SynodError) else Decision(row["value"], row["outcome"], row["ballot"]) for row in rows]
 
     def decided(self, instance: str = "default", *, linearizable: bool = False, wait: _Duration = 0.0) -> Any:
-        """The value that was chosen, or None as long as the node that is asked has not heard of one.
+        """The value that was chosen, or None if none was chosen before the call.
 
-        With `linearizable`, None means that no value was chosen before the call. `wait` implies that, and waits up to
-        so many seconds, at most 60, for a value.
+        A lab node returns None as long as it has not learned a value, unless `linearizable` is set. `wait` implies
+        that, and waits up to this many seconds, at most 60, for a value.
         """
         if not linearizable and not wait:
             return self.call("decided", instance).get("value")

@@ -90,9 +90,10 @@ pub fn committed(value: &str) -> String {
 }
 
 method! {
-    /// Returns the chosen value: decided (boolean) and, when true, value and ballot. By default false means only that this
-    /// node has not learned a value; a node that is recovering or is not an acceptor fails instead. Options: read
-    /// ('local', or 'linearizable': ask a majority, so that false means that no value was chosen before the call), wait_ms
+    /// Returns the chosen value: decided (boolean) and, when true, value and ballot. False means that a majority has
+    /// confirmed that no value was chosen before the call. On a lab node it means only that this node has not learned a
+    /// value. A node that is recovering or is not an acceptor fails instead. Options: read ('local': report what this node
+    /// has learned; or 'linearizable': always ask a majority), wait_ms
     /// (int, at most 60000: a linearizable read that waits this long for a value), deadline_ms (int), i8 (boolean: false
     /// for a response without i8). A proposal with an unknown outcome may still be chosen after a result of false.
     reads(Instance instance) "decided" as AskDecided(instance: Option<Instance>; options: DecidedOptions) -> Decided
@@ -103,7 +104,7 @@ method! {
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct DecidedOptions {
-    /// Local by default, unless the call waits.
+    /// By default a lab node reads locally, and a production node asks a majority unless it has learned the value.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub read: Option<Consistency>,
     /// How long to wait for a value.

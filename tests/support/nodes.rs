@@ -250,10 +250,11 @@ impl Nodes {
         thread::spawn(move || client.call("propose", &(value, Instance::default(), options)))
     }
 
+    /// What a node has learned itself.
     #[track_caller]
     pub(crate) fn decided(&self, node: usize, instance: &str) -> Decided {
         // A node refuses the call until it has recovered.
-        retry_unavailable(|| self.client(node).call("decided", &(instance,))).unwrap()
+        retry_unavailable(|| self.client(node).call("decided", &(instance, serde_json::json!({"read": "local"})))).unwrap()
     }
 
     /// Waits until a node has learned the decision, and returns the value in display form.

@@ -8,7 +8,7 @@ use crate::{Answer, Op};
 /// An instance of single-decree Paxos: the first proposal that takes effect is chosen permanently, and every proposer
 /// gets its value.
 ///
-/// A node serves `decided` from what it has learned, so *undecided* is always a correct result; a value must have been
+/// A lab node serves `decided` from what it has learned, so *undecided* is always a correct result; a value must have been
 /// chosen before. Lab restarts, which delete decisions, must not occur in a history.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Decision;

@@ -202,15 +202,36 @@ impl Method for AskDecided {
         if wait_ms.is_some() || read == Some(Consistency::Linearizable) {
             return Ok(read_linearizably(node_info.id, instance, ticks(wait), deadline_ticks));
         }
-        let asked = instance.clone();
-        Ok(Plan::Act {
-            act: Box::new(move |host, out| decided_locally(host.report_instance(&instance, out), &instance, host)),
-            // Decisions that are already on disk can still be returned.
-            disk_full_result: Box::new(Plan::Look(Box::new(move |host| {
-                check_read(decided_locally(host.paxos().state(&asked), &asked, host)?, host.paxos())
-            }))),
-        })
+        if read == Some(Consistency::Local) || node_info.lab {
+            return Ok(read_locally(instance));
+        }
+        Ok(confirm_unless_learned(node_info.id, instance, deadline_ticks))
     }
+}
+
+/// Returns what this node has learned.
+fn read_locally(instance: Instance) -> Plan<Decided> {
+    let asked = instance.clone();
+    Plan::Act {
+        act: Box::new(move |host, out| decided_locally(host.report_instance(&instance, out), &instance, host)),
+        // Decisions that are already on disk can still be returned.
+        disk_full_result: Box::new(Plan::Look(Box::new(move |host| {
+            check_read(decided_locally(host.paxos().state(&asked), &asked, host)?, host.paxos())
+        }))),
+    }
+}
+
+/// A learned value never changes, so only "not decided" needs a majority.
+fn confirm_unless_learned(me: NodeId, instance: Instance, deadline_ticks: u64) -> Plan<Decided> {
+    // A watch of zero ticks, which checks the state once.
+    Plan::watch(Topic::Instance(instance.clone()), 0, move |host, _| {
+        let is_final = host.paxos().is_retired(&instance) || host.paxos().is_learned(&instance);
+        Some(match check_learns(host) {
+            _ if is_final => read_locally(instance.clone()),
+            Ok(()) => read_linearizably(me, instance.clone(), 0, deadline_ticks),
+            Err(fault) => Plan::Answer(Err(fault)),
+        })
+    })
 }
 
 fn list_decisions(paxos: &Paxos, prefix: &str, options: &DecisionOptions) -> ListedDecisions {

@@ -32,6 +32,26 @@ fn a_linearizable_read_waits_for_the_value_and_needs_a_majority() {
 }
 
 #[test]
+fn a_production_node_reports_undecided_only_with_a_majority() {
+    let mut nodes = Nodes::production(3);
+    decide(&nodes, "before all", "x");
+    for round in 0..30 {
+        let instance = format!("round {round}");
+        nodes.propose(0, round, &instance);
+        assert_eq!(nodes.call::<Json>(1 + round % 2, "decided", &(instance,))["value"], round);
+    }
+    assert_eq!(nodes.call::<Json>(1, "decided", &("never",)), json!({ "decided": false }));
+
+    nodes.learned(1, "round 0");
+    nodes.kill(0);
+    nodes.kill(2);
+    let read = |instance: &str, options: Json| nodes.client(1).call::<_, Json>("decided", &(instance, options));
+    assert_eq!(fault(read("never", json!({ "deadline_ms": 100 }))).code, UNAVAILABLE.code);
+    assert_eq!(read("never", json!({ "read": "local" })).unwrap(), json!({ "decided": false }));
+    assert_eq!(read("round 0", json!({})).unwrap()["value"], 0);
+}
+
+#[test]
 fn retrying_a_possibly_chosen_proposal_still_reports_an_unknown_outcome() {
     let nodes = Nodes::lab(3);
     nodes.hold(0, "accept", [1, 2]);
