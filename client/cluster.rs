@@ -14,6 +14,7 @@ mod resize;
 pub(crate) mod routes;
 pub(crate) mod sharing;
 mod stored;
+pub(crate) mod unreplicated;
 pub(crate) mod wait;
 
 use std::collections::{BTreeMap, BTreeSet};

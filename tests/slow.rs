@@ -46,6 +46,7 @@ mod services {
     mod recipes;
     mod transactions;
     mod two_phase_commit;
+    mod unreplicated;
     mod watch_cursors;
 }
 

@@ -1,5 +1,7 @@
 //! `synod backup` and `synod restore`: save the replicated state to a file, and create a new cluster from that file.
 
+mod members;
+
 use std::cell::Cell;
 use std::io::{self, IsTerminal, Write as _};
 use std::path::{Path, PathBuf};
@@ -12,8 +14,11 @@ use log::error;
 use synod::api::{BackupChunk, LeaderlessChunk};
 use synod::protocol::faults::UNAVAILABLE;
 use synod::protocol::leaderless::Name;
+use synod::protocol::overlay::Namespace;
 use synod::protocol::service::reply::Position;
 use synod::protocol::types::NodeId;
+use synod::protocol::unreplicated::Part;
+use synod::protocol::unreplicated::restoring::live_keys;
 use synod::rpc::client::{CallError, Calling, Client};
 use synod::store::backup::{self, BackupError, Contents, Head, RestoreOptions, Restored, Writer};
 use synod::xmlrpc::Bytes;
@@ -52,7 +57,7 @@ pub(crate) struct BackupArgs {
     #[arg(long, value_name = "DIR", requires = "data")]
     pub(crate) seal: Option<PathBuf>,
 
-    /// Leave out Paxos instances, quorum registers and the eventual board.
+    /// Leave out Paxos instances, quorum registers, the eventual board, the overlays and the accounts.
     #[arg(long, conflicts_with = "data")]
     pub(crate) replicated_only: bool,
 
@@ -138,7 +143,7 @@ pub(crate) fn restore(args: &RestoreArgs) -> Status {
         options.members.extend(listed.unwrap_or_default().into_keys());
         options.members.extend(args.members.iter().filter_map(|member| NodeId::new(member.id)));
         options.highest = args.highest;
-        let Restored { generation, revision, head, .. } =
+        let Restored { generation, revision, head, notes } =
             backup::restore_with(&args.file, &nodes, &options, getrandom::u64().map_err(Failure::Random)?)?;
         let next = if options.members.len() > nodes.len() {
             "Restore the same backup with the same members on the other machines"
@@ -150,10 +155,11 @@ pub(crate) fn restore(args: &RestoreArgs) -> Status {
             format!("  synod serve --id {id} --cluster cluster.toml --data {dir}\n")
         };
         Ok(format!(
-            "{}Created the data directories of a new cluster; its generation is {generation}. {next}, list the \
+            "{}{}Created the data directories of a new cluster; its generation is {generation}. {next}, list the \
              nodes' addresses in cluster.toml, and start all nodes:\n{}With the Debian package, see 'synod help \
              machines'.\n{}",
             caveats(&head),
+            notes.iter().map(|note| note.clone() + "\n").collect::<String>(),
             nodes.iter().map(command).collect::<String>(),
             revision_notice(revision)
         ))
@@ -265,7 +271,9 @@ fn fetch(args: &BackupArgs, file: &Path) -> Result<Head, Failure> {
         writer.add(&chunk.rows.0)?;
     }
     if !args.replicated_only {
-        fetch_leaderless(collector.as_ref().unwrap_or(&client), &mut writer, failed)?;
+        let collector = collector.as_ref().unwrap_or(&client);
+        fetch_leaderless(collector, &mut writer, failed)?;
+        members::fetch(collector, &mut writer, failed)?;
     }
     Ok(writer.finish(chunk.generation, Position { epoch: chunk.epoch, counter: chunk.counter })?)
 }
@@ -330,7 +338,7 @@ fn leaderless_chunk(client: &Client, params: &[Bytes]) -> Result<LeaderlessChunk
 }
 
 fn verify(file: &Path) -> Result<String, BackupError> {
-    let Contents { head, state, leaderless } = backup::read_contents(file)?;
+    let Contents { head, state, leaderless, unreplicated } = backup::read_contents(file)?;
     let (keys, files, hash) = (state.keys(), state.files_list().len(), state.state_hash());
     let (mut instances, mut registers, mut posts) = (0, 0, 0);
     for row in leaderless.iter().filter(|row| !row.is_tombstone()) {
@@ -341,9 +349,13 @@ fn verify(file: &Path) -> Result<String, BackupError> {
             Name::Clock => {}
         }
     }
+    let overlays = [Namespace::Dht, Namespace::Flood, Namespace::Index];
+    let overlay_keys: usize = overlays.map(|namespace| live_keys(&unreplicated, namespace).len()).iter().sum();
+    let count = |part: &Part| if let Part::Balances { balances, .. } = part { balances.len() } else { 0 };
+    let accounts: usize = unreplicated.iter().map(count).sum();
     Ok(format!(
         "{}Backup intact: {keys} keys and {files} files; state hash {hash:016x}; {instances} Paxos instances, \
-         {registers} registers and {posts} eventual posts\n",
+         {registers} registers and {posts} eventual posts; {overlay_keys} overlay keys and {accounts} accounts\n",
         summary(file, &head)
     ))
 }
@@ -360,14 +372,29 @@ fn summary(file: &Path, head: &Head) -> String {
     )
 }
 
-fn caveats(head: &Head) -> &'static str {
+fn caveats(head: &Head) -> String {
+    let mut text = String::new();
     if head.may_be_stale {
-        "Possibly stale: this backup was read from one node, and may lack acknowledged writes.\n"
-    } else if !head.has_leaderless {
-        "This backup has no Paxos instances, quorum registers or eventual board.\n"
-    } else {
-        ""
+        text += "Possibly stale: this backup was read from one node, and may lack acknowledged writes.\n";
     }
+    if !head.has_leaderless {
+        text += "This backup has no Paxos instances, quorum registers or eventual board.\n";
+    }
+    if head.lacks_accounts {
+        text += "This backup has no accounts, because transfers overlapped every reading of them.\n";
+    }
+    match &head.missing_members {
+        None => text += "This backup has no overlay keys or accounts.\n",
+        Some(nodes) => {
+            for node in nodes {
+                text += &format!(
+                    "Node {node} could not be read: this backup lacks its accounts, and the overlay keys and eventual \
+                     posts that only that node has.\n"
+                );
+            }
+        }
+    }
+    text
 }
 
 pub(crate) const EXAMPLES: &str = "\

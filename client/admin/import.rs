@@ -167,7 +167,8 @@ impl Writer {
         }
         // Transactions write the lines in order, exactly once, and with few disk syncs.
         for lines in batches(appends.into_iter(), txn::MOST, |line| name.len() + line.len()) {
-            let row = |line| OperationRow { append: Some(name.to_owned()), line: Some(line), ..OperationRow::default() };
+            let row =
+                |line| OperationRow { append: Some(name.to_owned()), line: Some(line), ..OperationRow::default() };
             let rows: Vec<OperationRow> = lines.into_iter().map(row).collect();
             self.caller.write::<_, TxnAnswer>("kv.txn", |options| (NONE, &rows, NONE, options))?;
         }
@@ -181,7 +182,9 @@ const NONE: &[OperationRow] = &[];
 /// Replaces the advice to look up an indefinite write, because the next run of the import does that itself.
 fn advise_repeating(failed: Failed) -> Failed {
     match failed.status {
-        Status::Unknown => Failed { text: "outcome unknown: a write got no response; repeat the import".into(), ..failed },
+        Status::Unknown => {
+            Failed { text: "outcome unknown: a write got no response; repeat the import".into(), ..failed }
+        }
         _ => failed,
     }
 }

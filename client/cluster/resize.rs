@@ -7,17 +7,17 @@
 
 mod local_data;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use log::warn;
-use serde::de::IgnoredAny;
 use synod::api::{MembersAnswer, Wrote};
 
 use super::args::LocalArgs;
 use super::stored::{Directories, StoredLab};
+use super::unreplicated::immovable_data;
 use super::{Calling, Cluster, ClusterError, Member, Mode, TIMEOUT, address_of, is_listening, ports, status_of};
 use crate::port::{Port, listed};
 
@@ -61,7 +61,7 @@ impl Cluster {
         let before = self.present.len();
         self.record_size(&dirs.data, None)?;
         for port in changes {
-            let changed = if size > before { self.add_member(port) } else { self.remove_member(port, dirs) };
+            let changed = if size > before { self.add_member(port) } else { self.remove_member(port) };
             changed.and_then(|()| self.retry(Self::check_settled)).map_err(|why| {
                 let outcome = format!("its members are now {}, and all data is kept", listed(&self.ports()));
                 ClusterError::NotOurs(failure(why, &outcome))
@@ -88,10 +88,8 @@ impl Cluster {
         let Some(missing) = size.checked_sub(self.present.len()) else {
             let removed: Vec<Port> = self.ports().into_iter().skip(size).rev().collect();
             for (port, member) in self.members().filter(|(port, _)| removed.contains(port)) {
-                let accounts: BTreeMap<String, IgnoredAny> =
-                    member.client.call("tpc.accounts", &()).map_err(|error| error.to_string())?;
-                if !accounts.is_empty() {
-                    return Err(format!("node {port} has accounts, which 'members remove {port}' would give up"));
+                if let Some(what) = immovable_data(&member.client, port.node()).map_err(|error| error.to_string())? {
+                    return Err(format!("node {port} {what}, which 'members remove {port} --discard' would give up"));
                 }
             }
             return Ok(removed);
@@ -115,8 +113,8 @@ impl Cluster {
     }
 
     /// Removes a node, after moving the data that only it may hold to the others.
-    fn remove_member(&mut self, port: Port, dirs: &Directories) -> Result<(), String> {
-        let leaver = local_data::Leaver::new(self, port, dirs)?;
+    fn remove_member(&mut self, port: Port) -> Result<(), String> {
+        let leaver = local_data::Leaver::new(self, port)?;
         let moved =
             self.retry(|_| leaver.hand_off().map_err(|why| format!("cannot move the data of node {port}: {why}")));
         let removed = moved.and_then(|()| self.change_member(port, false));

@@ -62,6 +62,7 @@ pub mod strong;
 pub mod testing;
 pub mod tpc;
 mod trace;
+pub mod unreplicated;
 pub(crate) mod wire;
 
 use std::collections::BTreeMap;

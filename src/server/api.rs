@@ -34,3 +34,4 @@ pub use crate::rpc::lab::{
 };
 pub use crate::rpc::node::{ClockRow, InstanceRow, ProcessState, RestartOptions, Restarted, Status};
 pub use crate::rpc::system::{FaultRow, Version};
+pub use crate::rpc::unreplicated::UnreplicatedChunk;

@@ -32,6 +32,7 @@ mod size;
 pub mod system;
 pub mod topics;
 mod traced_call;
+pub(crate) mod unreplicated;
 mod validator1;
 pub mod wire;
 pub mod xray;

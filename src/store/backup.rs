@@ -1,5 +1,5 @@
-//! Backups: the replicated state machine at one log index and the [leaderless state](synod_protocol::leaderless), in one
-//! file, from which a new cluster can be restored.
+//! Backups: the replicated state machine at one log index, the [leaderless state](synod_protocol::leaderless) and the
+//! [unreplicated state](synod_protocol::unreplicated), in one file, from which a new cluster can be restored.
 //!
 //! # Format
 //!
@@ -12,6 +12,7 @@
 //! | 0 | rows of the state machine, as in a snapshot file |
 //! | 1 | leaderless rows, in postcard; from version 3, also the times of the decisions and the retired prefixes |
 //! | 2 | the [`Head`], in postcard; it comes last, so a truncated backup is rejected |
+//! | 3 | from version 4: one [`Part`] of a node's unreplicated state, in postcard |
 //!
 //! Version 1 has only the state machine's chunks, without that byte. They follow seven little-endian 64-bit numbers:
 //! generation, epoch, revision, time, the position and hash at which the chunks end, and a checksum.
@@ -30,6 +31,7 @@ use jiff::Timestamp;
 use synod_protocol::leaderless::Row;
 use synod_protocol::service::Services;
 use synod_protocol::service::reply::Position;
+use synod_protocol::unreplicated::Part;
 
 pub use self::offline::from_directory;
 pub(crate) use self::offline::replay;
@@ -42,17 +44,19 @@ use super::verify::VerifyError;
 
 const MAGIC: [u8; 7] = *b"synodBK";
 /// The version of the format.
-pub const VERSION: u8 = 3;
+pub const VERSION: u8 = 4;
 
 // The chunk kinds. A chunk's first byte gives its kind.
 const STATE: u8 = 0;
 const LEADERLESS: u8 = 1;
 const HEAD: u8 = 2;
+const UNREPLICATED: u8 = 3;
 
 /// The path that stands for stdin or stdout.
 pub const STDIO: &str = "-";
 
-/// The encoded [`Head`]: generation, position, seconds since 1970, `has_leaderless` and `may_be_stale`.
+/// The encoded [`Head`]: generation, position, seconds since 1970, `has_leaderless` and `may_be_stale`. From version 4,
+/// `missing_members` and `lacks_accounts` follow it.
 type StoredHead = (u64, Position, i64, bool, bool);
 
 /// Everything in a backup.
@@ -64,10 +68,12 @@ pub struct Contents {
     pub state: Services,
     /// The Paxos instances, quorum registers and eventual posts.
     pub leaderless: Vec<Row>,
+    /// The overlays' keys and the accounts.
+    pub unreplicated: Vec<Part>,
 }
 
 /// The metadata of a backup.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Head {
     /// The generation of the cluster.
     pub generation: u64,
@@ -79,6 +85,10 @@ pub struct Head {
     pub has_leaderless: bool,
     /// Whether it was read from one node, which may have missed acknowledged writes.
     pub may_be_stale: bool,
+    /// The numbers of the members whose overlay keys and accounts could not be read; `None` if no member's were read.
+    pub missing_members: Option<Vec<u32>>,
+    /// Whether the accounts were left out, because no reading of them was consistent.
+    pub lacks_accounts: bool,
     bytes: u64,
 }
 

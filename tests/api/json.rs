@@ -142,6 +142,7 @@ fn each_method_returns_the_same_over_json_and_xml() {
         "cluster.backup.rows",
         "cluster.backup_leaderless.rows",
         "cluster.backup_stale.rows",
+        "cluster.unreplicated.rows",
         "lab.state.now.last_used.names",
         "status.clock.vector",
         "status.counters",

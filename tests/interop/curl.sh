@@ -575,6 +575,9 @@ for part in cluster.backup cluster.backup_leaderless cluster.backup_local cluste
   call "$part"
   has "$result" '<name>rows</name><value><base64>' "$part"
 done
+call cluster.unreplicated_local
+has "$result" '<name>rows</name><value><base64>' 'the accounts'
+fault 141 'cannot reach 7' cluster.unreplicated "$(i 7)"
 echo 'members'
 
 # --- the eventual board ---

@@ -491,6 +491,8 @@ async function members() {
   same((await call("cluster.backup")).rows.length > 0, true);
   same((await call("cluster.backup_leaderless")).rows.length > 0, true);
   same((await call("cluster.backup_local")).rows.length > 0, true);
+  const { source } = await call("cluster.unreplicated_local");
+  same((await call("cluster.unreplicated", parseInt(source))).source, source);
   same((await call("cluster.backup_stale")).rows.length > 0, true);
   return "members";
 }

@@ -553,6 +553,8 @@ $parts[] = function () use ($ports): string {
     same(call('cluster.backup')['rows']->scalar !== '', true);
     same(call('cluster.backup_leaderless')['rows']->scalar !== '', true);
     same(call('cluster.backup_local')['rows']->scalar !== '', true);
+    $source = call('cluster.unreplicated_local')['source'];
+    same(call('cluster.unreplicated', (int) explode(' ', $source)[0])['source'], $source);
     same(call('cluster.backup_stale')['rows']->scalar !== '', true);
     return 'members';
 };

@@ -810,6 +810,9 @@ def members():
     for method in ("cluster.backup_leaderless", "cluster.backup_local"):
         assert call(method)["rows"]
         fault(114, "invalid cursor", method, Binary(b"x"))
+    own = call("cluster.unreplicated_local")
+    same(call("cluster.unreplicated", int(own["source"].split()[0]))["source"], own["source"])
+    fault(114, "invalid request", "cluster.unreplicated_local", Binary(b"x"))
     return "members"
 
 

@@ -499,6 +499,8 @@ def members
   same(call("cluster.backup")["rows"].empty?, false)
   same(call("cluster.backup_leaderless")["rows"].empty?, false)
   same(call("cluster.backup_local")["rows"].empty?, false)
+  source = call("cluster.unreplicated_local")["source"]
+  same(call("cluster.unreplicated", source.to_i)["source"], source)
   same(call("cluster.backup_stale")["rows"].empty?, false)
   "members"
 end

@@ -114,9 +114,12 @@ fn the_shell_lists_items_posts_sessions_and_instances_of_one_revision() {
         ("queue list jobs", "items", "queue.put", |row| json!(["jobs", row])),
         ("board show", "posts", "board.strong.post", |row| json!([row.to_string()])),
         ("session show", "sessions", "session.open", |_| json!([3_600_000])),
-        ("service list web", "instances", "service.register", |row| {
-            json!(["web", format!("{row:04}"), row, {"ttl_ms": 3_600_000}])
-        }),
+        (
+            "service list web",
+            "instances",
+            "service.register",
+            |row| json!(["web", format!("{row:04}"), row, {"ttl_ms": 3_600_000}]),
+        ),
     ];
     let nodes = single_node();
     for (command, member, method, params) in lists {

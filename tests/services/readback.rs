@@ -16,8 +16,8 @@ use synod::protocol::types::Value as Stored;
 use synod::protocol::values::shown;
 use synod::xmlrpc::{Value, to_fragment};
 
-use crate::support::http::{get, post};
 use crate::support::exports::records;
+use crate::support::http::{get, post};
 use crate::support::nodes::{Nodes, address_of, fault};
 use crate::support::shell::Shell;
 use crate::support::{until, wait_for};

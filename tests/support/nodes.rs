@@ -254,7 +254,8 @@ impl Nodes {
     #[track_caller]
     pub(crate) fn decided(&self, node: usize, instance: &str) -> Decided {
         // A node refuses the call until it has recovered.
-        retry_unavailable(|| self.client(node).call("decided", &(instance, serde_json::json!({"read": "local"})))).unwrap()
+        retry_unavailable(|| self.client(node).call("decided", &(instance, serde_json::json!({"read": "local"}))))
+            .unwrap()
     }
 
     /// Waits until a node has learned the decision, and returns the value in display form.

@@ -1,10 +1,12 @@
 //! The records in which a node persists its overlay state.
 
+use serde::{Deserialize, Serialize};
+
 use super::{Item, Key, Overlay};
 use crate::registry::Registered;
 
-/// A node's separate key spaces.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+/// A node's separate key spaces. The order of the variants is part of the backup format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Namespace {
     /// Copies of the distributed hash table.
     Dht,
@@ -18,7 +20,7 @@ pub enum Namespace {
 
 impl Namespace {
     /// All namespaces, with their names in the database.
-    pub(crate) const ALL: [(Self, &'static str); 4] =
+    pub const ALL: [(Self, &'static str); 4] =
         [(Self::Dht, "dht"), (Self::Flood, "flood"), (Self::Index, "index"), (Self::Directory, "directory")];
 
     /// The name in the database.

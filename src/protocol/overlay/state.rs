@@ -41,13 +41,16 @@ impl DurableState {
 
     /// The highest number known to be used: reserved, or in the stamp of a stored version.
     fn highest_used(&self, shelf: Namespace) -> u64 {
-        let held = match shelf {
+        self.reserved(shelf).max(self.items(shelf).highest())
+    }
+
+    pub(crate) const fn items(&self, shelf: Namespace) -> &Items {
+        match shelf {
             Namespace::Dht => &self.dht,
             Namespace::Flood => &self.flood,
             Namespace::Index => &self.index,
             Namespace::Directory => &self.directory,
-        };
-        self.reserved(shelf).max(held.highest())
+        }
     }
 
     const fn items_mut(&mut self, shelf: Namespace) -> &mut Items {

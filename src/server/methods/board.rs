@@ -50,7 +50,8 @@ impl Method for List {
             return Err(BAD_OPTION.fault("the options after and newest are mutually exclusive"));
         }
         read_state(self.options, node_info, move |reading| {
-            let (services, limit) = (&reading.state.services, reading.options.limit.map_or(usize::MAX, |it| it as usize));
+            let (services, limit) =
+                (&reading.state.services, reading.options.limit.map_or(usize::MAX, |it| it as usize));
             if is_newest {
                 let rows = services.board_newest(limit).into_iter().map(post_row).collect();
                 return Ok(reading.respond(false, rows));

@@ -77,7 +77,8 @@ impl Method for Names {
             let after = reading.options.after.as_deref().unwrap_or_default();
             let Page { entries, more } = reading.state.services.queue_names(after, reading.limit());
             let entries = entries.into_iter().map(|(name, items)| QueueRow { name: name.to_string(), items }).collect();
-            let page = ListedQueues { entries, more, revision: reading.revision_if(more), freshness: reading.freshness };
+            let page =
+                ListedQueues { entries, more, revision: reading.revision_if(more), freshness: reading.freshness };
             Ok(reading.respond(more, page))
         })
     }

@@ -47,8 +47,17 @@ const LOG_METHODS: [&str; 11] = [
 /// The prefixes of the methods that use the acceptors.
 const ACCEPTOR_METHODS: [&str; 2] = ["propose", "register."];
 /// The prefixes of the methods that a node serves although its database is missing.
-const RESCUE_METHODS: [&str; 8] =
-    ["status", "cluster.backup", "synod.version", "synod.faults", "system.", "lab.node.", "lab.state", "lab.trace"];
+const RESCUE_METHODS: [&str; 9] = [
+    "status",
+    "cluster.backup",
+    "cluster.unreplicated",
+    "synod.version",
+    "synod.faults",
+    "system.",
+    "lab.node.",
+    "lab.state",
+    "lab.trace",
+];
 
 /// Refuses a call whose client expects another cluster than this node's.
 pub(super) fn check(handle: &Handle, method: &str, expected: Option<&str>) -> Result<(), Fault> {

@@ -37,6 +37,7 @@ use super::record::RecordMethods;
 use super::restart::RestartMethods;
 use super::system::SystemMethods;
 use super::topics::TopicMethods;
+use super::unreplicated::UnreplicatedMethods;
 use super::validator1::ValidatorMethods;
 use super::wire::Envelope;
 use crate::methods::{Caller, NodeInfo, Plan, Runner, Starter};
@@ -128,6 +129,7 @@ registry! {
     NodeMethods: true;
     RestartMethods: true;
     BackupMethods: false;
+    UnreplicatedMethods: false;
     LabMethods: true;
     RecordMethods: true;
     TopicMethods: true;

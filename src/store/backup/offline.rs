@@ -6,6 +6,7 @@ use synod_protocol::leaderless::{self, Row, Supplement};
 use synod_protocol::log::state::DurableState;
 use synod_protocol::service::Services;
 use synod_protocol::strong::backup;
+use synod_protocol::unreplicated;
 
 use super::{BackupError, Head, Writer};
 use crate::recover::copy_to_temp_dir;
@@ -47,6 +48,10 @@ pub fn from_directory(dir: &Path, seal_dir: Option<&Path>, path: &Path) -> Resul
         writer.add(&page.rows)?;
         next = page.next;
     }
+    unreplicated::stored_parts(id, &durable).iter().try_for_each(|part| writer.add_unreplicated(part))?;
+    let in_log = durable.log.members_at(durable.log.length()).map(|members| members.members());
+    let members = in_log.or(durable.recovery.cluster.cluster.initial.as_ref());
+    writer.mark_members_read(members.into_iter().flat_map(|members| members.others(id)));
     let mut rows = leaderless::stored_rows(&durable);
     let mut retired = durable.retired.iter().cloned();
     loop {

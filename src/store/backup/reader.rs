@@ -12,9 +12,12 @@ use synod_protocol::service::chunks::{self, FilePosition};
 use synod_protocol::service::decode;
 use synod_protocol::service::reply::Position;
 use synod_protocol::service::snapshot::{Builder, RestoreError};
+use synod_protocol::unreplicated;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{BackupError, Contents, HEAD, Head, LEADERLESS, MAGIC, STATE, STDIO, StoredHead, VERSION, io_error};
+use super::{
+    BackupError, Contents, HEAD, Head, LEADERLESS, MAGIC, STATE, STDIO, StoredHead, UNREPLICATED, VERSION, io_error,
+};
 
 /// A callback that receives the kind and the content of each chunk.
 type Visitor<'a> = dyn FnMut(u8, &[u8]) -> io::Result<()> + 'a;
@@ -46,9 +49,13 @@ pub fn read_contents(path: &Path) -> Result<Contents, BackupError> {
 pub(super) fn read_all(path: &Path) -> Result<(Contents, Supplement), BackupError> {
     let (mut builder, mut leaderless, mut supplement) = (Builder::default(), Vec::new(), Supplement::default());
     // A chunk is decoded only if its checksum matches, so a version that is unknown here is no corruption.
-    let mut is_newer = false;
+    let (mut is_newer, mut parts) = (false, Vec::new());
     let head = scan(path, &mut |kind, rows| match kind {
         STATE => builder.add(rows).inspect_err(|error| is_newer = *error == RestoreError::Version).map_err(bad_data),
+        UNREPLICATED => {
+            parts.push(unreplicated::decode(rows).ok_or_else(|| bad_data("malformed keys or accounts"))?);
+            Ok(())
+        }
         _ => {
             let (rows, Supplement { times, retired }): (Vec<Row>, _) = Supplement::decode(rows).map_err(bad_data)?;
             leaderless.extend(rows);
@@ -66,7 +73,7 @@ pub(super) fn read_all(path: &Path) -> Result<(Contents, Supplement), BackupErro
     if state.applied() != head.at || state.is_part() {
         return Err(corrupt(format!("the state at entry {} does not match the header", state.applied())));
     }
-    Ok((Contents { head, state, leaderless }, supplement))
+    Ok((Contents { head, state, leaderless, unreplicated: parts }, supplement))
 }
 
 fn scan(path: &Path, visit: &mut Visitor<'_>) -> Result<Head, BackupError> {
@@ -109,8 +116,13 @@ fn scan_chunks(mut position: FilePosition, source: &mut impl Read, visit: &mut V
         };
         position = chunks::read_chunk(source, position, &mut chunk).map_err(located)?;
         match chunk.split_first() {
-            Some((&kind @ (STATE | LEADERLESS), rows)) => visit(kind, rows).map_err(located)?,
-            Some((&HEAD, stored)) => return head(decode::take(stored).map_err(bad_data)?.0, position.end),
+            Some((&kind @ (STATE | LEADERLESS | UNREPLICATED), rows)) => visit(kind, rows).map_err(located)?,
+            Some((&HEAD, stored)) => {
+                let (stored, rest) = decode::take(stored).map_err(bad_data)?;
+                let (missing_members, lacks_accounts) =
+                    if rest.is_empty() { (None, false) } else { decode::take(rest).map_err(bad_data)?.0 };
+                return Ok(Head { missing_members, lacks_accounts, ..head(stored, position.end)? });
+            }
             _ => return Err(located(bad_data("unknown content"))),
         }
     }
@@ -137,6 +149,8 @@ fn head((generation, at, time, has_leaderless, may_be_stale): StoredHead, bytes:
         time: Timestamp::from_second(time).map_err(bad_data)?,
         has_leaderless,
         may_be_stale,
+        missing_members: None,
+        lacks_accounts: false,
         bytes,
     })
 }

@@ -23,6 +23,7 @@ use synod_protocol::quorum::Members;
 use synod_protocol::recovery::state::{Part, Record as RecoveryRecord};
 use synod_protocol::service::Services;
 use synod_protocol::types::{Ballot, NodeId};
+use synod_protocol::unreplicated::restoring::{Distribution, distribute};
 use synod_protocol::{Record, leaderless};
 
 use super::reader::read_all;
@@ -46,7 +47,7 @@ pub struct RestoreOptions {
 }
 
 /// The result of a restore.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub struct Restored {
     /// The generation of the new cluster.
     pub generation: u64,
@@ -54,6 +55,8 @@ pub struct Restored {
     pub revision: u64,
     /// The backup's metadata.
     pub head: Head,
+    /// One sentence for each change to the place or name of an account.
+    pub notes: Vec<String>,
 }
 
 /// Like [`restore_nodes`], for directories that are named after their nodes. Returns the generation and the node IDs.
@@ -118,7 +121,7 @@ pub fn restore_with(
         return Err(BackupError::Directories("each node needs a data directory and a unique ID".to_owned()));
     };
     nodes.iter().try_for_each(|(_, dir)| check_empty(dir))?;
-    let (Contents { head, state, leaderless }, mut supplement) = read_all(path)?;
+    let (Contents { head, state, leaderless, unreplicated }, mut supplement) = read_all(path)?;
     supplement.retired.extend(state.retired().iter().cloned());
     let is_partial = ids != *members;
     let shared = postcard::to_vec(&(
@@ -129,15 +132,17 @@ pub fn restore_with(
     ));
     let random = if is_partial { xxhash_rust::xxh3::xxh3_64(&shared.unwrap_or_default()) } else { random };
     let snapshot = first_snapshot(state, head.time, options.highest).map_err(BackupError::Directories)?;
-    let leaderless = leaderless::records(leaderless, first)
-        .ok_or_else(|| BackupError::Damaged { file: path.to_owned(), what: "invalid instance name".to_owned() })?;
+    let invalid = |what: &str| BackupError::Damaged { file: path.to_owned(), what: format!("invalid {what}") };
+    let leaderless = leaderless::records(leaderless, first).ok_or_else(|| invalid("instance name"))?;
+    let Distribution { records: own_records, notes } =
+        distribute(&unreplicated, members).ok_or_else(|| invalid("overlay key"))?;
     // Choose a generation that is short enough to type. It must differ from 1, which fresh clusters use, and from the
     // old cluster's generation.
     let mut generation = 2 + random % 1_000_000;
     if generation == head.generation {
         generation = if generation == 2 { 3 } else { generation - 1 };
     }
-    let restored = Restored { generation, revision: snapshot.slot, head };
+    let restored = Restored { generation, revision: snapshot.slot, head: head.clone(), notes };
     // All nodes have accepted the same log, in an epoch that no longer has a leader.
     let epoch = Ballot { round: head.at.epoch, node: first };
     let cluster = Cluster { initial: Members::new(members.iter().copied()), ..Cluster::default() };
@@ -165,7 +170,10 @@ pub fn restore_with(
     }
     records.extend(is_partial.then(|| Record::Recovery(RecoveryRecord::Forget { parts: [Part::Log].into() })));
     let mut created = Vec::new();
-    let filled = nodes.iter().try_for_each(|(id, dir)| write_node_files(dir, *id, &records, &decisions, &mut created));
+    let filled = nodes.iter().try_for_each(|(id, dir)| {
+        let own = own_records.get(id).map_or(&[][..], Vec::as_slice);
+        write_node_files(dir, *id, &[&records[..], own].concat(), &decisions, &mut created)
+    });
     if filled.is_err() {
         for path in created.iter().rev().filter(|path| !path.is_symlink()) {
             _ = fs::remove_file(path).or_else(|_| fs::remove_dir(path));

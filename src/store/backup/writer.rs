@@ -10,9 +10,11 @@ use flate2::write::GzEncoder;
 use jiff::Timestamp;
 use synod_protocol::service::chunks::{self, FilePosition};
 use synod_protocol::service::reply::Position;
+use synod_protocol::types::NodeId;
+use synod_protocol::unreplicated::{self, Part};
 use tempfile::{NamedTempFile, TempPath};
 
-use super::{BackupError, HEAD, Head, LEADERLESS, MAGIC, STATE, STDIO, StoredHead, VERSION, io_error};
+use super::{BackupError, HEAD, Head, LEADERLESS, MAGIC, STATE, STDIO, StoredHead, UNREPLICATED, VERSION, io_error};
 use crate::files::{parent_dir, sync_directory};
 
 /// Writes a backup. A regular file is replaced only once the new one is complete and durable.
@@ -28,6 +30,8 @@ pub struct Writer {
     end: FilePosition,
     has_leaderless: bool,
     may_be_stale: bool,
+    missing_members: Option<Vec<u32>>,
+    lacks_accounts: bool,
 }
 
 impl Writer {
@@ -44,7 +48,18 @@ impl Writer {
         // Truncate the time to whole seconds, because the backup's metadata stores only seconds.
         let time = Timestamp::from_second(now.as_second()).unwrap_or(now);
         let (path, end) = (path.to_owned(), FilePosition::default());
-        Ok(Self { path, file, gzip, rename, time, end, has_leaderless: false, may_be_stale: false })
+        Ok(Self {
+            path,
+            file,
+            gzip,
+            rename,
+            time,
+            end,
+            has_leaderless: false,
+            may_be_stale: false,
+            missing_members: None,
+            lacks_accounts: false,
+        })
     }
 
     /// Records that no majority has confirmed the state.
@@ -69,14 +84,33 @@ impl Writer {
         self.write_chunk(LEADERLESS, rows)
     }
 
+    /// Adds some of a node's overlay keys or accounts.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn add_unreplicated(&mut self, part: &Part) -> Result<(), BackupError> {
+        self.write_chunk(UNREPLICATED, &unreplicated::encode(part))
+    }
+
+    /// Records that the backup has the overlay keys and accounts of all members but the `missing` ones.
+    pub fn mark_members_read(&mut self, missing: impl Iterator<Item = NodeId>) {
+        self.missing_members = Some(missing.map(NodeId::number).collect());
+    }
+
+    /// Records that the accounts were left out.
+    pub const fn mark_accounts_missing(&mut self) {
+        self.lacks_accounts = true;
+    }
+
     /// Completes the backup with its generation and last entry, and renames the file to its final name.
     ///
     /// # Errors
     /// The file cannot be written.
     pub fn finish(mut self, generation: u64, at: Position) -> Result<Head, BackupError> {
-        let Self { time, has_leaderless, may_be_stale, .. } = self;
+        let Self { time, has_leaderless, may_be_stale, lacks_accounts, .. } = self;
         let head: StoredHead = (generation, at, time.as_second(), has_leaderless, may_be_stale);
-        self.write_chunk(HEAD, &postcard::to_vec(&head).unwrap_or_default())?;
+        let missing_members = self.missing_members.take();
+        self.write_chunk(HEAD, &postcard::to_vec(&(head, &missing_members, lacks_accounts)).unwrap_or_default())?;
         let failed = io_error(&self.path);
         self.gzip.map(GzEncoder::finish).transpose().map_err(&failed)?;
         if self.file.metadata().map_err(&failed)?.is_file() {
@@ -86,7 +120,16 @@ impl Writer {
             temporary.persist(&target).map_err(|error| failed(error.error))?;
             sync_directory(parent_dir(&target))?;
         }
-        Ok(Head { generation, at, time, has_leaderless, may_be_stale, bytes: self.end.end })
+        Ok(Head {
+            generation,
+            at,
+            time,
+            has_leaderless,
+            may_be_stale,
+            missing_members,
+            lacks_accounts,
+            bytes: self.end.end,
+        })
     }
 
     fn write_chunk(&mut self, kind: u8, content: &[u8]) -> Result<(), BackupError> {

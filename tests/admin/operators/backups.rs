@@ -29,8 +29,8 @@ fn a_backup_includes_leaderless_state_that_the_contacted_node_lacks() {
     old.kill(2);
     let first = address_of(old.ports.first());
     let summary = work.last_line(&format!("synod get k; synod backup --connect {first} b; synod backup verify b"));
-    assert!(summary.ends_with("3 Paxos instances, 4 registers and 1 eventual posts"), "{summary}");
-    assert!(work.last_line("synod backup --replicated-only part").contains("has no Paxos instances"));
+    assert!(summary.contains("3 Paxos instances, 4 registers and 1 eventual posts;"), "{summary}");
+    assert!(work.run("synod backup --replicated-only part").stdout.contains("has no Paxos instances"));
 
     let new = restored(&work.path("b"));
     assert_eq!(Workdir::connect(&new).last_line("synod register read r"), "new");

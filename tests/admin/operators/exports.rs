@@ -104,7 +104,10 @@ fn a_user_with_one_prefix_exports_and_imports_it() {
         "export SYNOD_USER=app SYNOD_SECRET='{secret}\n'; synod put app/a 1; synod session put {session} app/b 2
          synod export --prefix app/ > e; synod del --prefix app/; synod import e; synod export --prefix app/"
     ));
-    assert!(ran.assert_exit(0).ends_with(&["Imported 1 lines.", HEADER, r#"{"key":"app/a","value":1}"#, END]), "{ran:?}");
+    assert!(
+        ran.assert_exit(0).ends_with(&["Imported 1 lines.", HEADER, r#"{"key":"app/a","value":1}"#, END]),
+        "{ran:?}"
+    );
     ran.assert_stderr(&["left out: keys that end with a session (1)", "left out: files", "left out: queues"]);
 }
 

@@ -5,8 +5,11 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use serde_json::json;
-use synod::api::{AddOptions, MembersAnswer, StrongStatus, Wrote};
+use synod::api::{AddOptions, MembersAnswer, StrongStatus, Version, Wrote};
+use synod::protocol::types::NodeId;
 
+use crate::cluster::Member;
+use crate::cluster::unreplicated::{has_keys_to_move, immovable_data, is_not_reached, is_unsupported, move_keys};
 use crate::repl::command::{
     Arguments, Command, Definition, Ended, Failed, Lab, Port, Status, UsageError, and, word_of,
 };
@@ -24,6 +27,7 @@ pub(crate) const COMMAND: Definition = Definition {
         ("members learn <node> [host:port]", "add a learner (non-voting member)"),
         ("members promote <node>", "promote a learner to voting member"),
         ("members remove <node>", "remove a node, even if it is down"),
+        ("members remove <node> --discard", "remove it without moving its own data"),
         ("members update <node> <host:port>", "change the address of a member"),
     ],
     help: "\
@@ -40,6 +44,11 @@ leader steps down once its removal is committed. Paxos instances ('set') and
 registers are handed off to the new members; the command waits up to 10 seconds
 for that. A removed initial member keeps running, because 'restart --all'
 restores it.
+
+Before a running node is removed, its 'flood' and 'index' keys move to another
+member. Its accounts cannot move, so a node that has any is not removed, and
+neither is the node that runs the index. With --discard, or if the node is
+down, the cluster gives that data up; it stays in the node's directory.
 
 A learner replicates the log and serves reads, but does not vote: no write
 waits for it, and its failure does not affect availability.
@@ -68,7 +77,11 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     let node = words.port("node")?;
     match verb {
         "promote" => return Ok(Command::new(format!("members promote {node}"), node, promote)),
-        "remove" => return Ok(Command::new(format!("members remove {node}"), node, remove)),
+        "remove" => {
+            let discards = words.option("--discard");
+            let typed = and(discards.then_some("--discard"));
+            return Ok(Command::new(format!("members remove {node}{typed}"), (node, discards), remove));
+        }
         "update" => {
             let address = words.text("address")?;
             return Ok(Command::new(format!("members update {node} {}", word_of(&address)), (node, address), update));
@@ -141,8 +154,20 @@ fn join(lab: &mut Lab, (node, address): &(Port, Option<String>), options: AddOpt
     Ok(status)
 }
 
-fn remove(lab: &mut Lab, node: &Port) -> Ended {
+fn remove(lab: &mut Lab, (node, discards): &(Port, bool)) -> Ended {
+    let mut is_down = false;
+    if !discards && lab.cluster.ports().contains(node) {
+        is_down = !hand_over(lab, *node).map_err(|why| {
+            Failed::refused(format!(
+                "{why}; the membership was not changed; 'members remove {node} --discard' gives up what only that \
+                 node has"
+            ))
+        })?;
+    }
     let status = change(lab, "cluster.remove", &(node.number(),))?;
+    if status == Status::Done && is_down {
+        lab.console.tell("The node did not respond, so its accounts and its 'flood' and 'index' keys were not moved.");
+    }
     if status == Status::Done && lab.cluster.is_joining(*node) {
         lab.cluster.stop_joining(*node);
         lab.console.say(format!("Stopped node {node}; its data directory is kept."));
@@ -151,6 +176,34 @@ fn remove(lab: &mut Lab, node: &Port) -> Ended {
         lab.console.tell("The node was not stopped: it is an initial member, and 'restart --all' restores it.");
     }
     Ok(status)
+}
+
+/// Moves the data that only this member has to another one. Returns `false` if the member is down.
+fn hand_over(lab: &Lab, leaver: Port) -> Result<bool, String> {
+    let responds = |member: &&Member| member.quick.call::<_, Version>("synod.version", &()).is_ok();
+    let others = lab.cluster.candidates(None).filter(|(port, _)| *port != leaver);
+    let heir = others.map(|(_, member)| member).find(responds);
+    // The shell may reach only one node, which can forward the reads.
+    let itself = lab.cluster.member(leaver).filter(responds);
+    let Some(via) = itself.or(heir).map(|member| &member.client) else { return Ok(false) };
+
+    let node = leaver.node();
+    let unreadable = |error| format!("cannot check which data only node {leaver} has: {error}");
+    let check = |found: Option<&str>| found.map_or(Ok(()), |what| Err(format!("node {leaver} {what}")));
+    match immovable_data(via, node) {
+        Err(error) if itself.is_none() && (is_not_reached(&error) || is_unsupported(&error)) => return Ok(false),
+        found => check(found.map_err(unreadable)?)?,
+    }
+    if has_keys_to_move(via, node).map_err(unreadable)? {
+        let heir =
+            heir.ok_or_else(|| format!("node {leaver} has keys to move, and the shell reaches no other member"))?;
+        let members: Vec<NodeId> = lab.cluster.ports().into_iter().map(Port::node).collect();
+        move_keys(&heir.client, node, &members)
+            .map_err(|why| format!("cannot move the keys of node {leaver}: {why}"))?;
+        // The move takes a while, and the node has kept serving.
+        check(immovable_data(via, node).map_err(unreadable)?)?;
+    }
+    Ok(true)
 }
 
 /// Calls the first reachable node. There is no retry at another node, because the change might have been applied.

@@ -180,10 +180,17 @@ impl Batch {
     /// preparation, such as `lab.link.cut`, may not, because it would overtake the batch's calls.
     fn may_prepare(&self, call: &Result<OneCall, Fault>) -> bool {
         let acts_at_once = |call: &OneCall| {
-            use Call::{BackupMethods, LabMethods, NodeMethods, RecordMethods, TopicMethods};
+            use Call::{BackupMethods, LabMethods, NodeMethods, RecordMethods, TopicMethods, UnreplicatedMethods};
             matches!(
                 call.request,
-                Request::Call(NodeMethods(_) | BackupMethods(_) | LabMethods(_) | RecordMethods(_) | TopicMethods(_))
+                Request::Call(
+                    NodeMethods(_)
+                        | BackupMethods(_)
+                        | LabMethods(_)
+                        | RecordMethods(_)
+                        | TopicMethods(_)
+                        | UnreplicatedMethods(_)
+                )
             )
         };
         self.class.is_none_or(|class| class != Class::Alone && !call.as_ref().is_ok_and(acts_at_once))
