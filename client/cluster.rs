@@ -224,11 +224,18 @@ impl Cluster {
 
     fn start_all(&mut self) -> Result<(), ClusterError> {
         let ports = self.all_ports();
+        ports.iter().try_for_each(|&port| self.check_directory(port))?;
         ports.iter().try_for_each(|&port| self.spawn(port))?;
         self.is_new = false;
         ports.iter().try_for_each(|&port| self.wait_until_up(port))?;
         self.align_restarts();
         self.start_joined()
+    }
+
+    /// A lab refuses a production directory before it writes the node's diagnostic log there.
+    fn check_directory(&self, port: Port) -> Result<(), ClusterError> {
+        let Some(data) = self.data.as_ref().filter(|_| self.mode == Mode::Lab) else { return Ok(()) };
+        synod::store::mode::check_lab(&data.join(port.to_string())).map_err(ClusterError::Settings)
     }
 
     fn align_restarts(&self) {
@@ -420,6 +427,7 @@ impl Cluster {
     }
 
     fn spawn(&mut self, port: Port) -> Result<(), ClusterError> {
+        self.check_directory(port)?;
         let Some(data) = &self.data else { return Ok(()) };
         let dir = data.join(port.to_string());
         let own = ["--id", &port.to_string(), "--listen", &address_of(port)];

@@ -33,7 +33,7 @@ use synod::rpc::access::{Access, Secret};
 use synod::rpc::client::{Calling, PEER_TIMEOUT};
 use synod::rpc::http::ServerCertificate;
 use synod::server::{LocalSocket, Node, Settings};
-use synod::store::{StoreError, check_seal_location};
+use synod::store::{StoreError, check_seal_location, mode};
 
 use crate::cluster::args::LocalArgs;
 use crate::cluster::{Cluster, ClusterError};
@@ -133,6 +133,9 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
 /// Creates the data directory and the seal's, unless the seal is misplaced. Returns the former.
 fn make_directories(args: &ServeArgs, id: NodeId) -> Result<PathBuf, Failure> {
     let (data, seal) = (data_of(args), args.seal.as_deref());
+    if args.lab {
+        mode::check_lab(&data).map_err(|why| (Status::Usage, why))?;
+    }
     check_seal_location(&data, id, seal).map_err(|error| (Status::Usage, error.to_string()))?;
     let make = |dir, option| data_dir::make(dir, option).map_err(|error| (status_of(error.kind()), error.to_string()));
     make(&data, "--data")?;

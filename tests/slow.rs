@@ -54,6 +54,7 @@ mod services {
 mod shell {
     mod input;
     mod output;
+    mod production_directories;
     mod proposer;
     mod sessions;
     mod startup;

@@ -14,11 +14,12 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use log::error;
+use log::{error, warn};
 use parking_lot::Mutex;
 use synod_lab::parent::Parent;
 use synod_protocol::types::NodeId;
 use synod_protocol::{paxos, strong};
+use synod_store::mode;
 
 use self::assembly::{Platform, assemble};
 pub use self::local::LocalSocket;
@@ -177,7 +178,14 @@ impl Node {
             has_sockets: true,
             spawn: thread_spawner(id),
         };
+        if settings.lab {
+            mode::check_lab(&settings.data).map_err(NodeError::Settings)?;
+        }
         let (handle, driver) = assemble(settings, address, platform)?;
+        // A node also starts on a full disk, so that it can serve reads.
+        if let Err(error) = mode::record(&handle.data, handle.node_info.lab) {
+            warn!("cannot record whether {} belongs to a lab: {error}", handle.data.display());
+        }
         let inputs = Arc::clone(&handle.inputs);
         let web =
             Arc::new(Web::new(handle.clone(), &calling, open_metrics, lessons).map_err(io("preparing the web pages"))?);

@@ -51,6 +51,7 @@ mod log_scan;
 mod log_tables;
 pub mod memory;
 mod migration;
+pub mod mode;
 mod opening;
 mod quarantine;
 pub mod recover;

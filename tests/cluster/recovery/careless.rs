@@ -52,7 +52,7 @@ enum Mistake {
     RestoreAll,
     Recover,
     NewCluster,
-    LabRestart,
+    StartAsLab,
 }
 
 const CATALOGUE: [Mistake; 18] = {
@@ -75,7 +75,7 @@ const CATALOGUE: [Mistake; 18] = {
         RestoreAll,
         Recover,
         NewCluster,
-        LabRestart,
+        StartAsLab,
     ]
 };
 
@@ -266,10 +266,9 @@ impl Operator<'_> {
                 self.run_lossy(&format!("synod recover {node} {seal} {mode} --yes"));
                 self.start(node, &[]);
             }
-            Mistake::LabRestart if is_first => {
+            Mistake::StartAsLab if is_first => {
                 self.start(node, &["--lab"]);
-                let all = self.rng.random_bool(0.5);
-                self.cluster.retry::<Json>(node, "restart", &(json!({ "all": all }),));
+                assert!(self.cluster.read_log(node).contains("belongs to a production node"));
                 self.start(node, &[]);
             }
             _ => return false,
