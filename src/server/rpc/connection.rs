@@ -414,8 +414,10 @@ impl PeerConnection {
                 version.synod.parse().into_iter().for_each(|release| peer.release_gate().on_release(release))
             }
             Err(error) if error.is_refused() => peer.release_gate().forget(),
-            Err(error) if peer.release_gate().is_closed() => debug!("cannot ask {} again: {error}", peer.peer()),
-            Err(error) => warn!("cannot check whether the release of {} is supported: {error}", peer.peer()),
+            Err(error) if peer.release_gate().awaits_release() => {
+                warn!("cannot check whether the release of {} is supported: {error}", peer.peer());
+            }
+            Err(error) => debug!("cannot ask {} for its release: {error}", peer.peer()),
         };
         if let Err(error) = thread::Builder::new().name(format!("{} release", self.shared.me)).spawn(query) {
             warn!("cannot start the thread that asks {} for its release: {error}", self.peer.peer());

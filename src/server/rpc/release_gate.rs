@@ -34,7 +34,7 @@ pub(super) struct ReleaseGate {
 
 #[derive(Debug)]
 struct Process {
-    /// `None` for a release that sends no boot ID, which is too old in any case.
+    /// `None` for an early release, and for a student's server that is a member of a lab.
     boot_id: Option<BootId>,
     release: Option<Release>,
     queried: Option<Instant>,
@@ -49,10 +49,7 @@ impl Process {
     }
 
     fn is_refused(&self) -> bool {
-        match self.release {
-            Some(release) => !release.is_supported(),
-            None => self.boot_id.is_none(),
-        }
+        self.release.is_some_and(|release| !release.is_supported())
     }
 }
 
@@ -101,6 +98,11 @@ impl ReleaseGate {
             process.queried = Some(clock::now());
         }
         is_due
+    }
+
+    /// Whether the peer is a Synod process whose release is still unknown.
+    pub(super) fn awaits_release(&self) -> bool {
+        self.process.lock().as_ref().is_some_and(|process| process.boot_id.is_some() && process.release.is_none())
     }
 
     /// Records the release that the peer's address has reported.
@@ -194,9 +196,11 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_without_a_boot_id_is_refused_at_its_first_response() {
+    fn a_peer_without_a_boot_id_is_refused_only_if_it_reports_an_old_release() {
         let gate = gate();
-        assert!(!gate.admits_response(None, None) && gate.is_closed() && gate.begin_query());
+        assert!(gate.admits_response(None, None) && gate.admits_call(None) && gate.begin_query());
+        gate.on_release("0.1.0".parse().unwrap());
+        assert!(!gate.admits_response(None, None) && !gate.admits_call(None));
     }
 
     #[test]
