@@ -103,8 +103,9 @@ fn export(caller: &mut Caller, prefix: Option<&str>) -> Result<(), Failed> {
 fn keep_state(caller: &mut Caller, prefix: &str) -> Result<u64, Failed> {
     let one_key =
         |options| KeyOptions { limit: Some(1), keys: Some(true), ..key_options(&PageStart::default(), options) };
-    let page: Listed = caller.read("kv.list", |options| (prefix, one_key(options)))?.answer;
-    page.revision.ok_or_else(|| Failed::refused("the node named no revision; nothing was exported"))
+    let page = caller.read::<_, Listed>("kv.list", |options| (prefix, one_key(options)))?;
+    caller.pin(Some(page.node))?;
+    page.answer.revision.ok_or_else(|| Failed::refused("the node named no revision; nothing was exported"))
 }
 
 fn key_options(start: &PageStart, options: ReadOptions) -> KeyOptions {
