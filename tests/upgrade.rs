@@ -16,7 +16,7 @@ use serde_json::json;
 use synod::api::Status;
 
 use self::fixture::{Fixture, Recorded, call, file};
-use crate::support::exports::records;
+use crate::support::exports::{HEADER, records};
 use crate::support::nodes::{Nodes, SYNOD, address_of};
 use crate::support::process::Ran;
 use crate::support::releases::releases;
@@ -259,6 +259,12 @@ fn a_backup_of_b724754_restores_intact() {
     backup_restores_intact("b724754", &["decided", "decisions", "register.read", "board.eventual.list"]);
 }
 
+#[test]
+fn a_backup_of_format_4_restores_intact() {
+    let leaderless = ["decided", "decisions", "register.read", "board.eventual.list"];
+    backup_restores_intact("22317a6", &[leaderless, ["dht.get", "flood.get", "index.get", "tpc.balance"]].concat());
+}
+
 /// Asserts that a release's backup restores intact. `leaderless` lists the methods that read any state that the backup
 /// holds outside the log.
 fn backup_restores_intact(release: &str, leaderless: &[&str]) {
@@ -308,6 +314,11 @@ fn an_export_of_b724754_imports_intact() {
     export_imports_intact("b724754");
 }
 
+#[test]
+fn an_export_of_format_3_imports_intact() {
+    export_imports_intact("22317a6");
+}
+
 fn export_imports_intact(release: &str) {
     let (nodes, export) = (Nodes::production(1), file(release, "snapshot.export"));
     let synod = |action: &str| {
@@ -319,7 +330,9 @@ fn export_imports_intact(release: &str) {
     // TTLs keep counting down.
     let masked = |text: &str| regex::Regex::new(r#""ttl_ms":[0-9]+"#).unwrap().replace_all(text, "ttl").into_owned();
     let exported = records(&Ran::run(&mut synod("export"), "").stdout);
-    assert_eq!(masked(&exported), masked(&fs::read_to_string(export).unwrap()));
+    let original = fs::read_to_string(export).unwrap();
+    let original = if original.starts_with(HEADER) { records(&original) } else { original };
+    assert_eq!(masked(&exported), masked(&original));
 }
 
 #[test]
