@@ -70,7 +70,7 @@ mod rare_states {
     /// A name, the number of initial members, the faults that lead to the state, and whether a run's report shows it.
     struct RareState(&'static str, u32, &'static [Action], fn(&Report) -> bool);
 
-    const STATES: [RareState; 6] = [
+    const STATES: [RareState; 7] = [
         RareState("FullDiskDuringChange", 2, &[Action::FullDisk, Action::Add], |Report { events, .. }| {
             events.match_indices("fault: full disk, at ").any(|(at, fault)| {
                 let view = events[..at].rsplit_once(&format!(" {}: ", &events[at + fault.len()..][.."node 1".len()]));
@@ -89,6 +89,9 @@ mod rare_states {
         }),
         RareState("AllReplaced", 1, &[Action::Replace], |Report { coverage, .. }| {
             coverage.counts.contains_key(Sometimes::AllReplaced.name())
+        }),
+        RareState("LateReplay", 2, &[Action::Replay], |Report { coverage, .. }| {
+            coverage.counts.contains_key(Sometimes::LateReplay.name())
         }),
         RareState("StaleDatabaseAheadOfSeal", 3, &[Action::Rollback, Action::Stale], |Report { events, .. }| {
             events.contains("is ahead of its seal")
@@ -143,8 +146,9 @@ fn campaign_reaches_every_condition_without_a_violation() {
     // The rarest conditions need all seeds.
     if sample_or_full(false, true) {
         let mut unreached = totals.unreached();
-        // Few seeds reach these two, so the next test and `rare_states` choose seeds that do, and require them there.
-        let directed = [Sometimes::DecidedOnNarrowLink, Sometimes::AllReplaced].map(Sometimes::name);
+        // Few seeds reach these, so the next test and `rare_states` choose seeds that do, and require them there.
+        let directed =
+            [Sometimes::DecidedOnNarrowLink, Sometimes::AllReplaced, Sometimes::LateReplay].map(Sometimes::name);
         unreached.retain(|name| *name != Sometimes::Undecided.name() && !directed.contains(name));
         assert_eq!(unreached, [""; 0]);
     }
