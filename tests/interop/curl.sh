@@ -381,7 +381,8 @@ for sent in "$(i -2147483648)" '<i8>9223372036854775807</i8>' "$(b 1)" "$(d 0.5)
   # The first in the list of them.
   if [ "$number" = 1 ]; then entry=$(struct key "$key" value "$sent" version "$version"); fi
 done
-gives "$(struct entries "$(array "$entry")" more "$(b 1)")" kv.list "$(s curl\ v/1)" "$(struct limit "$(i 1)")"
+call kv.list "$(s curl\ v/1)" "$(struct limit "$(i 1)")"
+has "$result" "$(array "$entry")</value></member><member><name>more</name><value>$(b 1)</value></member><member><name>revision</name>" 'a page'
 fault -32602 nil kv.put "$(s 'curl nil')" '<nil/>'
 key=$(s 'curl Ü')
 writes kv.cas "$key" "$(i 0)" "$(s one)"

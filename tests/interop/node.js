@@ -319,7 +319,7 @@ async function keys() {
   }
   same(await call("kv.list", "node v/"), { entries: rows, more: false });
   const page = await call("kv.list", "node v/", { after: "node v/02", limit: 2 });
-  same(page, { entries: rows.slice(3, 5), more: true });
+  same(page, { entries: rows.slice(3, 5), more: true, revision: page.revision });
   await fault(-32602, "nil", "kv.put", "node nil", null);
   const { version } = await put("kv.cas", "node Ü", 0, "one");
   await fault(116, `has version ${version}, not 0`, "kv.cas", "node Ü", 0, "two");

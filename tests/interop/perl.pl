@@ -382,8 +382,8 @@ sub keys_ {
     }
     my $prefix = text('perl v/');
     same(call('kv.list', $prefix), record(entries => array(@rows), more => boolean(0)));
-    same(call('kv.list', $prefix, record(after => text('perl v/02'), limit => int_(2))),
-        record(entries => array(@rows[3, 4]), more => boolean(1)));
+    my $page = call('kv.list', $prefix, record(after => text('perl v/02'), limit => int_(2)));
+    same($page, record(entries => array(@rows[3, 4]), more => boolean(1), revision => $page->{revision}));
     fault(-32602, 'nil', 'kv.put', text('perl nil'), RPC::XML::nil->new);
     my $key = text('perl Ü');
     my $version = { put('kv.cas', $key, int_(0), text('one')) }->{version}->value;

@@ -384,7 +384,7 @@ $parts[] = function (): string {
     }
     same(call('kv.list', 'php v/'), ['entries' => $rows, 'more' => false]);
     $found = call('kv.list', 'php v/', ['after' => 'php v/02', 'limit' => 2]);
-    same($found, ['entries' => array_slice($rows, 3, 2), 'more' => true]);
+    same($found, ['entries' => array_slice($rows, 3, 2), 'more' => true, 'revision' => $found['revision']]);
     put('kv.put', 'php moment', typed('20261120T09:44:00', 'datetime'));
     $moment = call('kv.get', 'php moment')['value'];
     same([$moment->xmlrpc_type, $moment->scalar], ['datetime', '20261120T09:44:00']);

@@ -384,7 +384,9 @@ def keys():
             found = call("kv.get", f"python v/{at:02}", on=node)
             same(found, {"found": True, "value": value} | place, repr(value))
     same(call("kv.list", "python v/"), {"entries": rows, "more": False})
-    same(call("kv.list", "python v/", {"limit": 3}), {"entries": rows[:3], "more": True})
+    page = call("kv.list", "python v/", {"limit": 3})
+    same(page, {"entries": rows[:3], "more": True, "revision": page["revision"]})
+    same(call("kv.list", "python v/", {"after": rows[2]["key"], "at": page["revision"]})["entries"], rows[3:])
     after = {"after": "python v/02", "limit": 100, "deadline_ms": 20000}
     same(call("kv.list", "python v/", after), {"entries": rows[3:], "more": False})
     same(call("kv.list", "python never"), {"entries": [], "more": False})
@@ -556,7 +558,8 @@ def board():
     for node in NODES:
         same([row for row in call("board.strong.list", on=node) if row["id"] >= first], rows)
     same(call("board.strong.list", {"after": str(first)}), rows[1:])
-    same(call("board.strong.list", {"after": str(first - 1), "limit": 1}), rows[:1])
+    page = call("board.strong.list", {"after": str(first - 1), "limit": 1})
+    same(page, [rows[0] | {"more": True, "revision": page[0]["revision"]}])
     fault(114, "must be a post ID", "board.strong.list", {"after": "first"})
     changed = wrote(call("board.strong.modify", first, "changed", on=NODES[2]), id=first)
     gone = wrote(call("board.strong.delete", second), id=second)

@@ -333,7 +333,8 @@ def keys
   end
   same(call("kv.list", "ruby v/"), { "entries" => rows, "more" => false })
   options = { "after" => "ruby v/02", "limit" => 2 }
-  same(call("kv.list", "ruby v/", options), { "entries" => rows[3, 2], "more" => true })
+  page = call("kv.list", "ruby v/", options)
+  same(page, { "entries" => rows[3, 2], "more" => true, "revision" => page.fetch("revision") })
   fault(-32_602, "nil", "kv.put", "ruby nil", nil)
   version = put("kv.cas", "ruby Ü", 0, "one")["version"]
   fault(116, "has version #{version}, not 0", "kv.cas", "ruby Ü", 0, "two")

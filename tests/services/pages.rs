@@ -110,7 +110,8 @@ fn the_shell_lists_keys_of_one_revision() {
 
 #[test]
 fn the_shell_lists_items_posts_sessions_and_instances_of_one_revision() {
-    let lists: [(&str, &str, &str, fn(usize) -> Json); 4] = [
+    type Params = fn(usize) -> Json;
+    let lists: [(&str, &str, &str, Params); 4] = [
         ("queue list jobs", "items", "queue.put", |row| json!(["jobs", row])),
         ("board show", "posts", "board.strong.post", |row| json!([row.to_string()])),
         ("session show", "sessions", "session.open", |_| json!([3_600_000])),

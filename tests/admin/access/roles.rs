@@ -32,6 +32,7 @@ pub(crate) fn arguments(method: &str, to: u16) -> Vec<Value> {
         }
         "propose" | "lab.propose" | "lab.trace.mark" => vec!["x".into()],
         "lab.gate.hold" | "lab.gate.release" => vec!["learn".into(), to],
+        "cluster.unreplicated" => vec![to],
         "lab.trace" => vec![number(0), number(0)],
         "lab.record" => vec![to, number(0), number(0)],
         "lab.replay" => vec![crate::teaching::scenarios::smallest_trace().as_str().into()],
