@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::{fs, thread};
 
 use rusqlite::Connection;
+use serde_json::json;
 use synod::api::{Decided, DecisionOptions, ListedDecisions, Proposed, Status};
 use synod::protocol::values::shown;
 
@@ -102,7 +103,7 @@ fn values_survive_a_restart_and_are_served_from_the_archive() {
     assert_has(&cluster, 1, &chosen);
     let decided: Decided = cluster.retry(1, "decided", &(&fast.instance,));
     assert_eq!((decided.value, decided.ballot), (Some(fast.value.clone()), Some(fast.ballot)));
-    assert!(!cluster.retry::<Decided>(1, "decided", &("stale",)).decided);
+    assert!(!cluster.retry::<Decided>(1, "decided", &("stale", json!({ "read": "local" }))).decided);
     assert_eq!(cluster.propose(1, "i7", "another"), chosen["i7"]);
     let status: Status = cluster.retry(1, "status", &());
     assert_eq!([status.counters["instances"], status.counters["decided"]], [chosen.len() as u64; 2]);
@@ -260,8 +261,7 @@ fn learners_and_removed_nodes_refuse_to_report_an_instance_as_undecided() {
     let mut cluster = Cluster::bootstrap(4, &[1, 2, 3]);
     cluster.put(1, "k", "v");
     cluster.start(&[4], &[1, 2, 3], &["--join"]);
-    let _: serde_json::Value =
-        cluster.retry(1, "cluster.add", &(4, cluster.address(4), serde_json::json!({ "learner": true })));
+    let _: serde_json::Value = cluster.retry(1, "cluster.add", &(4, cluster.address(4), json!({ "learner": true })));
     cluster.remove(1, 3);
     cluster.propose(1, "after", "x");
     for (node, method) in [(3, "decided"), (3, "decisions"), (4, "decided"), (4, "decisions")] {
