@@ -564,7 +564,7 @@ sub members {
     die "an empty backup\n" unless length call('cluster.backup')->{rows}->value;
     die "an empty backup\n" unless length call('cluster.backup_leaderless')->{rows}->value;
     die "an empty backup\n" unless length call('cluster.backup_local')->{rows}->value;
-    my ($own) = call('cluster.unreplicated_local')->{source} =~ /^(\d+)/;
+    my ($own) = call('cluster.unreplicated_local')->{source}->value =~ /^(\d+)/;
     die "no accounts\n" unless length call('cluster.unreplicated', 0 + $own)->{rows}->value;
     die "an empty backup\n" unless length call('cluster.backup_stale')->{rows}->value;
     return 'members';
