@@ -209,7 +209,8 @@ impl Message {
             // on it.
             _ => return None,
         };
-        let named = (answer.instance?, answer.promised_ballot?);
+        // A student's server in a lab need not repeat the request's instance.
+        let named = (answer.instance.unwrap_or_else(|| instance.clone()), answer.promised_ballot?);
         let (instance, ballot) = voted_for(named, (instance, requested), is_granted);
         Some(match self {
             _ if !is_granted => Self::Reject { instance, ballot: requested, promised: ballot },
