@@ -531,6 +531,8 @@ fn classify(method: &str, error: &CallError, effect: Effect, was_in_doubt: bool)
             Verdict::NotMember
         }
         Some(OTHER_CLUSTER) => Verdict::OtherCluster,
+        // The fault is this method's result: the cluster has no record of the request, so no other node has one.
+        Some(UNKNOWN) if method == "synod.outcome" => Verdict::Final,
         Some(UNKNOWN | STOPPED) => if_executed,
         // A lab restart deletes the request IDs too, so a retry would be applied again.
         Some(RESTARTED) if effect != Effect::Read => Verdict::Final,
@@ -568,5 +570,10 @@ mod tests {
                 [false, true].map(|doubt| classify("kv.put", &CallError::Fault(kind.fault("why")), effect, doubt));
             assert_eq!(verdicts, [at_first, after_doubt], "{} {effect:?}", kind.name);
         }
+    }
+
+    #[test]
+    fn the_lookup_of_a_forgotten_request_is_not_retried() {
+        assert_eq!(classify("synod.outcome", &CallError::Fault(UNKNOWN.fault("why")), Read, false), Final);
     }
 }

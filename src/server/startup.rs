@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use log::{error, warn};
+use log::error;
 use parking_lot::Mutex;
 use synod_lab::parent::Parent;
 use synod_protocol::types::NodeId;
@@ -182,10 +182,7 @@ impl Node {
             mode::check_lab(&settings.data).map_err(NodeError::Settings)?;
         }
         let (handle, driver) = assemble(settings, address, platform)?;
-        // A node also starts on a full disk, so that it can serve reads.
-        if let Err(error) = mode::record(&handle.data, handle.node_info.lab) {
-            warn!("cannot record whether {} belongs to a lab: {error}", handle.data.display());
-        }
+        mode::record(&handle.data, handle.node_info.lab)?;
         let inputs = Arc::clone(&handle.inputs);
         let web =
             Arc::new(Web::new(handle.clone(), &calling, open_metrics, lessons).map_err(io("preparing the web pages"))?);

@@ -12,8 +12,8 @@
 //! ```
 
 use std::fmt::Write as _;
-use std::fs::{self, File};
-use std::io::{self, ErrorKind, Write as _};
+use std::fs;
+use std::io::ErrorKind;
 use std::path::Path;
 
 use synod_protocol::cluster::Stored;
@@ -22,8 +22,7 @@ use synod_protocol::log::entries::Command;
 use synod_protocol::service::command::V7;
 
 use super::StoreError;
-use super::files::{io_error, sync_directory};
-use super::reserve::is_out_of_space;
+use super::files::{io_error, replace};
 
 pub(super) const FILE: &str = "cluster";
 /// The version of the format.
@@ -53,18 +52,7 @@ pub(super) fn is_lost(dir: &Path, durable: &Durable) -> bool {
 }
 
 pub(super) fn write(dir: &Path, stored: &Stored) -> Result<(), StoreError> {
-    let (file, new) = (dir.join(FILE), dir.join("cluster.new"));
-    let replace = || -> io::Result<()> {
-        let mut writer = File::create(&new)?;
-        writer.write_all(encode(stored).as_bytes())?;
-        writer.sync_all()?;
-        fs::rename(&new, &file)
-    };
-    match replace() {
-        Ok(()) => sync_directory(dir),
-        Err(error) if is_out_of_space(&error) => Err(StoreError::NoRoom { file, why: error.to_string() }),
-        Err(error) => Err(io_error(&file)(error)),
-    }
+    replace(dir, FILE, &encode(stored))
 }
 
 fn encode(Stored { cluster, generation, addresses, is_used }: &Stored) -> String {

@@ -4,7 +4,7 @@
 //! `File::sync_data` use that; `rustix::fs::fsync` does not, and SQLite only after [`open_database`].
 
 use std::fs::{self, DirBuilder, File, TryLockError};
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::thread;
@@ -14,6 +14,7 @@ use rusqlite::Connection;
 use rusqlite::config::DbConfig;
 
 use super::StoreError;
+use super::reserve::is_out_of_space;
 
 const LOCK_POLL: Duration = Duration::from_millis(20);
 
@@ -63,6 +64,22 @@ impl FileId {
 /// Syncs a directory, so that new and renamed files in it are durable.
 pub(super) fn sync_directory(dir: &Path) -> Result<(), StoreError> {
     File::open(dir).and_then(|dir| dir.sync_all()).map_err(io_error(dir))
+}
+
+/// Replaces a small file atomically and durably.
+pub(super) fn replace(dir: &Path, name: &str, content: &str) -> Result<(), StoreError> {
+    let (file, new) = (dir.join(name), dir.join(format!("{name}.new")));
+    let write = || -> io::Result<()> {
+        let mut writer = File::create(&new)?;
+        writer.write_all(content.as_bytes())?;
+        writer.sync_all()?;
+        fs::rename(&new, &file)
+    };
+    match write() {
+        Ok(()) => sync_directory(dir),
+        Err(error) if is_out_of_space(&error) => Err(StoreError::NoRoom { file, why: error.to_string() }),
+        Err(error) => Err(io_error(&file)(error)),
+    }
 }
 
 /// Creates a private directory and its missing ancestors, and syncs the parent of each. Otherwise a power loss could

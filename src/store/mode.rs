@@ -1,15 +1,15 @@
 //! The file `mode`: whether a directory belongs to a lab or to production. A lab deletes and overwrites decisions, so it
 //! must never open a production directory. A lab's directory may go into production.
 
-use std::fs::{self, File};
-use std::io::{self, ErrorKind, Write as _};
+use std::fs;
 use std::path::Path;
 
+use log::warn;
 use rusqlite::{Connection, OpenFlags};
 
-use super::files::sync_directory;
+use super::files::{remove, replace, sync_directory};
 use super::recovery_tables::DATABASE;
-use super::vote_file;
+use super::{StoreError, vote_file};
 
 const FILE: &str = "mode";
 const LAB: &str = "lab";
@@ -18,13 +18,18 @@ const PRODUCTION: &str = "production";
 /// Checks that a lab may use this directory, and changes nothing in it.
 ///
 /// # Errors
-/// The directory belongs to production. The message says what to do.
+/// The directory belongs to production, or its file `mode` cannot be read. The message says what to do.
 pub fn check_lab(dir: &Path) -> Result<(), String> {
-    let is_production = match fs::read(dir.join(FILE)) {
+    let file = dir.join(FILE);
+    let is_production = match fs::read(&file) {
         Ok(mode) => mode.trim_ascii() != LAB.as_bytes(),
-        Err(error) if error.kind() == ErrorKind::NotFound => has_production_data(dir),
-        // The node reports a directory that it cannot read.
-        Err(_) => false,
+        Err(_) if !file.exists() => has_production_data(dir),
+        Err(error) => {
+            return Err(format!(
+                "cannot read {}: {error}; nothing was changed; choose another directory with --data",
+                file.display()
+            ));
+        }
     };
     if !is_production {
         return Ok(());
@@ -51,19 +56,45 @@ fn has_production_data(dir: &Path) -> bool {
     dir.join(vote_file::FILE).exists() || has_archive() == Some(true)
 }
 
-/// Records the mode of the node that has just opened this directory.
+/// Records the mode of the node that has just opened this directory. A node also starts on a full disk, so that it can
+/// serve reads. The directory then has no file `mode`, and never the wrong one.
 ///
 /// # Errors
-/// The file cannot be written.
-pub fn record(dir: &Path, is_lab: bool) -> io::Result<()> {
-    let (file, new) = (dir.join(FILE), dir.join("mode.new"));
-    let line = format!("{}\n", if is_lab { LAB } else { PRODUCTION });
+/// The file cannot be written, although the disk has room.
+pub fn record(dir: &Path, is_lab: bool) -> Result<(), StoreError> {
+    let (file, line) = (dir.join(FILE), format!("{}\n", if is_lab { LAB } else { PRODUCTION }));
     if fs::read(&file).is_ok_and(|found| found == line.as_bytes()) {
         return Ok(());
     }
-    let mut writer = File::create(&new)?;
-    writer.write_all(line.as_bytes())?;
-    writer.sync_all()?;
-    fs::rename(&new, &file)?;
-    sync_directory(dir).map_err(io::Error::other)
+    remove(&file)?;
+    match replace(dir, FILE, &line) {
+        Err(error @ StoreError::NoRoom { .. }) => {
+            warn!("cannot record whether the directory belongs to a lab: {error}");
+            sync_directory(dir)
+        }
+        written => written,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lab_refuses_a_directory_whose_mode_is_unreadable() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir(dir.path().join(FILE)).unwrap();
+        assert!(check_lab(dir.path()).unwrap_err().starts_with("cannot read"));
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn a_lab_directory_that_goes_into_production_on_a_full_disk_loses_its_mode() {
+        let dir = tempfile::tempdir().unwrap();
+        record(dir.path(), true).unwrap();
+        std::os::unix::fs::symlink("/dev/full", dir.path().join("mode.new")).unwrap();
+        record(dir.path(), false).unwrap();
+        fs::write(dir.path().join(vote_file::FILE), "").unwrap();
+        assert!(check_lab(dir.path()).unwrap_err().contains("belongs to a production node"));
+    }
 }

@@ -5,8 +5,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use serde::de::IgnoredAny;
 use serde_json::json;
 use synod::api::{Listed, ListedItems, LockAnswer, PostRow, Wrote};
+use synod::protocol::service::limits::Limits;
 use synod::protocol::values::shown;
 
+use super::guarantees::call_many;
 use super::pages::{fill, only_route, single_node};
 use crate::support::exports::{END, HEADER};
 use crate::support::nodes::{Nodes, address_of};
@@ -111,6 +113,26 @@ fn a_repeated_import_continues_where_it_failed() {
     let _: Wrote = nodes.call(0, "queue.put", &("jobs", "print"));
     import(&nodes, JOBS).assert_exit(0);
     assert_eq!(jobs(&nodes), ["print", "print", "print"]);
+}
+
+#[test]
+fn a_repeated_import_adds_a_job_whose_outcome_the_cluster_has_forgotten() {
+    let (nodes, puts) = (single_node(), AtomicUsize::new(0));
+    let client = nodes.client(0).clone();
+    let proxy = only_route(&nodes, move |request, forward| {
+        if !request.contains(">queue.put<") || puts.fetch_add(1, Ordering::Relaxed) != 2 {
+            return forward();
+        }
+        // Uses up the request ID without adding the job, as a full queue does.
+        let id = request.split(['<', '>']).find(|text| text.starts_with("import-")).unwrap();
+        let _: Wrote = client.call("kv.put", &("other", 1, json!({"request": id}))).unwrap();
+        Some(refusal())
+    });
+    import_at(&proxy.address, JOBS).assert_exit(1);
+    let others = 0..=Limits::default().clients;
+    call_many(&nodes, "kv.put", others.map(|client| json!(["other", 1, {"request": format!("{client}/1")}])));
+    import(&nodes, JOBS).assert_exit(0);
+    assert_eq!(jobs(&nodes), ["mail", "print", "print"]);
 }
 
 #[test]

@@ -42,7 +42,7 @@ fn cluster(count: u16) -> Nodes {
 }
 
 /// Makes the calls in multicalls of 500.
-fn call_many(nodes: &Nodes, method: &str, params: impl Iterator<Item = Value>) {
+pub(super) fn call_many(nodes: &Nodes, method: &str, params: impl Iterator<Item = Value>) {
     let calls: Vec<Value> = params.map(|params| json!({"methodName": method, "params": params})).collect();
     for calls in calls.chunks(500) {
         let results = call(nodes, "system.multicall", json!([calls]));

@@ -2,7 +2,7 @@
 //!
 //! A step that no earlier run of this import has completed is always written. An import that has failed halfway
 //! writes nothing else, because a worker may have finished its first items. Repeating a complete import writes the items
-//! and posts that are gone from the cluster.
+//! and posts that are gone from the cluster. A step with a forgotten outcome is written unless its values are present.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -31,19 +31,19 @@ pub(super) fn missing<'a>(
     input: &'a Input,
     progress: &Progress,
 ) -> Result<(Vec<(usize, Append<'a>)>, Size), Failed> {
-    let (mut new, mut repeated, mut step) = (Vec::new(), Vec::new(), 0);
+    let (mut missing, mut step) = (Vec::new(), 0);
     for (queue, values) in &input.queues {
         let mut present = Present(HashMap::new());
-        items(caller, queue, None, |item| {
-            // An item's ID is the revision of its write.
-            present.add_if(item.id <= progress.revision, item.value);
-            Ok(())
-        })?;
+        if step < progress.possible_steps {
+            items(caller, queue, None, |item| {
+                // An item's ID is the revision of its write.
+                present.add_if(item.id <= progress.revision, item.value);
+                Ok(())
+            })?;
+        }
         for value in values {
-            if step >= progress.done_steps {
-                new.push((step, Append::Item { queue, value }));
-            } else if !present.take(value) {
-                repeated.push(Append::Item { queue, value });
+            if step >= progress.possible_steps || !present.take(value) {
+                missing.push((step, Append::Item { queue, value }));
             }
             step += 1;
         }
@@ -58,20 +58,23 @@ pub(super) fn missing<'a>(
         })?;
     }
     for mut batch in batches(input.posts.iter(), txn::MOST, |post| post.len()) {
-        if step >= progress.done_steps {
-            new.push((step, Append::Posts(batch)));
-        } else {
+        if step < progress.possible_steps {
             batch.retain(|post| !present.take(post));
-            repeated.extend((!batch.is_empty()).then_some(Append::Posts(batch)));
         }
+        missing.extend((!batch.is_empty()).then_some((step, Append::Posts(batch))));
         step += 1;
     }
 
-    // A repeated write takes the index after the last step, so that its request ID shows that all steps are complete.
-    if new.is_empty() {
-        new.extend(repeated.into_iter().map(|append| (step, append)));
+    let is_new = |(index, _): &(usize, Append<'_>)| *index >= progress.done_steps;
+    if missing.iter().any(is_new) {
+        missing.retain(is_new);
+    } else {
+        // A repeated write takes the index after the last step, so that its request ID shows that all steps are complete.
+        for (index, _) in &mut missing {
+            *index = step;
+        }
     }
-    Ok((new, board))
+    Ok((missing, board))
 }
 
 /// How often each value occurs among the items or posts that an earlier run may have written.

@@ -22,6 +22,8 @@ pub(super) struct Progress {
     sequence: u64,
     /// The number of steps that earlier runs have completed.
     pub(super) done_steps: usize,
+    /// The number of steps that they may have completed. It is one more if the cluster has forgotten the last outcome.
+    pub(super) possible_steps: usize,
     /// No item or post of an earlier run has a later revision.
     pub(super) revision: u64,
 }
@@ -29,7 +31,8 @@ pub(super) struct Progress {
 impl Progress {
     /// Asks the cluster for the last request of this import.
     pub(super) fn of(input: &Input, caller: &mut Caller) -> Result<Self, Failed> {
-        let mut progress = Self { client: client_name(input), sequence: 0, done_steps: 0, revision: u64::MAX };
+        let mut progress =
+            Self { client: client_name(input), sequence: 0, done_steps: 0, possible_steps: 0, revision: u64::MAX };
         if input.queues.is_empty() && input.posts.is_empty() {
             return Ok(progress);
         }
@@ -40,7 +43,9 @@ impl Progress {
         let fault = outcome.as_ref().and_then(|outcome| outcome.fault_code);
         let was_refused = fault.is_some_and(|code| code != RESULT_EVICTED.code);
         progress.sequence = last;
-        progress.done_steps = (last >> ATTEMPT_BITS) as usize + usize::from(!was_refused);
+        let last_step = (last >> ATTEMPT_BITS) as usize;
+        progress.done_steps = last_step + usize::from(outcome.is_some() && !was_refused);
+        progress.possible_steps = last_step + usize::from(!was_refused);
         match outcome.and_then(|outcome| outcome.answer) {
             Some(AnyWrote::Wrote(wrote)) => progress.revision = wrote.counter,
             Some(AnyWrote::Txn(txn)) => progress.revision = txn.counter,
