@@ -61,10 +61,10 @@ def main():
     if args.rounds < LEAST_ROUNDS:
         parser.error(f"--rounds must be at least {LEAST_ROUNDS}")
     with ExitStack() as running:
-        now = running.enter_context(Nodes(3, "--new"))
+        now = running.enter_context(Nodes(3))
         rows = {"txn to put": [(now, "txn"), (now, "put")]}
         if args.before:
-            before = running.enter_context(Nodes(3, "--new", program=args.before))
+            before = running.enter_context(Nodes(3, program=args.before))
             rows = {f"{load}, now to before": [(now, load), (before, load)] for load in ["put", "get"]}
         for name, sides in rows.items():
             for clients in args.clients.split(","):

@@ -167,7 +167,7 @@ def create_credentials(synod: Path, certs: Path) -> str:
 
 
 def configure_synod(serve: list[str], directory: Path, links: Links, certs: Path | None) -> list[Server]:
-    command = [*serve, *(f"--member={port}=127.0.0.1:{called}" for port, called in zip(links.own, links.called))]
+    command = [*serve, "--new", *(f"--member={port}=127.0.0.1:{called}" for port, called in zip(links.own, links.called))]
     if certs:
         files = {"tls-cert": "node.pem", "tls-key": "node.key", "tls-ca": "ca.pem"}
         files |= {"credentials": "credentials.toml", "cluster-secret": "cluster.secret"}

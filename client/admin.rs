@@ -8,6 +8,7 @@ pub(crate) mod credentials;
 pub(crate) mod doctor;
 pub(crate) mod export;
 pub(crate) mod import;
+pub(crate) mod init;
 pub(crate) mod manual;
 pub(crate) mod recover;
 mod release;

@@ -25,6 +25,7 @@ use crate::admin::credentials::{self, CredentialsAction};
 use crate::admin::doctor::{self, DoctorArgs};
 use crate::admin::export::ExportArgs;
 use crate::admin::import::ImportArgs;
+use crate::admin::init::{self, InitArgs};
 use crate::admin::manual::{self, ManArgs};
 use crate::admin::recover::RecoverArgs;
 use crate::admin::report::{self, ReportArgs};
@@ -45,7 +46,7 @@ use crate::status::Status;
 /// The subcommands in `-h`.
 const COMMANDS: &str = "\
 Commands:
-  run nodes               up, serve, reload
+  run nodes               up, serve, init, reload
   inspect a cluster       status, doctor, report, config
   save and repair data    backup, restore, export, import, verify, recover
   control access          credentials, certs
@@ -92,6 +93,9 @@ pub(crate) enum Action {
     /// Run one node in the foreground, until Ctrl-C or SIGTERM.
     #[command(after_help = serve::args::EXAMPLES)]
     Serve(ServeArgs),
+    /// Create a cluster of running, empty nodes; needed once.
+    #[command(after_help = init::EXAMPLES)]
+    Init(InitArgs),
     /// Make a local node read its credentials and certificate again.
     #[command(after_help = serve::reload::EXAMPLES)]
     Reload(serve::reload::ReloadArgs),
@@ -259,6 +263,7 @@ impl Args {
                 | Action::Grade(_)
                 | Action::Lab { .. }
                 | Action::Recover(_)
+                | Action::Init(_)
                 | Action::Reload(_)
                 | Action::Status(_)
                 | Action::Doctor(_)

@@ -124,7 +124,7 @@ pub(crate) fn make(dir: &Path, option: &str) -> io::Result<()> {
 }
 
 /// The name prefixes of a node's files. A user may keep other files in the same directory.
-const OWN_FILES: [&str; 12] = [
+const OWN_FILES: [&str; 14] = [
     "node.",
     "votes",
     "state-",
@@ -134,6 +134,8 @@ const OWN_FILES: [&str; 12] = [
     "lock",
     "founders",
     "cluster",
+    "mode",
+    "origin",
     "quarantine-",
     "set-aside-",
     "before-upgrade",

@@ -92,6 +92,7 @@ fn run(args: &Args) -> ExitCode {
         Some(Action::Backup(args)) => admin::backup::run(args),
         Some(Action::Restore(args)) => admin::backup::restore(args),
         Some(Action::Report(args)) => admin::report::run(args),
+        Some(Action::Init(args)) => admin::init::run(args),
         Some(Action::Export(args)) => admin::export::run(args),
         Some(Action::Import(args)) => admin::import::run(args),
         Some(Action::Bench(args)) => bench::run(args),

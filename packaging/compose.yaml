@@ -2,6 +2,8 @@
 #   docker compose -f packaging/compose.yaml up -d
 #   docker compose -f packaging/compose.yaml logs secrets     # shows the admin secret
 #   docker compose -f packaging/compose.yaml exec -e SYNOD_SECRET=... node1 \
+#     synod init --connect node1:7001 --user admin            # only the first time
+#   docker compose -f packaging/compose.yaml exec -e SYNOD_SECRET=... node1 \
 #     synod --connect node1:7001 --user admin
 name: synod
 

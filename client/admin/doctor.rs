@@ -81,13 +81,14 @@ fn options_of(connection: &Connection) -> String {
     user.into_iter().chain(files.into_iter().flatten()).collect()
 }
 
-fn print_repair(console: &mut Console, Repair { checks, now, forced, otherwise, survivors }: &Repair) {
+fn print_repair(console: &mut Console, Repair { checks, now, forced, init, otherwise, survivors }: &Repair) {
     let check = "First check that each of these nodes runs on its own directory. If a disk is not mounted, or --data is \
                  wrong, stop the node, correct that, and start it again, which loses nothing:";
     print_steps(console, "checks", check, checks);
     print_steps(console, "repair", "Run this, and then 'synod doctor' again:", now);
     let force = "Only if the directories are right, and no disk has the missing state any more, force a recovery:";
     print_steps(console, "forced_recovery", force, forced);
+    print_steps(console, "init", "Only if these nodes have never been a cluster, create one:", init);
     console.put("survivors", json!(survivors));
     if !survivors.is_empty() {
         console.tell("The survivors, the best first:");

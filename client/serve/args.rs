@@ -55,7 +55,7 @@ pub(crate) struct ServeArgs {
     #[arg(long = "member", value_name = "ID=HOST:PORT", required_unless_present = "cluster")]
     pub(crate) members: Vec<MemberArg>,
 
-    /// With an empty directory, never bootstrap a cluster: wait for 'members add' in the cluster of the --member
+    /// With an empty directory, refuse 'synod init', and wait for 'members add' in the cluster of the --member
     /// contacts. Once the node is a member, it may start with or without this.
     #[arg(long)]
     pub(crate) join: bool,
@@ -65,9 +65,8 @@ pub(crate) struct ServeArgs {
     #[arg(long, conflicts_with = "new")]
     pub(crate) join_if_unlisted: bool,
 
-    /// With an empty directory, bootstrap a new cluster at once, with the --member list as its initial members. Without
-    /// this, an empty node votes only when all its contacts report that they are empty, too, or when the members have
-    /// readmitted it. Give it at the first start only: on a member that lost its disk it starts a second cluster.
+    /// Create a cluster at once, with the --member list as its initial members; an error if a production node's
+    /// directory has state. Without this, an empty node waits until the members readmit it, or for 'synod init'.
     #[arg(long, conflicts_with = "join")]
     pub(crate) new: bool,
 
@@ -264,6 +263,7 @@ Examples:
   synod serve --id 8000 --listen 127.0.0.1:8000 \\
       --member 8000=127.0.0.1:8000 --member 8001=127.0.0.1:8001 --member 8002=127.0.0.1:8002
   synod serve --id 8001 --cluster cluster.toml --data /var/lib/synod
+      (then, once, when all members of a new cluster run: synod init --connect 127.0.0.1:8000)
   synod serve --id 8005 --listen 127.0.0.1:8005 --join --member 8000=127.0.0.1:8000
       (then, at a member: cluster.add(8005, '127.0.0.1:8005'), or in its shell: members add 8005)";
 

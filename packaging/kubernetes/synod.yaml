@@ -1,5 +1,6 @@
 # Three nodes with TLS and credentials, on Kubernetes 1.31 or newer. 'synod help kubernetes' explains how to create the
-# Secret that they need, and how to scale, back up and restore the cluster.
+# Secret that they need, and how to scale, back up and restore the cluster. New pods become ready only after you have run
+# 'kubectl exec synod-1 -- synod init' once.
 apiVersion: v1
 kind: ConfigMap
 metadata:

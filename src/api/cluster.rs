@@ -11,7 +11,7 @@ use crate::usage::KvUsage;
 
 methods! {
     /// The methods of the cluster.
-    ClusterMethods: Add, Promote, Remove, Update, Transfer, Members, Backup, Leader, Elect, Mode
+    ClusterMethods: Init, Add, Promote, Remove, Update, Transfer, Members, Backup, Leader, Elect, Mode
 }
 
 /// The options of a membership change.
@@ -38,6 +38,14 @@ pub struct AddOptions {
 }
 
 impl Options for AddOptions {}
+
+method! {
+    /// Creates a cluster of this empty node and the nodes in its start options. All of them must be running, be empty
+    /// and have the same list. Call it once, at any of them. Returns the same as bully.status, once the cluster has a
+    /// leader or the deadline has passed. Options: deadline_ms (int, default 10000). Faults: 143 (a node knows of a
+    /// cluster), 100 (a node has not responded, or has another list); in both cases nothing was created.
+    admin "cluster.init" as Init(; options: ChangeOptions) -> StrongStatus
+}
 
 method! {
     /// Adds a node to the cluster as a member. The node must be started with --join and listen at HOST:PORT; the leader

@@ -13,7 +13,7 @@ use synod_xmlrpc::{self as xmlrpc};
 use super::clock::Stamp;
 use super::cluster::Cluster;
 use super::paxos::{Batch, learner};
-use super::recovery::{Identity, PreVote};
+use super::recovery::{DirectoryCheck, Identity};
 use super::types::{Ballot, Instance, NodeId, Value};
 use super::values;
 use super::{Members, Message};
@@ -93,8 +93,8 @@ pub struct Answer {
     pub progress: Option<u64>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lab: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub pre_vote: Option<PreVote>,
+    #[serde(rename = "pre_vote", skip_serializing_if = "Option::is_none")]
+    pub directory_check: Option<DirectoryCheck>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub release: Option<Release>,
     #[serde(skip_serializing_if = "Option::is_none")]

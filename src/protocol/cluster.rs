@@ -115,8 +115,6 @@ pub struct Stored {
     pub generation: u64,
     /// The addresses of the initial members, as far as known.
     pub addresses: BTreeMap<NodeId, Arc<str>>,
-    /// Whether a peer has reported that it holds client data. If so, the cluster has finished bootstrapping.
-    pub is_used: bool,
 }
 
 impl Stored {

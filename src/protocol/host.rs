@@ -10,7 +10,8 @@
 //! | `identity` | the cluster's ID and initial members |
 //! | `contacts` | the addresses of other nodes |
 //! | `admission` | one process per node ID |
-//! | `readmission` | the pre-vote at a start, and recovery from state loss |
+//! | `directory` | whether the members accept the data directory |
+//! | `readmission` | recovery from state loss |
 //! | `joining` | bringing a node up to date before it becomes a member |
 //! | `handoff` | moving the acceptors' state to new members |
 //! | `restarts` | generations, restarts and resets, as described below |
@@ -57,6 +58,7 @@ mod admission;
 mod bootstrap;
 mod comparison;
 mod contacts;
+mod directory;
 mod disk_full;
 mod handoff;
 mod identity;
@@ -142,7 +144,7 @@ pub struct Host {
     contacts: contacts::Contacts,
     admission: admission::Admission,
     readmission: readmission::Readmission,
-    tally: readmission::PreVoteTally,
+    directory: directory::Directory,
     handoff: handoff::Handoff,
     restarts: restarts::Restarts,
     disk: disk_full::Disk,
@@ -212,7 +214,7 @@ impl Host {
             contacts: contacts::Contacts::new(contacts),
             admission: Default::default(),
             readmission: Default::default(),
-            tally: Default::default(),
+            directory: Default::default(),
             handoff: Default::default(),
             restarts,
             disk: Default::default(),
@@ -222,7 +224,7 @@ impl Host {
         host.update_recovering();
         host.configure(&mut Out::default());
         host.update_routes();
-        host.begin_pre_vote();
+        host.update_directory(directory::Cause::Begin, &mut Out::default());
         host
     }
 
@@ -244,11 +246,9 @@ impl Host {
         let Some(generation) = sender.generation else { return Ok(()) };
         self.adopt_restored_generation(sender, generation, out);
         self.check_cluster(sender, message, out)?;
-        self.record_caller(sender, message, out);
         self.check_membership(sender.from, message)?;
         self.check_generation(sender, message, out)?;
         self.check_restart_count(sender, message, out)?;
-        self.record_use(sender.from, message, out);
         self.check_boot_id(sender, message, out)?;
         self.reply_with_inquiry(sender.from, message, out);
         Ok(())
@@ -305,7 +305,8 @@ impl Host {
     /// earlier ticks only run periodic maintenance, so the driver may postpone them until its next turn.
     #[must_use]
     pub fn idle_ticks(&self) -> u64 {
-        let is_idle = self.state() == State::Voting && self.pre_vote().is_none() && self.paxos.running() == 0;
+        let is_accepted = self.directory.status() == directory::Status::Accepted;
+        let is_idle = self.state() == State::Voting && is_accepted && self.paxos.running() == 0;
         self.strong.as_ref().filter(|_| is_idle).map_or(1, Replica::idle_ticks)
     }
 
@@ -367,7 +368,7 @@ impl Host {
     /// Notifies all components that the transport saw a peer's process end.
     pub fn disconnected(&mut self, peer: NodeId, out: &mut Out) {
         self.admission.disconnected(peer);
-        self.on_unaware_peer(peer);
+        self.on_peer_down(peer);
         self.contacts.disconnected(peer, self.clock.now_ticks);
         self.paxos.disconnected(peer, out);
         self.registered.each_mut().for_each(|protocol| protocol.disconnected(peer, out));

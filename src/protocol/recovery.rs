@@ -15,7 +15,7 @@
 //! 2. **Detection.** A node that has lost a part of its state takes a new incarnation, higher than any known. Either
 //!    the store reports corruption at startup, or a peer knows a boot ID of the node that is newer, or that the node's
 //!    disk does not descend from (the disk was rolled back or wiped). A boot ID contains random bits from the last few
-//!    starts to prove descent. Peers save a new boot ID or incarnation only after the node's pre-vote, which
+//!    starts to prove descent. Peers save a new boot ID or incarnation only after the node's directory check, which
 //!    `synod::guide::state` describes.
 //! 3. **Inquiry.** The node requests that part of the state from the *other* members ([`Message::Inquire`]). In a
 //!    cluster of N with majorities of m, it needs N − m + 1 responses. Every quorum that it belonged to has m − 1 other
@@ -48,17 +48,16 @@
 //!
 //! # Bootstrap
 //!
-//! An empty disk is correct at bootstrap, and means state loss at any other time. A node trusts `--new`. Otherwise it
-//! bootstraps only if all its contacts report, in response to its current boot ID, that they are empty too and have the
-//! same member list. If any contact has state, or has seen this node before, the node recovers. So does a node that
-//! still lacks a report three seconds after enough peers to readmit it have bootstrapped.
+//! An empty disk is correct at bootstrap, and means state loss at any other time. Only an operator can tell which, with
+//! `--new` or `synod init`: see `host::bootstrap`. If any contact has state, or has seen this node before, the node
+//! recovers.
 //!
 //! # Messages
 //!
 //! | message | sender | receiver | purpose |
 //! |---|---|---|---|
-//! | `Blank` | a node with an empty disk | all peers | repeated until it knows whether the cluster is new |
-//! | `Memory` | the receiver of a `Blank` | its sender | reports whether it is empty too |
+//! | `Blank` | a node with an empty disk | all peers | repeated until it recovers or bootstraps |
+//! | `Memory` | the receiver of a `Blank` | its sender | reports whether it has votes, and may invite it into a new cluster |
 //! | `Inquire` | a recovering node | all peers | repeated until enough responses are complete |
 //! | `Told` | the receiver of an `Inquire` | its sender | a page of its state, unless it has lost that part too; the boot IDs that it has saved |
 //! | `Remember` | the receiver of a stale boot ID | its sender | the newer boot ID |
@@ -97,8 +96,7 @@ mod witnesses;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-pub use identity::Identity;
-pub use identity::PreVote;
+pub use identity::{DirectoryCheck, Identity};
 use log::{error, info, warn};
 pub use message::Message;
 use message::{Inquiry, InquiryResponse, Page};
@@ -113,12 +111,8 @@ pub use super::quorum::needed;
 use super::types::NodeId;
 use super::{Out, Record as AnyRecord};
 
-/// How often an empty node sends `Blank`, in ticks.
-const BLANK_TICKS: u64 = 5;
 /// After how many ticks without a response an inquiry is repeated.
 const RETRY_TICKS: u64 = 20;
-/// How long an empty node without contacts listens for former peers before it bootstraps, in ticks.
-const LISTEN_TICKS: u64 = 100;
 
 /// The circumstances of a process's start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -178,8 +172,6 @@ struct PendingInquiry {
     done: BTreeSet<NodeId>,
     /// For each queried node, the last key name that it has sent, and the tick of the last request to it.
     pending: BTreeMap<NodeId, (Option<Arc<str>>, u64)>,
-    /// The nodes that have responded without any state.
-    abstained: BTreeSet<NodeId>,
     /// The log state that each responding node has reported.
     logs: BTreeMap<NodeId, message::Log>,
     /// The nodes whose responses may be incomplete.
@@ -191,7 +183,7 @@ struct PendingInquiry {
 pub struct Status {
     /// This node's boot ID.
     pub life: BootId,
-    /// Whether it still waits to learn whether the cluster is new.
+    /// Whether it is empty, and has found no sign of a cluster.
     pub is_blank: bool,
     /// The parts that it may have lost, and the missing responses.
     pub waits: BTreeMap<Part, MissingResponses>,
@@ -214,10 +206,6 @@ pub struct Recovery {
     identity: Arc<Identity>,
     rng: Pcg64Mcg,
     now_ticks: u64,
-    /// The nodes that have reported, since this process started, that they are empty too.
-    blank: BTreeSet<NodeId>,
-    /// The nodes that have reported, during this node's current incarnation, that the cluster has never been used.
-    unused: BTreeSet<NodeId>,
     inquiries: BTreeMap<Part, PendingInquiry>,
     /// The parts of the state that this node requests although it has not lost them. This covers state that it copies
     /// from the previous acceptors, and a log that it cannot repair.
@@ -246,8 +234,6 @@ impl Recovery {
             identity: Arc::default(),
             rng,
             now_ticks: 0,
-            blank: BTreeSet::new(),
-            unused: BTreeSet::new(),
             inquiries: BTreeMap::new(),
             copying: BTreeSet::new(),
             page_requests: BTreeMap::new(),
@@ -273,7 +259,7 @@ impl Recovery {
         &self.identity
     }
 
-    /// Whether this node does not know yet whether its cluster is new.
+    /// Whether this node is empty, and has found no sign of a cluster.
     #[must_use]
     pub fn is_blank(&self) -> bool {
         self.durable.is_empty()
@@ -284,9 +270,9 @@ impl Recovery {
         self.is_blank() || self.durable.forgotten.len() == Part::ALL.len()
     }
 
-    /// Sets or removes the mark of the pre-vote on this node's messages.
-    pub(super) fn set_pre_vote(&mut self, mark: Option<PreVote>) {
-        Arc::make_mut(&mut self.identity).pre_vote = mark;
+    /// Sets or removes the mark of the directory check on this node's messages.
+    pub(super) fn set_directory_check(&mut self, mark: Option<DirectoryCheck>) {
+        Arc::make_mut(&mut self.identity).directory_check = mark;
     }
 
     fn update_identity(&mut self) {
@@ -416,16 +402,6 @@ impl Recovery {
         true
     }
 
-    /// Saves the boot ID of a node that has not called before. Returns whether its incarnation is newer than known.
-    pub(super) fn record_caller(&mut self, from: NodeId, boot_id: BootId, out: &mut Out) -> bool {
-        let known = self.peer(from);
-        if known.is_first_hand() || !is_newer(boot_id, known.life, known.progress) {
-            return false;
-        }
-        self.save(Record::Hear { node: from, heard: PeerState { life: boot_id, progress: boot_id.progress } }, out);
-        boot_id.incarnation > known.life.incarnation
-    }
-
     /// Handles the discovery that this node was rolled back or wiped: a peer has seen a later state of this node.
     fn on_rollback(&mut self, highest: u64, from: NodeId, out: &mut Out) {
         error!(
@@ -445,7 +421,6 @@ impl Recovery {
         self.save(Record::Forget { parts }, out);
         self.save(Record::Renew { incarnation }, out);
         self.inquiries.clear();
-        self.unused.clear();
     }
 
     /// Handles a `Remember` message. Returns whether it shows that this node has lost all its state.
@@ -471,26 +446,15 @@ impl Recovery {
 
     // Bootstrap.
 
-    /// Handles a peer's report whether it is empty. Returns whether it shows that this node has lost all its state.
-    pub(crate) fn on_memory(&mut self, from: NodeId, blank: bool, out: &mut Out) -> bool {
-        if blank || !self.is_blank() {
-            set_contains(&mut self.blank, from, blank);
-            return false;
-        }
-        info!("{from} belongs to an existing cluster and this node has no state; recovering from the members");
+    /// Begins the recovery of an empty node, because this peer belongs to an existing cluster.
+    pub(super) fn on_existing_cluster(&mut self, peer: NodeId, out: &mut Out) {
+        info!("{peer} belongs to an existing cluster and this node has no state; recovering from the members");
         self.renew(Part::ALL.into(), 0, out);
-        true
     }
 
-    /// Bootstraps if all other members are empty, because the cluster then has no data that this node could have lost.
-    /// Returns whether it bootstrapped.
-    fn bootstrap_if_all_are_empty(&mut self, members: &Members, out: &mut Out) -> bool {
-        let all = members.contains(self.id) && members.others(self.id).all(|other| self.blank.contains(&other));
-        let bootstraps = self.is_blank() && all && self.has_listened(members);
-        if bootstraps {
-            self.save(Record::Found, out);
-        }
-        bootstraps
+    /// Records that this empty node is an initial member of a new cluster.
+    pub(super) fn on_bootstrap(&mut self, out: &mut Out) {
+        self.save(Record::Found, out);
     }
 
     // Time.
@@ -502,20 +466,14 @@ impl Recovery {
         if self.inquiries.is_empty() {
             self.witnesses.clear();
         }
-        self.is_blank() || self.requested_parts().next().is_some()
+        self.requested_parts().next().is_some()
     }
 
-    /// Sends the requests that are due in this tick: `Blank` to the `initial` members, and inquiries about each
-    /// part to its `members`. Returns whether the cluster turned out to be new.
-    pub(crate) fn ask(&mut self, initial: &Members, members: impl Fn(Part) -> Members, out: &mut Out) -> bool {
-        let bootstraps = self.bootstrap_if_all_are_empty(initial, out);
-        if self.is_blank() && self.now_ticks % BLANK_TICKS == 1 {
-            initial.others(self.id).for_each(|to| out.send(to, Message::Blank));
-        }
+    /// Sends the inquiries that are due in this tick, about each part to its `members`.
+    pub(crate) fn ask(&mut self, members: impl Fn(Part) -> Members, out: &mut Out) {
         for part in self.requested_parts().collect::<Vec<_>>() {
             members(part).others(self.id).for_each(|to| self.inquire(part, to, out));
         }
-        bootstraps
     }
 
     /// The parts of the state that this node requests from its peers.
@@ -621,27 +579,6 @@ impl Recovery {
         self.running = running;
     }
 
-    /// Records a node's report that it has the same initial members, and that the cluster has never held client data.
-    pub(super) fn record_unused_report(&mut self, node: NodeId) {
-        self.unused.insert(node);
-    }
-
-    /// Whether all known nodes confirm that the cluster has never held client data: the initial members, the contacts
-    /// and every node that has sent a message. There must be other initial members, and each must have responded or
-    /// abstained for every lost part of the state.
-    pub(super) fn are_all_unused(&self, initial: &Members, contacts: &Members) -> bool {
-        let has_responded = |node| {
-            let about = |inquiry: &PendingInquiry| inquiry.done.contains(&node) || inquiry.abstained.contains(&node);
-            self.durable.forgotten.iter().all(|part| self.inquiries.get(part).is_some_and(about))
-        };
-        // Skips nodes that this node knows only through its peers. It has no address for them, so it cannot query them.
-        let callers = self.durable.heard.iter().filter(|(_, peer)| peer.is_first_hand()).map(|(node, _)| *node);
-        let mut known = initial.others(self.id).chain(contacts.others(self.id)).chain(callers);
-        initial.others(self.id).next().is_some()
-            && initial.others(self.id).all(has_responded)
-            && known.all(|node| self.unused.contains(&node))
-    }
-
     /// Whether a page is the response to a pending inquiry. The caller merges its content before
     /// [`Recovery::take_page`].
     #[must_use]
@@ -654,8 +591,8 @@ impl Recovery {
 
     /// Records a page, and requests the next one.
     pub(crate) fn take_page(&mut self, from: NodeId, response: InquiryResponse, out: &mut Out) {
-        let InquiryResponse { part, page, is_salvaged, is_pre_vote, .. } = response;
-        if is_pre_vote {
+        let InquiryResponse { part, page, is_salvaged, is_directory_check, .. } = response;
+        if is_directory_check {
             self.discard_responses_of(from);
         }
         let (now, Some(inquiry)) = (self.now_ticks, self.inquiries.get_mut(&part)) else { return };
@@ -666,10 +603,7 @@ impl Recovery {
         }
         let next = match page {
             // The peer has sent no content. It is not marked as done, because it may be able to send this part later.
-            None => {
-                inquiry.abstained.insert(from);
-                return;
-            }
+            None => return,
             Some(Page::Single { rows, more: true }) => rows.last().map(|(instance, _)| Arc::from(instance.as_str())),
             Some(Page::Held { rows, more: true }) => rows.last().map(|(name, _)| name.clone()),
             Some(Page::Keys { rows, more: true }) => rows.last().map(|item| Arc::from(item.key.as_str())),
@@ -680,7 +614,6 @@ impl Recovery {
             Some(_) => None,
         };
         if let Some(after) = next {
-            inquiry.abstained.remove(&from);
             inquiry.pending.insert(from, (Some(after), now));
             self.inquire_again(part, from, out);
         } else {
@@ -755,11 +688,6 @@ impl Recovery {
         let waits = self.durable.forgotten.iter().map(missing).collect();
         Status { life: self.durable.life, is_blank: self.is_blank(), waits }
     }
-
-    /// The initial members that have not yet reported that they are empty too.
-    pub fn unasked<'a>(&'a self, initial: &'a Members) -> impl Iterator<Item = NodeId> + 'a {
-        initial.others(self.id).filter(|node| !self.blank.contains(node))
-    }
 }
 
 /// Adds a node to a set, or removes it.
@@ -779,7 +707,7 @@ const fn is_newer(boot_id: BootId, newest: BootId, progress: u64) -> bool {
 #[cfg(feature = "testing")]
 impl std::hash::Hash for Recovery {
     fn hash<H: std::hash::Hasher>(&self, hasher: &mut H) {
-        (&self.durable, &self.blank).hash(hasher);
+        self.durable.hash(hasher);
         for (part, PendingInquiry { done, pending, .. }) in &self.inquiries {
             (part, done).hash(hasher);
             pending.iter().for_each(|(node, (after, _))| (node, after).hash(hasher));
@@ -801,11 +729,9 @@ impl Recovery {
     /// count, because the peer has also lost its record of this node's incarnation.
     pub(crate) fn renewed(&mut self, node: NodeId) {
         mutant!(EarlierAnswersCount => return);
-        self.unused.remove(&node);
-        for PendingInquiry { done, pending, abstained, logs, salvaged } in self.inquiries.values_mut() {
+        for PendingInquiry { done, pending, logs, salvaged } in self.inquiries.values_mut() {
             salvaged.remove(&node);
             done.remove(&node);
-            abstained.remove(&node);
             pending.remove(&node);
             logs.remove(&node);
         }
@@ -824,12 +750,6 @@ impl Recovery {
         if is_behind {
             self.on_rollback(seen.incarnation, from, out);
         }
-    }
-
-    /// An empty node without contacts listens for former peers before it bootstraps.
-    fn has_listened(&self, members: &Members) -> bool {
-        mutant!(BootstrapsAtOnce => return true);
-        members.len() > 1 || self.now_ticks >= LISTEN_TICKS
     }
 }
 

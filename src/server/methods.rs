@@ -19,6 +19,7 @@ mod endpoints;
 mod eventual;
 mod files;
 mod history;
+mod init;
 mod kv;
 mod locks;
 mod outcome;

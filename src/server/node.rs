@@ -90,6 +90,9 @@ pub(crate) trait Transport: Send + Sync {
     /// For each peer that owes a response, how long this node has been calling it without getting any.
     fn unanswered(&self) -> BTreeMap<NodeId, Duration>;
 
+    /// Whether calls to a peer have failed, or been turned away, for as long as a single call may take.
+    fn has_given_up(&self, peer: NodeId) -> bool;
+
     fn transfers(&self) -> Vec<Transfer>;
 
     /// The injected link fault, if any, for a response to `to`.

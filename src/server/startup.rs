@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use synod_lab::parent::Parent;
 use synod_protocol::types::NodeId;
 use synod_protocol::{paxos, strong};
-use synod_store::mode;
+use synod_store::{mode, origin};
 
 use self::assembly::{Platform, assemble};
 pub use self::local::LocalSocket;
@@ -51,8 +51,8 @@ pub struct Settings {
     pub members: BTreeMap<NodeId, String>,
     /// Whether the node joins an existing cluster. It counts itself as a member only once the log lists it.
     pub join: bool,
-    /// Whether the cluster is new, so that an empty directory is expected. Otherwise a node with an empty directory
-    /// checks with its peers whether it has lost state.
+    /// Whether this start creates the cluster. It is an error if a production node's directory has state. Otherwise a
+    /// node with an empty directory recovers from its peers, or waits for `cluster.init`.
     pub new: bool,
     /// The generation in which a node without state starts; `None` for the first generation. See
     /// [`synod_protocol::host`].
@@ -181,8 +181,16 @@ impl Node {
         if settings.lab {
             mode::check_lab(&settings.data).map_err(NodeError::Settings)?;
         }
-        let (handle, driver) = assemble(settings, address, platform)?;
+        // This comes first, because a migration replaces the database.
+        let is_copy = !settings.lab && origin::is_copy(&settings.data);
+        let (handle, mut driver) = assemble(settings, address, platform)?;
         mode::record(&handle.data, handle.node_info.lab)?;
+        if is_copy {
+            let data = handle.data.clone();
+            driver.on_copied_directory(Box::new(move || origin::record(&data)));
+        } else if !handle.node_info.lab {
+            origin::record(&handle.data);
+        }
         let inputs = Arc::clone(&handle.inputs);
         let web =
             Arc::new(Web::new(handle.clone(), &calling, open_metrics, lessons).map_err(io("preparing the web pages"))?);
@@ -267,6 +275,9 @@ impl Node {
         _ = self.handle.inputs.send(Input::Stop);
         let ended = driver.join();
         self.handle.peers.stop();
+        if matches!(ended, Ok(Ok(()))) {
+            origin::renew(&self.handle.data);
+        }
         match ended {
             Ok(result) => result,
             Err(_) => Err(NodeError::Panicked),

@@ -11,7 +11,6 @@ macro_rules! rules {
     };
 }
 
-pub(super) mod bootstrap;
 pub(super) mod bully;
 pub(super) mod eventual;
 pub(super) mod log;

@@ -123,6 +123,8 @@ struct Node {
     disk: Disk,
     /// Counts the starts, so that events of an earlier boot can be recognised.
     starts: u64,
+    /// Whether a disk fault has taken effect.
+    was_harmed: bool,
     /// The effects of a batch that wait for the disk, each with its sender's identity.
     pending: Vec<(SenderIdentity, Pending)>,
     flushing: bool,
@@ -162,6 +164,8 @@ pub(super) struct World {
     replicated: Option<Replicated>,
     /// Whether the nodes start as a new cluster; otherwise they probe each other to find out.
     is_new: bool,
+    /// Whether any node has applied a log entry, so that the cluster exists.
+    has_committed: bool,
     /// How often a node detects that a peer's process has exited, per thousand opportunities; `None` for single-decree
     /// Paxos, which does not need that.
     notices: Option<u32>,
@@ -257,6 +261,7 @@ impl World {
             eager,
             replicated,
             is_new,
+            has_committed: false,
             notices,
             nodes: ids.iter().map(|&id| Node::new(id)).collect(),
             is_loss_repeated: false,
@@ -475,6 +480,7 @@ impl Node {
             blocked: None,
             disk: Disk::default(),
             starts: 0,
+            was_harmed: false,
             pending: Vec::new(),
             flushing: false,
             paused: false,

@@ -6,7 +6,6 @@
 //! synod cluster 1
 //! cluster 00c0ffee00c0ffee 1,2,3 17 1,2,4
 //! generation 1
-//! used
 //! address 1 10.0.0.1:8000
 //! crc 5d41402a
 //! ```
@@ -55,9 +54,8 @@ pub(super) fn write(dir: &Path, stored: &Stored) -> Result<(), StoreError> {
     replace(dir, FILE, &encode(stored))
 }
 
-fn encode(Stored { cluster, generation, addresses, is_used }: &Stored) -> String {
-    let used = if *is_used { "used\n" } else { "" };
-    let mut text = format!("synod cluster {VERSION}\ncluster {cluster}\ngeneration {generation}\n{used}");
+fn encode(Stored { cluster, generation, addresses }: &Stored) -> String {
+    let mut text = format!("synod cluster {VERSION}\ncluster {cluster}\ngeneration {generation}\n");
     for (node, address) in addresses.iter().filter(|(_, address)| !address.contains(['\n', '\r'])) {
         _ = writeln!(text, "address {node} {address}");
     }
@@ -74,7 +72,8 @@ fn decode(text: &str) -> Option<Stored> {
         match line.split_once(' ').unwrap_or((line, "")) {
             ("cluster", cluster) => stored.cluster = cluster.parse().ok()?,
             ("generation", generation) => stored.generation = generation.parse().ok()?,
-            ("used", "") => stored.is_used = true,
+            // Files of 0.6.0 may have this line, which no longer means anything.
+            ("used", "") => {}
             ("address", rest) => {
                 let (node, address) = rest.split_once(' ')?;
                 stored.addresses.insert(node.parse().ok()?, address.into());
@@ -93,7 +92,7 @@ mod tests {
     fn every_flipped_bit_in_the_cluster_file_is_detected() {
         let (cluster, addresses) =
             ("00c0ffee00c0ffee 1,2 17 1,4 1,2".parse().unwrap(), [("1".parse().unwrap(), "a:1".into())]);
-        let stored = Stored { cluster, generation: 3, addresses: addresses.into(), is_used: true };
+        let stored = Stored { cluster, generation: 3, addresses: addresses.into() };
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(read(dir.path()).unwrap(), Some(Stored::default()));
         write(dir.path(), &stored).unwrap();

@@ -53,6 +53,7 @@ pub mod memory;
 mod migration;
 pub mod mode;
 mod opening;
+pub mod origin;
 mod quarantine;
 pub mod recover;
 mod recovery_tables;

@@ -9,7 +9,6 @@ use std::process::{Command, Output, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 
-use rusqlite::{Connection, OpenFlags};
 use synod::api::{
     Got, KeyHistory, KeyOptions, LockRow, MembersAnswer, Revision, StrongStatus, Watched, WriteOptions, Wrote,
 };
@@ -194,25 +193,15 @@ fn a_node_of_a_restored_cluster_recovers_from_disk_loss() {
     let message = String::from_utf8_lossy(&refused.stderr);
     assert!(!refused.status.success() && message.contains("holds generation"), "{refused:?}");
 
-    // Stop the new cluster's nodes. Otherwise an empty node would adopt their generation, and the old node would exit
-    // on contact with them.
+    // Stop the new cluster's nodes. Otherwise an empty node would adopt their generation.
     new.kill_all();
-    // A node of an old cluster with the same ids still runs, and calls the new nodes.
-    let ports = Ports::take(1);
-    let mut old_node = new.command(0, ports.at(0), &new.data().join("old"));
-    old_node.arg("--until-stdin-closes").stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
-    let mut old_node = Some(Process(old_node.spawn().unwrap()));
-
-    // A node that is first started without `--generation` receives messages from the old node, and must still be able
-    // to join the new cluster. Its record of the old node must not make the new node with the same ID appear rolled
-    // back. The same holds for a node that is first started alone with `--new`.
+    // A node that is first started alone without `--generation`, with or without `--new`, must still be able to join
+    // the new cluster.
     for first in [&[][..], &["--new".into()]] {
         fs::remove_dir_all(new.data_of(2)).unwrap();
         new.set_args(2, first);
         new.start(2);
-        if old_node.is_some() {
-            wait_for("word of the old node", || has_peer_record(&new.data_of(2), new.ports.at(0)));
-        } else {
+        if !first.is_empty() {
             wait_for("word of the generation", || new.read_log(2).contains(&format!("--generation {generation}")));
         }
         new.kill(2);
@@ -225,16 +214,7 @@ fn a_node_of_a_restored_cluster_recovers_from_disk_loss() {
         }
         assert!(new.call::<Got>(2, "kv.get", &("k",)).found);
         new.kill(2);
-        old_node = None;
     }
-}
-
-/// Whether a node has stored a record of contact with the node on `port`.
-fn has_peer_record(dir: &Path, port: u16) -> bool {
-    let database = Connection::open_with_flags(dir.join("node.db"), OpenFlags::SQLITE_OPEN_READ_ONLY).unwrap();
-    let count = database.query_row("SELECT count(*) FROM heard WHERE node = ?1", [port], |row| row.get::<_, u32>(0));
-    // The query may fail, because the node may be writing at this moment.
-    count.is_ok_and(|count| count > 0)
 }
 
 /// Revisions up to the backup mean the same in the new cluster. A watch position from the old cluster is rejected,

@@ -34,6 +34,7 @@ fn a_cluster_runs_from_a_list_that_is_numbered_from_0() {
         Process(synod(dir, &serve).stdin(Stdio::piped()).stderr(log).spawn().unwrap())
     };
     let mut nodes = [0, 1, 2].map(start);
+    wait_for("a new cluster", || run(dir, &format!("init --connect localhost:{}", ports.at(0))).code == Some(0));
     wait_for("all nodes to be ready", || ports.all().into_iter().all(is_ready));
     for (number, id) in [(0, 1000), (1, 1), (2, 2)] {
         let status: Status = security::client(&address_of(ports.at(number)), TIMEOUT).call("status", &()).unwrap();

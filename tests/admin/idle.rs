@@ -54,7 +54,7 @@ impl VirtualCluster {
     fn start(&mut self, node: u32) {
         let members = (1..=self.size).map(|node| (id(node), format!("node:{node}"))).collect();
         let settings = Settings::new(id(node), members, self.dir.path().join(node.to_string()));
-        let settings = Settings { lab: self.lab, decided_files: false, ..settings };
+        let settings = Settings { lab: self.lab, new: !settings.data.exists(), decided_files: false, ..settings };
         let mut random = || {
             self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
             self.random

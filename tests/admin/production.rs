@@ -179,7 +179,8 @@ fn peers_clients_and_health_checks_work_at_round_trips_of_500_ms() {
 fn a_stopping_node_is_not_ready_refuses_new_calls_and_still_reports_its_status() {
     let (dir, listener) = (OperatorDir::new(), TcpListener::bind("127.0.0.1:0").unwrap());
     let (id, address) = ("1".parse().unwrap(), listener.local_addr().unwrap().to_string());
-    let node = Node::start(Settings::new(id, [(id, address.clone())].into(), dir.path("")), listener).unwrap();
+    let settings = Settings::new(id, [(id, address.clone())].into(), dir.path(""));
+    let node = Node::start(Settings { new: true, ..settings }, listener).unwrap();
     let client = Client::new(&address, TIMEOUT);
     wait_for("the node to be ready", || client.get("/readyz").is_ok());
     node.drain();
@@ -221,6 +222,7 @@ fn peers_reconnect_while_their_names_do_not_resolve() {
         let calling = if has_tls { dir.calling(None) } else { Calling::plain(TIMEOUT) };
         let client = Client::calling(&address_of(ports.first()), &calling);
         let [_first, second] = [1, 2].map(start);
+        wait_for("a new cluster", || client.call::<_, Value>("cluster.init", &()).is_ok());
         wait_for("the cluster to be ready", || client.get("/readyz").is_ok());
         fs::write(dir.path("hosts1"), "").unwrap();
         retry_unavailable(|| put(&client, "open", "x")).unwrap();

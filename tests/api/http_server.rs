@@ -35,7 +35,7 @@ impl Server {
     /// Starts a node, under `launcher` (such as `prlimit`) if that is not empty.
     fn start(launcher: &[&str]) -> Self {
         let data = tempfile::tempdir().unwrap();
-        let words = launcher.iter().copied().chain([env!("CARGO_BIN_EXE_synod"), "serve", "--id", "1"]);
+        let words = launcher.iter().copied().chain([env!("CARGO_BIN_EXE_synod"), "serve", "--new", "--id", "1"]);
         let words: Vec<&str> = words.collect();
         let mut process = Command::new(words[0])
             .args(&words[1..])

@@ -73,7 +73,7 @@ fn listen_and_member_host_names_are_accepted() {
         .map(|node| {
             let port = ports.at(node);
             let listen = if node == 0 { format!("{NAME}:{port}") } else { address_of(port) };
-            serve(&dir, port, &[&["--listen", &listen], &members[..]].concat())
+            serve(&dir, port, &[&["--new", "--listen", &listen], &members[..]].concat())
         })
         .collect();
     ports.all().into_iter().for_each(wait_until_listening);

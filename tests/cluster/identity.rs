@@ -37,6 +37,7 @@ fn replace(nodes: &mut Nodes) {
     nodes.kill_all();
     nodes.all().for_each(|node| fs::remove_dir_all(nodes.data_of(node)).unwrap());
     nodes.start_stopped_nodes();
+    nodes.init();
     nodes.all().for_each(|node| _ = cluster_id(nodes, node));
 }
 

@@ -29,6 +29,7 @@ fn bootstrap(machines: u16, initial: &[u32], flags: &[&str]) -> Cluster {
     let mut cluster = Cluster::new(machines);
     cluster.ids = (1..=u32::from(machines)).map(|machine| (machine, cluster.port(machine).into())).collect();
     cluster.start(initial, initial, flags);
+    cluster.init(initial[0]);
     wait_for("a leader", || cluster.call::<Wrote>(1, "kv.put", &("first", 0)).is_ok());
     cluster
 }

@@ -24,6 +24,7 @@ mod careless;
 mod contacts;
 mod directories;
 mod disasters;
+mod distance;
 mod latency;
 mod mistakes;
 mod operator;

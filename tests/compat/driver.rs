@@ -43,6 +43,14 @@ use crate::support::ports::Ports;
 use crate::support::process::{Process, Ran};
 use crate::support::{MAX_WAIT, wait_for};
 
+/// The changelog's upgrade steps: what a recorded step begins with, and the command that must now follow it.
+const UPGRADE_STEPS: [(&str, &str); 4] = [
+    ("serve 8000 --id 1 ", "run SYNOD_SECRET=$root init --connect 127.0.0.1:8000 --user root"),
+    ("serve 8003 --id 3 ", "run init --connect 127.0.0.1:8003"),
+    ("serve 8005 --id 1 ", "run SYNOD_SECRET=$root init --connect 127.0.0.1:8005 --user root --tls-ca certs/ca.pem"),
+    ("serve 8007 --id 7 ", "run SYNOD_SECRET=$root init --connect 127.0.0.1:8007 --user root"),
+];
+
 const FIRST_PORT: u16 = 8000;
 const PORT_COUNT: u16 = 10;
 
@@ -100,6 +108,13 @@ impl<'a> Driver<'a> {
             // can still run.
             self.variables
                 .insert(name.to_owned(), (member, answer.pointer(pointer).cloned().unwrap_or_else(|| json!(0))));
+        }
+    }
+
+    /// Runs the [`UPGRADE_STEPS`] that belong after this step. The last release rejects them, and does not need them.
+    pub(super) fn follow_up(&mut self, step: &Step) {
+        for (_, command) in UPGRADE_STEPS.iter().filter(|(recorded, _)| step.action.starts_with(recorded)) {
+            self.run(&Step::new(command));
         }
     }
 

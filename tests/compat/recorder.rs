@@ -50,6 +50,7 @@ fn record_step(driver: &mut Driver<'_>, step: &Step, recording: &mut Recording) 
     let answer = driver.run(step);
     recording.push((step.clone(), generalize(&answer, step, &driver.variables)));
     driver.save(step, &answer);
+    driver.follow_up(step);
 
     let mut derived = Vec::new();
     match step.action.split(' ').collect::<Vec<_>>()[..] {

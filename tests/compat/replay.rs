@@ -29,6 +29,7 @@ pub(super) fn replay(subject: &Subject, recording: &Recording) -> Vec<String> {
         }
         failures.extend(found.iter().map(|mismatch| format!("{} => {mismatch}", step.action)));
         driver.save(step, &answer);
+        driver.follow_up(step);
     }
     failures
 }

@@ -569,6 +569,7 @@ fault 114 'the address is not HOST:PORT' cluster.add "$(i 7)" "$(s here)"
 fault 125 '7 is not a member' cluster.remove "$(i 7)"
 fault 125 '7 is not a member' cluster.update "$(i 7)" "$(s 127.0.0.1:7)"
 fault 125 '7 is not a learner' cluster.promote "$(i 7)"
+fault 143 'already knows of' cluster.init
 fault 125 '7 is not a member' cluster.transfer "$(i 7)"
 call lock.steal "$(s 'curl stolen')" "$(s eve)" "$(i 1)"
 has "$result" "<name>granted</name><value>$(b 1)</value>" lock.steal

@@ -486,6 +486,7 @@ async function members() {
   await fault(125, "7 is not a member", "cluster.remove", 7);
   await fault(125, "7 is not a member", "cluster.update", 7, "127.0.0.1:7");
   await fault(125, "7 is not a learner", "cluster.promote", 7);
+  await fault(143, "already knows of", "cluster.init");
   await fault(125, "7 is not a member", "cluster.transfer", 7);
   same((await call("lock.steal", "node stolen", "eve", 1)).granted, true);
   same((await call("cluster.backup")).rows.length > 0, true);

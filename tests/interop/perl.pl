@@ -559,6 +559,7 @@ sub members {
     fault(125, '7 is not a member', 'cluster.remove', int_(7));
     fault(125, '7 is not a member', 'cluster.update', int_(7), text('127.0.0.1:7'));
     fault(125, '7 is not a learner', 'cluster.promote', int_(7));
+    fault(143, 'already knows of', 'cluster.init');
     fault(125, '7 is not a member', 'cluster.transfer', int_(7));
     same(call('lock.steal', text('perl stolen'), text('eve'), int_(1))->{granted}, boolean(1));
     die "an empty backup\n" unless length call('cluster.backup')->{rows}->value;

@@ -548,6 +548,7 @@ $parts[] = function () use ($ports): string {
     fault(125, '7 is not a member', 'cluster.remove', 7);
     fault(125, '7 is not a member', 'cluster.update', 7, '127.0.0.1:7');
     fault(125, '7 is not a learner', 'cluster.promote', 7);
+    fault(143, 'already knows of', 'cluster.init');
     fault(125, '7 is not a member', 'cluster.transfer', 7);
     same(call('lock.steal', 'php stolen', 'eve', 1)['granted'], true);
     same(call('cluster.backup')['rows']->scalar !== '', true);

@@ -11,7 +11,7 @@
 //!   that node do not.
 //! - A node loses all of its state or none, and gets a new incarnation only after such a loss.
 //! - A peer can always tell whether one boot descends from another.
-//! - A restarted node waits for every running member, unless the scenario lets it time out.
+//! - A restarted node waits for every running member, unless the scenario lets the transport give up.
 
 use stateright::{Model, Property};
 
@@ -22,8 +22,9 @@ const NODES: usize = MEMBERS + 1;
 /// The number of valid members that can readmit another: all members, minus a majority, plus one.
 const NEEDED: usize = 2;
 const REAL: usize = 0;
+const OLD_COPY: usize = 2;
 
-const HARMLESS: &str = "a start that has not passed its pre-vote invalidates no other directory";
+const HARMLESS: &str = "a start that has not passed its directory check invalidates no other directory";
 const RECOVERABLE: &str = "enough members have a valid directory to readmit the others";
 const KEPT: &str = "a readmitted member has the acknowledged write";
 
@@ -32,12 +33,16 @@ const KEPT: &str = "a readmitted member has the acknowledged write";
 enum Defect {
     /// Peers save the incarnation of a node that has lost its state, before that node knows that it can be readmitted.
     LossSavedAtOnce,
-    /// A directory that looks intact has no pre-vote.
-    RestartSkipsPreVote,
+    /// A directory that looks intact has no directory check.
+    RestartSkipsCheck,
     /// A recovering node disregards what its responders know about each other.
     RecoversFromOldCopy,
     /// A member that is recovering itself offers to readmit another.
     RecoveringPeerReadmits,
+    /// A restarted node stops waiting for a member that it can reach.
+    TimerOutvotesWitness,
+    /// A node that recognises its files as copies does not wait for every member.
+    CopyTrusted,
 }
 
 #[derive(Clone, Copy)]
@@ -45,8 +50,10 @@ struct Scenario {
     starts: u8,
     /// Whether a restarted node may give up waiting for a running member. Two old copies can then accept each other.
     times_out: bool,
-    /// Whether a node may stop during the last round trip of a pre-vote, before the supporters have saved the new
-    /// incarnation. That second failure may leave too few valid directories, but loses no data.
+    /// Whether a node sees that the files of its old copy were copied.
+    recognises_copies: bool,
+    /// Whether a node may stop during the last round trip of a directory check, before the supporters have saved the
+    /// new incarnation. That second failure may leave too few valid directories, but loses no data.
     interrupts: bool,
     /// The defect, and the property that it must violate.
     defect: Option<(Defect, &'static str)>,
@@ -76,8 +83,8 @@ struct Directory {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Phase {
     Down,
-    RestartPreVote,
-    StateLossPreVote,
+    RestartCheck,
+    StateLossCheck,
     Recovering,
     Voting,
 }
@@ -89,7 +96,7 @@ struct Node {
     phase: Phase,
     /// Each member's directory at the time of its response.
     responses: [Option<Directory>; MEMBERS],
-    /// Whether a start on another directory than the real one has passed its pre-vote.
+    /// Whether a start on another directory than the real one has passed its directory check.
     has_moved: bool,
 }
 
@@ -130,7 +137,7 @@ enum Action {
     Stop(usize),
     Start { member: usize, directory: usize },
     Call { from: usize, to: usize },
-    EndRestartPreVote(usize),
+    EndRestartCheck(usize),
 }
 
 impl Scenario {
@@ -138,16 +145,16 @@ impl Scenario {
         self.defect.is_some_and(|(own, _)| own == defect)
     }
 
-    /// The receiver of a message checks its sender's boot ID, and saves it if the sender has passed its pre-vote. Returns
-    /// whether the receiver accepts the sender.
+    /// The receiver of a message checks its sender's boot ID, and saves it if the sender has passed its directory
+    /// check. Returns whether the receiver accepts the sender.
     fn receive(&self, state: &mut State, from: usize, to: usize) -> bool {
         let sender = state.nodes[from].clone();
-        let is_discarded = state.nodes[to].phase == Phase::StateLossPreVote;
+        let is_discarded = state.nodes[to].phase == Phase::StateLossCheck;
         let receiver = state.nodes[to].disk_mut();
         if from < MEMBERS && sender.disk().boot.is_stale(receiver.seen[from]) {
             return false;
         }
-        let saves = sender.has_passed() || self.has(Defect::LossSavedAtOnce) && sender.phase == Phase::StateLossPreVote;
+        let saves = sender.has_passed() || self.has(Defect::LossSavedAtOnce) && sender.phase == Phase::StateLossCheck;
         if saves && !is_discarded {
             for (member, (own, relayed)) in receiver.seen.iter_mut().zip(sender.disk().seen).enumerate() {
                 if member == from {
@@ -164,8 +171,8 @@ impl Scenario {
         let is_accepted = self.receive(state, from, to);
         let (phase, peer) = (state.nodes[from].phase, state.nodes[to].clone());
         // A node that has lost its state trusts every response, and no node trusts the response of such a node.
-        let is_trusted = phase == Phase::StateLossPreVote || self.receive(state, to, from);
-        if !is_trusted || peer.phase == Phase::StateLossPreVote {
+        let is_trusted = phase == Phase::StateLossCheck || self.receive(state, to, from);
+        if !is_trusted || peer.phase == Phase::StateLossCheck {
             return;
         }
         let node = &mut state.nodes[from];
@@ -173,27 +180,27 @@ impl Scenario {
             let disk = node.disk_mut();
             disk.boot.incarnation = disk.boot.incarnation.max(peer.disk().seen[from].incarnation) + 1;
             *disk = Directory { boot: disk.boot, is_lost: true, ..Directory::default() };
-            return node.enter(Phase::StateLossPreVote);
+            return node.enter(Phase::StateLossCheck);
         }
         let counts = match phase {
-            Phase::RestartPreVote => true,
-            Phase::StateLossPreVote if self.has(Defect::RecoveringPeerReadmits) => peer.has_passed(),
-            Phase::StateLossPreVote | Phase::Recovering => peer.phase == Phase::Voting,
+            Phase::RestartCheck => true,
+            Phase::StateLossCheck if self.has(Defect::RecoveringPeerReadmits) => peer.has_passed(),
+            Phase::StateLossCheck | Phase::Recovering => peer.phase == Phase::Voting,
             Phase::Down | Phase::Voting => false,
         };
         if to < MEMBERS {
-            let response = if phase == Phase::RestartPreVote { Directory::default() } else { *peer.disk() };
+            let response = if phase == Phase::RestartCheck { Directory::default() } else { *peer.disk() };
             node.responses[to] = counts.then_some(response);
         }
-        if matches!(phase, Phase::StateLossPreVote | Phase::Recovering) {
+        if matches!(phase, Phase::StateLossCheck | Phase::Recovering) {
             self.advance(from, node);
         }
-        if phase == Phase::StateLossPreVote && node.has_passed() && !self.interrupts {
+        if phase == Phase::StateLossCheck && node.has_passed() && !self.interrupts {
             (0..MEMBERS).filter(|member| *member != from).for_each(|member| _ = self.receive(state, from, member));
         }
     }
 
-    /// Ends the pre-vote or the recovery of a node that has lost its state, if it has enough responses.
+    /// Ends the directory check or the recovery of a node that has lost its state, if it has enough responses.
     fn advance(&self, id: usize, node: &mut Node) {
         let responses: Vec<(usize, Directory)> =
             (0..MEMBERS).filter_map(|it| Some((it, node.responses[it]?))).collect();
@@ -253,15 +260,17 @@ impl Model for Scenario {
                 actions.extend((0..3).map(|directory| Action::Start { member, directory }));
             }
             let is_awaited = |peer: usize| {
-                let may_know = peer < MEMBERS && peer != member && state.nodes[peer].phase != Phase::StateLossPreVote;
-                may_know && !self.times_out && node.responses[peer].is_none()
+                let may_know = peer < MEMBERS && peer != member && state.nodes[peer].phase != Phase::StateLossCheck;
+                may_know && !self.times_out && !self.has(Defect::TimerOutvotesWitness) && node.responses[peer].is_none()
             };
-            let is_accepted = 1 + node.responses.iter().flatten().count() >= NEEDED;
-            if node.phase == Phase::RestartPreVote && is_accepted && !running().any(is_awaited) {
-                actions.push(Action::EndRestartPreVote(member));
+            let is_copy = self.recognises_copies && node.mounted == OLD_COPY && node.disk().boot.incarnation == 0;
+            let needed = if is_copy && !self.has(Defect::CopyTrusted) { MEMBERS } else { NEEDED };
+            let is_accepted = 1 + node.responses.iter().flatten().count() >= needed;
+            if node.phase == Phase::RestartCheck && is_accepted && !running().any(is_awaited) {
+                actions.push(Action::EndRestartCheck(member));
             }
         }
-        // The bystander matters only to the property `HARMLESS`, which is not checked with timeouts.
+        // The bystander matters only to the property `HARMLESS`, which the scenarios without timeouts check with it.
         let peers = || running().filter(|peer| *peer < MEMBERS || !self.times_out);
         for from in running().filter(|from| *from < 2) {
             actions.extend(peers().filter(|to| *to != from).map(|to| Action::Call { from, to }));
@@ -273,7 +282,7 @@ impl Model for Scenario {
         match action {
             Action::Stop(member) => {
                 next.nodes[member].enter(Phase::Down);
-                if !self.interrupts && next.nodes[1 - member].phase == Phase::StateLossPreVote {
+                if !self.interrupts && next.nodes[1 - member].phase == Phase::StateLossCheck {
                     next.nodes[1 - member].responses[member] = None;
                 }
             }
@@ -283,14 +292,14 @@ impl Model for Scenario {
                 let used = node.directories.iter().fold(0, |used, it| used | it.boot.lineage);
                 node.disk_mut().boot.lineage |= used + 1;
                 node.enter(match node.disk().is_lost {
-                    true => Phase::StateLossPreVote,
-                    false if self.has(Defect::RestartSkipsPreVote) => Phase::Voting,
-                    false => Phase::RestartPreVote,
+                    true => Phase::StateLossCheck,
+                    false if self.has(Defect::RestartSkipsCheck) => Phase::Voting,
+                    false => Phase::RestartCheck,
                 });
                 next.starts += 1;
             }
             Action::Call { from, to } => self.call(&mut next, from, to),
-            Action::EndRestartPreVote(member) => next.nodes[member].enter(Phase::Voting),
+            Action::EndRestartCheck(member) => next.nodes[member].enter(Phase::Voting),
         }
         (next != *state).then_some(next)
     }
@@ -305,12 +314,12 @@ impl Model for Scenario {
                 !state.nodes[0].directories[1].is_lost
             }),
             Property::sometimes("both old copies refuse to serve", |_, state: &State| {
-                state.nodes[..2].iter().all(|node| node.mounted == 2 && node.phase == Phase::StateLossPreVote)
+                state.nodes[..2].iter().all(|node| node.mounted == OLD_COPY && node.phase == Phase::StateLossCheck)
             }),
         ];
-        // After a timeout, two old copies can accept each other before they hear the witness. No design can detect that
-        // rollback, so these properties are checked only without timeouts.
-        if !self.times_out {
+        // After a timeout, two old copies can accept each other before they hear the witness. That rollback goes
+        // undetected unless the nodes recognise the copies.
+        if !self.times_out || self.recognises_copies {
             properties.push(Property::always(HARMLESS, |_, state: &State| {
                 (0..MEMBERS)
                     .all(|id| state.nodes[id].has_moved || state.is_valid(id, &state.nodes[id].directories[REAL]))
@@ -327,9 +336,11 @@ impl Model for Scenario {
     }
 }
 
-const REACHABLE: Scenario = Scenario { starts: 3, times_out: false, interrupts: false, defect: None };
+const REACHABLE: Scenario =
+    Scenario { starts: 3, times_out: false, recognises_copies: false, interrupts: false, defect: None };
 const INTERRUPTED: Scenario = Scenario { interrupts: true, ..REACHABLE };
 const UNREACHABLE: Scenario = Scenario { times_out: true, ..INTERRUPTED };
+const COPIED: Scenario = Scenario { recognises_copies: true, ..UNREACHABLE };
 
 #[test]
 fn wrong_starts_beside_a_witness_are_harmless() {
@@ -340,6 +351,17 @@ fn wrong_starts_beside_a_witness_are_harmless() {
 #[test]
 fn no_member_recovers_from_an_old_copy_that_has_missed_the_witness() {
     verify(UNREACHABLE);
+}
+
+#[test]
+fn a_recognised_copy_is_harmless_without_the_witness() {
+    verify(COPIED);
+    refute(Scenario { defect: Some((Defect::CopyTrusted, HARMLESS)), ..COPIED });
+}
+
+#[test]
+fn a_timer_that_outvotes_the_witness_invalidates_the_real_directory() {
+    refute(Scenario { defect: Some((Defect::TimerOutvotesWitness, HARMLESS)), ..REACHABLE });
 }
 
 #[test]
@@ -357,8 +379,8 @@ fn saving_a_loss_at_once_invalidates_the_real_directory() {
 }
 
 #[test]
-fn an_old_copy_without_a_pre_vote_invalidates_the_real_directory() {
-    refute(Scenario { defect: Some((Defect::RestartSkipsPreVote, HARMLESS)), ..REACHABLE });
+fn an_old_copy_without_a_directory_check_invalidates_the_real_directory() {
+    refute(Scenario { defect: Some((Defect::RestartSkipsCheck, HARMLESS)), ..REACHABLE });
 }
 
 #[test]

@@ -5,7 +5,7 @@
 //!
 //! | action | section of `docs/concepts/membership.md` | code, in `src/protocol` |
 //! |---|---|---|
-//! | `New`, `Bootstrap`, `Send` by an empty node | States of a node | `recovery.rs` |
+//! | `New`, `Bootstrap`, `Send` by an empty node | States of a node | `host/bootstrap.rs` |
 //! | `Send` by a recovering node, `Readmit` | Readmission | `host/readmission.rs`, `log/repair.rs` |
 //! | `Repair` | States of a node | `log/repair.rs` |
 //! | `Campaign`, `Send` by a candidate, `Lead` | Quorums | `log/campaign.rs` |
@@ -35,14 +35,8 @@
 //! - A new incarnation is above all earlier ones of its node, and doubles as the nonce of a start. The code needs
 //!   random bits and `Remember` messages for this.
 //! - A node that lost state may ask every node. This includes its contacts, the nodes they name and those that call it.
-//! - A node reports an unused cluster by its present log, and needs such reports only from the initial members. The
-//!   code is stricter: it records any report of data, and queries its contacts and callers too.
+//! - The operator runs `synod init` only until the cluster has had a leader. An invitation is like `--new`.
 //! - A node has at most one corrupt entry. Other corrupt state is a wipe, and a rollback is always detected.
-//!
-//! # Assumptions
-//!
-//! The faults exclude the cases under "Assumptions and limits" in `docs/concepts/guarantees.md`: see
-//! [`Scenario::may_lose_state`] and [`Scenario::options`].
 
 mod log;
 mod node;
@@ -63,8 +57,8 @@ enum Defect {
     ContactsAreMembers,
     /// A node with a corrupt entry responds to a recovering peer, reporting the membership in force before that entry.
     CorruptNodeResponds,
-    /// An empty node without contacts bootstraps although peers call it.
-    BootstrapsWithoutListening,
+    /// An empty node bootstraps without an operator if all its contacts are empty.
+    BootstrapsUnasked,
     /// A leader needs the old members until it knows that the change is committed, and it loses that knowledge when
     /// it restarts.
     CommitIndexEndsChange,
@@ -78,8 +72,6 @@ enum Defect {
     NoJointPhase,
     /// A node's votes still count after a newer incarnation of that node is known.
     EarlierVotesCount,
-    /// The only initial member trusts a non-member's report that the cluster has never been used.
-    NonMemberReportsUnused,
 }
 
 impl Defect {
@@ -88,7 +80,7 @@ impl Defect {
         match self {
             Self::CommitIndexEndsChange => properties::PROGRESS,
             Self::SoleMemberTrustsItself => properties::UNIQUE_EPOCHS,
-            Self::BootstrapsWithoutListening => properties::AGREEMENT,
+            Self::BootstrapsUnasked => properties::AGREEMENT,
             _ => properties::DURABILITY,
         }
     }
@@ -167,14 +159,15 @@ struct History {
     has_reused_epoch: bool,
     /// The number of cluster IDs generated.
     ids: u8,
-    /// The nodes that lost state and do not vote yet.
+    /// The nodes that lost state, do not vote yet, and have no invitation into a new cluster.
     lost: Set,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Action {
-    /// The first start of an initial member has `--new`.
+    /// The first start of an initial member has `--new`, or the node follows an invitation.
     New(NodeId),
+    /// `synod init` succeeds at this node.
     Bootstrap(NodeId),
     Readmit(NodeId),
     Repair {
@@ -302,7 +295,7 @@ impl Scenario {
         }
         let is_first_start = matches!(node.role, Role::Empty { .. }) && !state.history.lost.contains(id);
         actions.extend((is_first_start && node.options.contacts == self.initial).then_some(Action::New(id)));
-        actions.extend(node.may_bootstrap().then_some(Action::Bootstrap(id)));
+        actions.extend(self.may_init(state, node).then_some(Action::Bootstrap(id)));
         actions.extend(node.readmission().map(|_| Action::Readmit(id)));
         let source = self.nodes.iter().find(|&source| node.can_repair_from(&state.nodes[source]));
         actions.extend(source.map(|source| Action::Repair { node: id, source }));
@@ -330,12 +323,12 @@ impl Scenario {
     fn fault_actions(&self, state: &State, node: &Node, actions: &mut Vec<Action>) {
         let (id, budget) = (node.id, state.budget);
         if budget.restarts > 0 {
-            actions.extend(self.options(state, id).map(|options| Action::Restart(id, options)));
+            actions.extend(self.options(id).map(|options| Action::Restart(id, options)));
         }
-        if budget.wipes > 0 && self.may_lose_state(state, id) {
-            actions.extend(self.options(state, id).map(|options| Action::Wipe(id, options)));
+        if budget.wipes > 0 {
+            actions.extend(self.options(id).map(|options| Action::Wipe(id, options)));
         }
-        if budget.rollbacks > 0 && self.may_lose_state(state, id) {
+        if budget.rollbacks > 0 {
             actions.push(Action::RollBack(id));
         }
         if budget.corruptions > 0 && node.votes() {
@@ -343,26 +336,15 @@ impl Scenario {
         }
     }
 
-    /// Whether no client has requested a write or a change yet.
-    fn is_unused(&self, state: &State) -> bool {
-        self.start != Start::Used
-            && (state.budget.writes, state.budget.changes) == (self.budget.writes, self.budget.changes)
+    /// Whether the operator's request to create the cluster succeeds at this node.
+    fn may_init(&self, state: &State, node: &Node) -> bool {
+        let is_requested =
+            self.start == Start::Empty && state.history.ids == 0 && node.options.contacts == self.initial;
+        node.may_bootstrap() && (is_requested || self.defect == Some(Defect::BootstrapsUnasked))
     }
 
-    /// Whether the fault model lets this node lose its state now. A cluster in which no initial member has data looks
-    /// new. So after the first write, several nodes may lack state at once only if a node that holds a write keeps its
-    /// disk.
-    fn may_lose_state(&self, state: &State, id: NodeId) -> bool {
-        let losses = u32::from(self.budget.wipes + self.budget.rollbacks);
-        let one_keeps_data =
-            self.start == Start::Used && (losses < self.initial.len() || !self.faulty.includes(self.initial));
-        one_keeps_data || self.is_unused(state) || state.history.lost.without(id) == Set::EMPTY
-    }
-
-    /// The options that a node may start with. Options that would legitimately bootstrap a second cluster are excluded.
-    /// That happens if all contacts are empty and share the same contact list, for example if a node lists only itself
-    /// and no peer calls it.
-    fn options(&self, state: &State, id: NodeId) -> impl Iterator<Item = Options> {
+    /// The options that a node may start with.
+    fn options(&self, id: NodeId) -> impl Iterator<Item = Options> {
         let is_possible = move |options: &Options| {
             if self.any_options {
                 options.joins != options.contacts.contains(id) && options.contacts != Set::EMPTY
@@ -370,23 +352,21 @@ impl Scenario {
                 *options == Options { contacts: self.initial, joins: self.start != Start::Empty }
             }
         };
-        let is_tolerated = move |options: &Options| {
-            let others = options.contacts.without(id);
-            let is_called = others == Set::EMPTY && state.is_contacted(id);
-            let is_bootstrap =
-                !options.joins && !is_called && others.iter().all(|other| state.nodes[other].options == *options);
-            !is_bootstrap || (options.contacts == self.initial && self.is_unused(state))
-        };
         let all = self.nodes.subsets().flat_map(|contacts| [false, true].map(|joins| Options { contacts, joins }));
-        all.filter(is_possible).filter(is_tolerated)
+        all.filter(is_possible)
     }
 
     /// Returns `None` if the action has no effect.
     fn apply(&self, state: &mut State, action: Action) -> Option<()> {
         match action {
-            Action::New(id) | Action::Bootstrap(id) => {
+            Action::New(id) => state.nodes[id].bootstrap(),
+            Action::Bootstrap(id) => {
+                for invited in state.nodes[id].options.contacts {
+                    if matches!(state.nodes[invited].role, Role::Empty { .. }) {
+                        state.history.lost = state.history.lost.without(invited);
+                    }
+                }
                 state.nodes[id].bootstrap();
-                state.history.lost = state.history.lost.without(id);
             }
             Action::Readmit(id) => {
                 state.nodes[id].readmit();
@@ -405,14 +385,14 @@ impl Scenario {
                 state.delayed = Some(state.nodes[to].receive(&request)?);
             }
             Action::DeliverDelayed => state.deliver(&state.delayed?),
-            Action::Restart(id, options) => self.start_node(state, id, options),
+            Action::Restart(id, options) => state.nodes[id].start(options),
             Action::Wipe(id, options) => {
                 let role = Role::Empty { agreed: Set::EMPTY };
-                self.replace_disk(state, Node { id, defect: self.defect, role, ..Node::default() });
-                self.start_node(state, id, options);
+                state.replace_disk(Node { id, defect: self.defect, role, ..Node::default() });
+                state.nodes[id].start(options);
             }
             Action::RollBack(id) => {
-                self.replace_disk(state, self.initial_node(id));
+                state.replace_disk(self.initial_node(id));
                 state.nodes[id].begin_recovery();
             }
             Action::Corrupt { node, position } => {
@@ -423,29 +403,15 @@ impl Scenario {
         }
         Some(())
     }
-
-    fn start_node(&self, state: &mut State, id: NodeId, options: Options) {
-        let is_called = state.is_contacted(id) && self.defect != Some(Defect::BootstrapsWithoutListening);
-        let node = &mut state.nodes[id];
-        node.start(options);
-        // Models the one second for which a node without contacts listens for peers.
-        if node.may_bootstrap() && is_called {
-            node.begin_recovery();
-        }
-    }
-
-    fn replace_disk(&self, state: &mut State, mut node: Node) {
-        node.incarnations[node.id] = state.nodes[node.id].incarnations[node.id];
-        state.nodes[node.id] = node;
-        state.history.lost = state.history.lost.with(node.id);
-        // A repeated bootstrap may use the epochs of the abandoned one.
-        if self.is_unused(state) {
-            state.history.epochs = 0;
-        }
-    }
 }
 
 impl State {
+    fn replace_disk(&mut self, mut node: Node) {
+        node.incarnations[node.id] = self.nodes[node.id].incarnations[node.id];
+        self.nodes[node.id] = node;
+        self.history.lost = self.history.lost.with(node.id);
+    }
+
     /// Delivers a message and the response to it.
     fn deliver(&mut self, message: &Message) {
         match self.nodes[message.to].receive(message) {
@@ -481,11 +447,6 @@ impl State {
 
     fn highest_round(&self) -> u8 {
         self.nodes.values().map(|node| node.promised.round).max().unwrap_or(0)
-    }
-
-    /// Whether some peer considers `id` a member, and therefore sends it messages.
-    fn is_contacted(&self, id: NodeId) -> bool {
-        self.nodes.values().any(|peer| peer.id != id && peer.configuration().nodes().contains(id))
     }
 }
 

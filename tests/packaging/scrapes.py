@@ -78,7 +78,7 @@ with ExitStack() as stack:
     members = [f"--member={number}={address}" for number, address in addresses.items()]
     nodes = {}
     for number, address in addresses.items():
-        command = [synod, "serve", f"--id={number}", f"--listen={address}", *members, f"--data={work}/{number}"]
+        command = [synod, "serve", "--new", f"--id={number}", f"--listen={address}", *members, f"--data={work}/{number}"]
         # It ends with its stdin, so also if this script is killed.
         nodes[number] = stack.enter_context(subprocess.Popen([*command, "--until-stdin-closes"], stdin=subprocess.PIPE))
 

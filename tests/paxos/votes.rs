@@ -137,6 +137,7 @@ fn propose_with_fault(inject: &str) -> (usize, String) {
     cluster.quit(1);
     cluster.wrapper.clear();
     cluster.start(&[1], &[1], &[]);
+    cluster.init(1);
     cluster.wait_until_voting(&[1]);
     assert_knows(&cluster, 1, &names);
     (names.len(), fs::read_to_string(trace).unwrap())

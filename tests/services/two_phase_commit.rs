@@ -203,8 +203,8 @@ fn a_rollback_closes_and_reports_stale_accounts() {
     let (payer, payee, copy) = (nodes.ports.at(0), nodes.ports.at(1), nodes.data().join("copy"));
     nodes.kill(0);
     assert!(std::process::Command::new("cp").arg("-R").arg(nodes.data_of(0)).arg(&copy).status().unwrap().success());
-    // A silent member prolongs the payer's pre-vote, during which the payee does not save the payer's boot ID. The
-    // payment must wait for the end of that pre-vote, or the payee could not notice the rollback below.
+    // A silent member prolongs the payer's directory check, during which the payee does not save the payer's boot ID.
+    // The payment must wait for the end of that directory check, or the payee could not notice the rollback below.
     nodes.process(2).signal("STOP");
     nodes.start(0);
     let before = pay(nodes.client(0), payer, payee).unwrap();

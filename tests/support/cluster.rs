@@ -91,6 +91,14 @@ impl Cluster {
         }
     }
 
+    /// Creates the cluster of this running node, unless the node does that by itself, as labs and earlier releases do.
+    #[track_caller]
+    pub(crate) fn init(&self, node: u32) {
+        wait_for("a new cluster", || {
+            self.status(node)["memory"]["empty"] != true || self.call::<IgnoredAny>(node, "cluster.init", &()).is_ok()
+        });
+    }
+
     pub(crate) fn spawn(&mut self, node: u32, contacts: &[u32], flags: &[&str]) {
         let mut command = wrapped(&self.wrapper, self.command(&self.program, node, &self.data(node), contacts));
         command.args(flags).args(["--listen", &format!("{}:{}", self.host, self.port(node))]).current_dir(self.root());

@@ -71,7 +71,7 @@ impl Nodes {
     /// A cluster with extra `serve` arguments and custom client settings.
     pub(crate) fn with_args(count: u16, lab: bool, args: &[OsString], calling: Calling) -> Self {
         let nodes = Self::new(Path::new(SYNOD), count, lab, args, calling);
-        // No node votes until all have reported that their state is empty.
+        // No lab node votes until all have reported that their state is empty.
         wait_for("the nodes to know that their cluster is new", || {
             nodes.all().all(|node| nodes.status(node).memory.whole)
         });
@@ -92,7 +92,12 @@ impl Nodes {
             let nodes = ports.all().into_iter().map(node).collect();
             let calling = calling.clone();
             let mut this = Self { ports, lab, calling, nodes, cluster };
-            this.all().for_each(|node| this.spawn(node));
+            // Labs and earlier releases create their cluster by themselves.
+            let is_new = !lab && program == Path::new(SYNOD);
+            for node in this.all() {
+                let mut command = this.command(node, this.ports.at(node), &this.data_of(node));
+                this.cluster.spawn_command(machine(node), command.args(is_new.then_some("--new")));
+            }
             match this.all().try_for_each(|node| this.wait_until_up(node)) {
                 Ok(()) => return this,
                 Err(log) if log.contains("in use") => {}
@@ -100,6 +105,12 @@ impl Nodes {
             }
         }
         panic!("found no free ports in {TRIES} tries");
+    }
+
+    /// Creates the cluster again, if its nodes are empty.
+    #[track_caller]
+    pub(crate) fn init(&self) {
+        self.cluster.init(machine(0));
     }
 
     /// Starts a node on its data directory, and waits until it responds.

@@ -86,6 +86,12 @@ class Node:
             raise Failed(f"node {self.number} exited with {self.process.returncode}")
 
 
+def create_if_new(nodes):
+    """Creates the cluster if all its nodes are empty. Releases up to 0.6.0 do that by themselves."""
+    if all(node.rpc.status().get("memory", {}).get("empty") for node in nodes):
+        nodes[0].rpc.cluster.init()
+
+
 def wait_until_ready(nodes):
     until("all nodes are ready", lambda: all(node.get("readyz") for node in nodes))
 

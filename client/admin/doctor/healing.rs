@@ -24,6 +24,11 @@ impl<'a> Healing<'a> {
         lost.all(|part| self.is_available(part, Some(process.status.node)))
     }
 
+    /// Whether the other nodes could readmit this one if it gave up all its state.
+    pub(super) fn can_replace(&self, process: &Process) -> bool {
+        Part::ALL.into_iter().all(|part| self.is_available(part, Some(process.status.node)))
+    }
+
     /// Whether enough of the previous acceptors are left to complete a handoff.
     pub(super) fn can_hand_off(&self) -> bool {
         self.is_available(Part::Single, None) && self.is_available(Part::Register, None)

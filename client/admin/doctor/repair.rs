@@ -13,10 +13,11 @@ use synod::api::{Problem, Status};
 use synod::protocol::host::Survivor;
 use synod::protocol::recovery::state::Part;
 use synod::protocol::text::shell_word;
+use synod::store::origin;
 
 use super::healing::Healing;
 use super::probe::{Node, Observation, Process};
-use super::rules::{lab_nodes, lacks_database};
+use super::rules::{is_uninitialized, lab_nodes, lacks_database};
 
 const DIVERGED: [&str; 2] = [Problem::LOG_DIVERGED, Problem::INSTANCES_DIVERGED];
 
@@ -48,6 +49,8 @@ pub(crate) struct Repair {
     pub(crate) now: Vec<Step>,
     /// A forced recovery, to run only if the checks confirm that the missing state exists on no disk.
     pub(crate) forced: Vec<Step>,
+    /// The command that creates a cluster, to run only if there has never been one.
+    pub(crate) init: Vec<Step>,
     /// The commands to run if nothing else helps because a machine is permanently lost.
     pub(crate) otherwise: Vec<Step>,
     /// If `otherwise` creates a new cluster, the candidates for it, the best first.
@@ -78,6 +81,32 @@ pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
         return Repair { now, ..Repair::default() };
     }
 
+    let is_down = |node: &&Node| node.report.is_err() && !node.is_closed && !node.is_foreign;
+    let start = |node: &Node| Step::service("restart", Some(node.id.number()), &node.address);
+    let starts = || observation.nodes.iter().filter(is_down).map(start).collect();
+    if is_uninitialized(observation) {
+        let checks = members.iter().flat_map(|process| check_directories(process)).collect();
+        let command = members.first().map(|it| format!("synod init --connect {}{options}", shell_word(&it.address)));
+        let init =
+            Vec::from_iter(command.map(|command| Step { node: None, address: None, command, loses_data: false }));
+        return Repair { checks, now: starts(), init, ..Repair::default() };
+    }
+    let healing = Healing::new(observation, leader.copied());
+    let is_copy = |process: &&Process| !peers_of(&process.status, &[Problem::COPIED_DIRECTORY]).is_empty();
+    let copies: Vec<&Process> = observation.own().filter(is_copy).collect();
+    if !copies.is_empty() {
+        let lost = members.iter().filter(|process| !process.status.memory.has_state);
+        let checks = copies.iter().chain(lost).flat_map(|process| check_directories(process)).collect();
+        let can_replace = |process: &Process| copies.len() == 1 && healing.can_replace(process);
+        let way_out = |it: &&Process| if can_replace(it) { recover(it, " --discard", false) } else { trust_copy(it) };
+        return Repair {
+            checks,
+            now: starts(),
+            otherwise: order_by_phase(copies.iter().map(way_out)),
+            ..Repair::default()
+        };
+    }
+
     // If two clusters both hold data, only the operator can decide which cluster to keep.
     let overlapping = observation.foreign().filter(|process| observation.overlaps_with(process));
     let (rivals, empty): (Vec<_>, Vec<_>) = overlapping.partition(|process| process.has_data());
@@ -87,12 +116,11 @@ pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
 
     now.extend(lab_nodes(observation).map(|it| Step::service("restart", Some(it.status.node.number()), &it.address)));
 
-    let is_down = |node: &&Node| node.report.is_err() && !node.is_closed && !node.is_foreign;
     for node in observation.nodes.iter().filter(is_down) {
         let id = node.id.number();
         let moved = members.iter().find(|process| process.status.node.number() == id);
         let update = moved.and_then(|process| shell(format!("members update {id} {}", process.address)));
-        now.push(update.unwrap_or_else(|| Step::service("restart", Some(id), &node.address)));
+        now.push(update.unwrap_or_else(|| start(node)));
         otherwise.extend(shell(format!("members remove {id}")));
     }
     // The leader comes last, so that its address for a member counts.
@@ -120,7 +148,6 @@ pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
         }
     }
 
-    let healing = Healing::new(observation, leader.copied());
     let corrupt: Vec<_> = members.iter().filter(|it| !it.status.memory.whole).collect();
     let can_readmit = corrupt.iter().all(|process| healing.can_readmit(process));
     let awaits_recovery = corrupt.iter().any(|it| !it.status.has(Part::Log) && !healing.may_be_blocked(it));
@@ -155,7 +182,7 @@ pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
     let diverged = diverged.iter().filter(|_| rivals.is_empty());
     let suspects = own.into_iter().chain(&empty).chain(&rivals).chain(diverged);
     let checks = suspects.filter(|_| may_lose_data).flat_map(|process| check_directories(process)).collect();
-    Repair { checks, now, forced, otherwise, survivors }
+    Repair { checks, now, forced, init: Vec::new(), otherwise, survivors }
 }
 
 /// Shows the file system and the files of each directory that a node uses.
@@ -234,6 +261,13 @@ fn new_cluster(ranked: &[(&Process, Survivor)]) -> Vec<Step> {
 fn order_by_phase(each: impl Iterator<Item = [Step; 3]>) -> Vec<Step> {
     let each: Vec<[Step; 3]> = each.collect();
     (0..3).flat_map(|phase| each.iter().map(move |steps| steps[phase].clone())).collect()
+}
+
+/// Makes a node treat its copied directory as the original, which loses the writes that the copy lacks.
+fn trust_copy(Process { address, status }: &Process) -> [Step; 3] {
+    let service = |verb| Step::service(verb, Some(status.node.number()), address);
+    let command = format!("rm {}", shell_word(&format!("{}/{}", data_dir(status), origin::FILE)));
+    [service("stop"), Step { command, loses_data: true, ..service("") }, service("start")]
 }
 
 fn recover(Process { address, status }: &Process, mode: &str, loses_data: bool) -> [Step; 3] {

@@ -6,6 +6,7 @@ use std::fmt;
 use serde::Serialize;
 use synod::api::{InstanceUsage, Problem, Status, StrongStatus};
 use synod::node::FreeSpace;
+use synod::node::status::EMPTY_ADVICE;
 use synod::protocol::recovery::state::{Corruption, Part};
 use synod_api::release::{Release, UPGRADE_PROCEDURE};
 
@@ -66,8 +67,14 @@ pub(crate) fn findings(observation: &Observation) -> Vec<Finding> {
         let &Rule { name, severity, check, advice, .. } = rule;
         check(observation).into_iter().map(move |what| Finding { severity, name, what, advice }).collect::<Vec<_>>()
     };
-    // The other rules would misread the status of an unsupported release.
-    let rules: &[Rule] = if has_unsupported_release(observation) { &[UNSUPPORTED_RELEASE] } else { &RULES };
+    // The other rules would misread the status of an unsupported release, or of nodes that are in no cluster.
+    let rules: &[Rule] = if has_unsupported_release(observation) {
+        &[UNSUPPORTED_RELEASE]
+    } else if is_uninitialized(observation) {
+        &[UNINITIALIZED]
+    } else {
+        &RULES
+    };
     let mut all: Vec<Finding> = rules.iter().flat_map(found).collect();
     all.sort_by_key(|finding| finding.severity);
     all
@@ -89,8 +96,28 @@ const UNSUPPORTED_RELEASE: Rule = Rule {
     advice: UPGRADE_PROCEDURE,
 };
 
-pub(crate) const RULES: [Rule; 36] = [
+const UNINITIALIZED: Rule = Rule {
+    name: "uninitialized",
+    severity: Severity::Error,
+    meaning: "every running member has an empty data directory",
+    check: |observation| {
+        let is_waiting = is_uninitialized(observation);
+        each(observation, |_| is_waiting.then(|| "has an empty data directory".to_owned()))
+    },
+    advice: EMPTY_ADVICE,
+};
+
+/// Whether some members run, and all of them are production nodes that are waiting for `synod init`.
+pub(super) fn is_uninitialized(observation: &Observation) -> bool {
+    let is_waiting = |status: &Status| status.memory.empty && status.mode != "lab";
+    reachable(observation).next().is_some()
+        && reachable(observation).all(|(_, report)| is_waiting(&report.status))
+        && observation.processes.iter().all(|process| process.status.cluster_id.is_none())
+}
+
+pub(crate) const RULES: [Rule; 38] = [
     UNSUPPORTED_RELEASE,
+    UNINITIALIZED,
     Rule {
         name: "none_reachable",
         severity: Severity::Error,
@@ -114,6 +141,14 @@ pub(crate) const RULES: [Rule; 36] = [
         meaning: "nodes have found that their logs or chosen values differ",
         check: |observation| problems(observation, &[Problem::LOG_DIVERGED, Problem::INSTANCES_DIVERGED]),
         advice: "start all members, and discard the state of those in the minority",
+    },
+    Rule {
+        name: Problem::COPIED_DIRECTORY,
+        severity: Severity::Error,
+        meaning: "a node runs on a copy of its directory, and a member has not accepted it",
+        check: |observation| problems(observation, &[Problem::COPIED_DIRECTORY]),
+        advice: "start every member on its own directory; a member that has lost its state cannot accept the copy, so \
+                 the copy must then be discarded or trusted",
     },
     Rule {
         name: "no_leader",
@@ -247,7 +282,7 @@ pub(crate) const RULES: [Rule; 36] = [
     Rule {
         name: "no_contacts",
         severity: Severity::Warning,
-        meaning: "a member's start options name only itself, so it could start a second cluster after a disk loss",
+        meaning: "a member's start options name only itself, so it could not look for its cluster after a disk loss",
         check: no_contacts,
         advice: "add --member ID=HOST:PORT for another member to its options, and restart it",
     },
@@ -497,7 +532,7 @@ pub(super) fn lab_nodes(observation: &Observation) -> impl Iterator<Item = &Proc
 fn no_contacts(observation: &Observation) -> Vec<String> {
     let nodes: BTreeSet<_> =
         reachable(observation).flat_map(|(_, report)| &report.status.members_without_contacts).collect();
-    let risk = "so it could start a second cluster after a disk loss";
+    let risk = "so it could not look for its cluster after a disk loss";
     nodes.into_iter().map(|node| format!("the start options of member {node} name only itself, {risk}")).collect()
 }
 
@@ -542,7 +577,7 @@ fn left_behind(observation: &Observation) -> Vec<String> {
         let memory = &report.status.memory;
         // Nodes of the old cluster may still be running, and their messages may have made this node mark all of its
         // state as lost.
-        let is_empty = !memory.blank_until.is_empty() || memory.forgotten.len() == Part::ALL.len();
+        let is_empty = memory.empty || !memory.blank_until.is_empty() || memory.forgotten.len() == Part::ALL.len();
         let is_behind = generation < newest && is_empty;
         is_behind.then(|| format!("has no state and is in generation {generation}, while others are in {newest}"))
     })

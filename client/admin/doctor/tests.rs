@@ -293,7 +293,7 @@ const CASES: &[Case] = &[
     (
         |observation| (1..3).for_each(|node| report(observation, node).status.members_without_contacts = vec![id(1)]),
         &["no_contacts"],
-        "member 1 name only itself, so it could start a second cluster after a disk loss: add --member",
+        "member 1 name only itself, so it could not look for its cluster after a disk loss: add --member",
     ),
     (|observation| report(observation, 1).status.handoff = true, &["handoff"], "node 2 is waiting for the handoff"),
     (
@@ -416,6 +416,16 @@ const CASES: &[Case] = &[
         "error: node 2 runs version 0.1.0, but a rolling upgrade to",
     ),
     (|observation| add_problem(observation, "unsupported_release"), &["unsupported_release"], "stop all nodes"),
+    (
+        |observation| {
+            let empty = RecoveryStatus { empty: true, ..RecoveryStatus::default() };
+            (0..3).for_each(|node| report(observation, node).status.memory = empty.clone());
+            observation.processes.iter_mut().for_each(|process| process.status.cluster_id = None);
+        },
+        &["uninitialized"; 3],
+        "node 1 has an empty data directory: if the cluster has run before, check that the disk is mounted",
+    ),
+    (|observation| add_problem(observation, "copied_directory"), &["copied_directory"], "start every member"),
     // Errors come first, and a node without metrics is still checked by its status.
     (
         |observation| {

@@ -51,7 +51,7 @@ class Nodes:
         for _ in range(5):
             self.ports = free_ports(count)
             for port in self.ports:
-                self.start(port)
+                self.start(port, *([] if lab else ["--new"]))
             if all(self._listens(port) for port in self.ports):
                 break
             self._stop()  # Another program has taken a port meanwhile.

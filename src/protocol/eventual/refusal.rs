@@ -38,8 +38,8 @@ pub enum Refusal {
     Blank,
     /// Like [`Self::Blank`], but there is no other member to recover from.
     #[error(
-        "this node's state is new or corrupt, and there is no other member to recover the eventual board from; if \
-         this persists, force recovery with 'synod recover', which gives up the lost entries"
+        "this node's state is new or corrupt, and there is no other member to recover the eventual board from; \
+         'synod doctor' prints what to do"
     )]
     Alone,
     /// This node is not a member of the cluster.

@@ -84,7 +84,7 @@ impl Host {
         let life = caller.life;
         let is_duplicate = self.admission.duplicates.get(&from).is_some_and(|known| known.is_same_process(life));
         self.admission.unknown.insert(from, life);
-        out.send(from, Recovery::Refused { life, is_duplicate });
+        out.send(from, Recovery::Refused { life, is_duplicate, is_current: self.recovery.is_current(from, life) });
         out.ignore(from, "the sender has not responded at the address of its node ID");
     }
 
@@ -131,7 +131,7 @@ impl Host {
         }
         match *admission {
             Recovery::Probe { life, is_listed } => {
-                self.advance_bootstrap(from, Bootstrap::on_probe(self, sender, &theirs.cluster, message), out);
+                self.advance_bootstrap(sender, Bootstrap::on_probe(self, sender, &theirs.cluster, message), out);
                 out.send(from, Recovery::Present { life, serves: self.has_quorum(), is_listed })
             }
             // The member has two addresses. Ignores a response from the address that this node is not using at present.
@@ -151,7 +151,10 @@ impl Host {
             }
             Recovery::Refused { life, .. } if !life.is_same_process(self.identity().life) => {}
             Recovery::Refused { is_duplicate: true, .. } => self.admission.rejected_by = Some(from),
-            Recovery::Refused { .. } => {
+            Recovery::Refused { is_current, .. } => {
+                if is_current {
+                    self.directory.excuse(from);
+                }
                 self.admission.refusals.entry(from).or_insert((self.clock.now_ticks, 0)).1 = self.clock.now_ticks;
             }
             _ => return false,

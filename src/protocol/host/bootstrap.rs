@@ -1,30 +1,48 @@
-//! Bootstrap: an empty node starts a new cluster only if there is no sign of an existing one. Otherwise it recovers.
+//! Bootstrap: **only an operator creates a cluster.** An empty directory may be a disk that is not mounted, so an empty
+//! node waits, and recovers as soon as it finds a sign of an existing cluster.
+//!
+//! An empty node keeps asking its contacts whether they have voted. The operator calls [`Host::request_init`] on one
+//! node, which bootstraps once all its contacts have responded that they have not. It then invites the very processes
+//! that responded, and these bootstrap too. A lab node needs no request.
 //!
 //! | transition | decided by |
 //! |---|---|
-//! | empty to voting | [`Bootstrap::on_report`], for each contact |
+//! | empty to voting | [`Bootstrap::is_due`], or an invitation in [`Bootstrap::on_report`] |
 //! | empty to recovering | [`Bootstrap::on_report`], [`Bootstrap::on_probe`] or [`Bootstrap::on_message`] |
-//! | recovering to voting, in an unused cluster | [`Bootstrap::may_repeat`] |
 //!
 //! These only read the host, which carries out the transition.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::directory::Cause;
 use super::{Host, Message, Out, Sender, State};
 use crate::cluster::Cluster;
 use crate::log::members::Membership;
-use crate::recovery::state::{BootId, Corruption, Part};
+use crate::recovery::state::BootId;
+use crate::recovery::{DirectoryCheck, Message as Recovery};
 use crate::registry::Recoverable;
 use crate::types::NodeId;
 
-/// How long an empty node keeps trying to bootstrap after its peers have bootstrapped, in ticks.
+/// How often an empty node sends `Blank`, in ticks.
+const BLANK_TICKS: u64 = 5;
+/// How long an empty node without contacts listens for former peers before it bootstraps, in ticks.
+const LISTEN_TICKS: u64 = 100;
+/// How long an empty node waits for an invitation after its peers have bootstrapped, in ticks.
 const BOOTSTRAP_TICKS: u64 = 300;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Bootstrap {
+    /// The tick at which the operator's request expires.
+    requested_until: u64,
+    /// The contacts that have no votes and the same members, each with the process that has reported it.
+    confirmed: BTreeMap<NodeId, Option<BootId>>,
+    /// The processes whose reports have let this node bootstrap.
+    invited: BTreeMap<NodeId, Option<BootId>>,
     /// The peers that bootstrapped while this node was empty, each with the tick at which this node found out.
     peers_ahead: BTreeMap<NodeId, u64>,
+    /// Whether this process has bootstrapped since it started.
+    is_complete: bool,
 }
 
 /// What happens next to an empty node.
@@ -32,36 +50,47 @@ pub(super) struct Bootstrap {
 pub(super) enum Transition {
     /// It stays empty.
     Wait,
-    /// The sender is empty too, and has the same members. The node bootstraps once all contacts have confirmed this.
+    /// It stays empty, and records that the sender has no votes and the same members.
     Confirm,
+    /// The sender has created the cluster with this process, so the node bootstraps.
+    Join,
     /// The cluster exists, so the node must recover.
     Recover,
 }
 
 impl Bootstrap {
+    /// Whether this empty node creates the cluster now.
+    fn is_due(&self, host: &Host) -> bool {
+        let contacts = host.contacts.members();
+        self.is_requested(host)
+            && contacts.contains(host.id)
+            && contacts.others(host.id).all(|contact| self.confirmed.contains_key(&contact))
+            && has_listened(host)
+    }
+
     /// The transition for the fields of a `Memory` message. The error is the reason for ignoring it.
     pub(super) fn on_report(
         host: &Host,
         life: Option<BootId>,
-        is_empty: bool,
+        (has_no_votes, is_invited): (bool, bool),
         initial: Option<&Membership>,
     ) -> Result<Transition, &'static str> {
         if life != Some(host.identity().life) {
             Err("the response is for another start of this node")
-        } else if !is_empty {
+        } else if !has_no_votes {
             Ok(Transition::Recover)
-        } else if agrees_on(host, initial) {
-            Ok(Transition::Confirm)
-        } else {
+        } else if !agrees_on(host, initial) {
             Err("the sender would bootstrap with other members")
+        } else {
+            Ok(if is_invited { Transition::Join } else { Transition::Confirm })
         }
     }
 
     /// An empty node starts recovery if a probe comes from its former cluster. The probe may be the only sign of that
-    /// cluster before the node would bootstrap a new one.
+    /// cluster.
     pub(super) fn on_probe(host: &Host, sender: &Sender, theirs: &Cluster, probe: &Message) -> Transition {
         let is_relevant = host.state() == State::Empty && sender.generation == Some(host.generation());
-        let must_recover = is_relevant && is_former_peer(host, sender.from, theirs, probe);
+        let must_recover = is_relevant && is_former_peer(host, sender, theirs, probe);
         if must_recover { Transition::Recover } else { Transition::Wait }
     }
 
@@ -69,12 +98,12 @@ impl Bootstrap {
     pub(super) fn on_message(
         &self,
         host: &Host,
-        from: NodeId,
+        sender: &Sender,
         theirs: &Cluster,
         message: &Message,
     ) -> (Transition, Self) {
         let mut next = self.clone();
-        let must_recover = is_former_peer(host, from, theirs, message) || next.gives_up(host, from, theirs);
+        let must_recover = is_former_peer(host, sender, theirs, message) || next.gives_up(host, sender.from, theirs);
         (if must_recover { Transition::Recover } else { Transition::Wait }, next)
     }
 
@@ -88,26 +117,20 @@ impl Bootstrap {
         }
         self.peers_ahead.values().filter(|since| **since + BOOTSTRAP_TICKS < now_ticks).count() >= needed
     }
-
-    /// Whether a recovering node may bootstrap after all, because every known node confirms that the cluster is unused.
-    pub(super) fn may_repeat(host: &Host) -> bool {
-        host.recovery.durable().forgotten.contains(&Part::Log)
-            && proposed_members(host).is_some()
-            && host.recovery.are_all_unused(host.members(), host.contacts.members())
-            && is_unused(host)
-    }
 }
 
 /// Whether this empty node has received a message from an existing cluster whose members differ from the node's
 /// contacts. The directory of a node that joined under 0.1.0 lacks the initial members. The election and log
-/// messages of such a node count as evidence, because only members send those.
-fn is_former_peer(host: &Host, from: NodeId, theirs: &Cluster, message: &Message) -> bool {
-    let listed = host.contacts.members();
+/// messages of such a node count as evidence, because only members send those. A sender without state proves nothing:
+/// it may be waiting to join a cluster that does not exist yet.
+fn is_former_peer(host: &Host, sender: &Sender, theirs: &Cluster, message: &Message) -> bool {
+    let (from, listed) = (sender.from, host.contacts.members());
+    let has_state = sender.identity.as_ref().is_none_or(|it| it.directory_check != Some(DirectoryCheck::StateLoss));
     let is_former = match &theirs.initial {
         Some(initial) => initial != listed || !listed.contains(from),
         None => !listed.contains(from) && matches!(message, Message::Bully(_) | Message::Log(_)),
     };
-    is_former && host.strong.is_some()
+    is_former && has_state && host.strong.is_some()
 }
 
 /// The cluster's initial members, if this node knows them. Otherwise the members with which this node would
@@ -122,45 +145,76 @@ pub(super) fn agrees_on(host: &Host, initial: Option<&Membership>) -> bool {
     initial.is_some_and(|initial| initial.members() == host.members())
 }
 
-/// Whether the cluster looks unused to this node: the node has never held client data, and knows of no client data
-/// or membership change elsewhere.
-pub(super) fn is_unused(host: &Host) -> bool {
-    let durable = host.recovery.durable();
-    !durable.cluster.is_used
-        && durable.cluster.cluster.view.is_none()
-        && durable.damages.iter().all(|damage| Corruption::is_rollback(&damage.what))
-        && host.log().is_none_or(|log| log.is_unused())
-        && !host.has_accepted()
-}
-
-/// Whether this node is an initial member that knows of no client data. Only such a node saves the boot ID of a peer
-/// that has lost its state and is still in its pre-vote, which a repeated bootstrap needs. A node that waits to join is
-/// excluded, because it never learns that the cluster has since been used.
-pub(super) fn is_unused_initial_member(host: &Host) -> bool {
-    host.members().contains(host.id) && is_unused(host)
-}
-
 impl Host {
+    /// The operator's request to create a cluster of this empty node and its contacts. It expires after `ticks`, and
+    /// only the reports that arrive from now on count.
+    pub fn request_init(&mut self, ticks: u64) {
+        if self.bootstrap.requested_until <= self.clock.now_ticks {
+            self.bootstrap.confirmed.clear();
+        }
+        self.bootstrap.requested_until = self.bootstrap.requested_until.max(self.clock.now_ticks + ticks);
+    }
+
+    /// Whether this process started empty, and has since become an initial member of a new cluster.
+    #[must_use]
+    pub const fn has_bootstrapped(&self) -> bool {
+        self.bootstrap.is_complete
+    }
+
+    /// The contacts of an empty node that have not reported that they have no votes and the same members.
+    #[must_use]
+    pub fn unconfirmed_contacts(&self) -> Vec<NodeId> {
+        let contacts = self.contacts.members().others(self.id).filter(|_| self.recovery.is_blank());
+        contacts.filter(|contact| !self.bootstrap.confirmed.contains_key(contact)).collect()
+    }
+
+    /// Bootstraps an empty node if that is due, and otherwise queries its contacts.
+    pub(super) fn tick_bootstrap(&mut self, out: &mut Out) {
+        if !self.recovery.is_blank() {
+            return;
+        }
+        if self.bootstrap.is_due(self) {
+            self.bootstrap.invited = std::mem::take(&mut self.bootstrap.confirmed);
+            self.complete_bootstrap(out);
+        } else if self.clock.now_ticks % BLANK_TICKS == 1 {
+            self.contacts.members().others(self.id).for_each(|contact| out.send(contact, Recovery::Blank));
+        }
+    }
+
+    /// Tells an empty peer whether this node has votes.
+    pub(super) fn on_blank(&mut self, from: NodeId, life: Option<BootId>, out: &mut Out) {
+        // The sender's disk is empty now, so its earlier promises no longer count.
+        self.void_votes(from);
+        let blank = has_no_votes(self);
+        let is_invited = blank && self.bootstrap.invites(from, life);
+        out.send(from, Recovery::Memory { blank, is_invited, life, initial: proposed_members(self) });
+    }
+
     /// Carries out the transition that a message from this sender has caused.
-    pub(super) fn advance_bootstrap(&mut self, from: NodeId, transition: Transition, out: &mut Out) {
+    pub(super) fn advance_bootstrap(&mut self, sender: &Sender, transition: Transition, out: &mut Out) {
         match transition {
+            _ if !self.recovery.is_blank() => {}
             Transition::Wait => {}
-            Transition::Confirm => _ = self.recovery.on_memory(from, true, out),
+            Transition::Confirm => {
+                self.bootstrap.confirmed.insert(sender.from, sender.identity.as_ref().map(|identity| identity.life));
+            }
+            Transition::Join => self.complete_bootstrap(out),
             Transition::Recover => {
-                if self.recovery.on_memory(from, false, out) {
-                    self.on_state_loss(out);
-                }
+                self.recovery.on_existing_cluster(sender.from, out);
+                self.on_state_loss(out);
             }
         }
     }
 
-    /// Completes the bootstrap: the cluster is new, so this node's empty disk has lost nothing.
-    pub(super) fn complete_bootstrap(&mut self, out: &mut Out) {
+    /// The cluster is new, so this node's empty disk has lost nothing.
+    fn complete_bootstrap(&mut self, out: &mut Out) {
+        self.bootstrap.is_complete = true;
+        self.recovery.on_bootstrap(out);
         self.strong.iter_mut().for_each(|strong| strong.founded());
         self.registered.each_mut().for_each(|protocol| protocol.founded());
         self.update_recovering();
         self.adopt_contacts(out);
-        self.recovery.set_pre_vote(None);
+        self.update_directory(Cause::Waiver, out);
     }
 
     /// At bootstrap the contacts become the initial members.
@@ -177,35 +231,39 @@ impl Host {
             || self.paxos.instances().values().any(|state| state.accepted.is_some())
             || self.registered.each().any(Recoverable::has_voted)
     }
-
-    /// Records a caller that is not an initial member, even if its message is ignored. That caller may hold the last
-    /// copy of the data, so it too must confirm that the cluster is unused before a bootstrap.
-    pub(super) fn record_caller(&mut self, sender: &Sender, message: &Message, out: &mut Out) {
-        let (from, Some(identity)) = (sender.from, &sender.identity) else { return };
-        let is_outsider = from != self.id && !self.members().contains(from);
-        if is_outsider
-            && sender.generation == Some(self.generation())
-            && self.strong.is_some()
-            && is_unused_initial_member(self)
-        {
-            if self.recovery.record_caller(from, identity.life, out) {
-                self.void_votes(from);
-            }
-            self.reply_with_inquiry(from, message, out);
-        }
-    }
 }
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
-/// Whether this node may report to an empty peer that it is empty too: it has no votes, and has lost none.
+impl Bootstrap {
+    /// An empty production node never bootstraps by itself.
+    fn is_requested(&self, host: &Host) -> bool {
+        mutant!(BootstrapsUnasked => return true);
+        host.is_lab() || host.clock.now_ticks < self.requested_until
+    }
+
+    /// An invitation is for one process. A later process of that node may have voted, and lost its disk since.
+    fn invites(&self, node: NodeId, life: Option<BootId>) -> bool {
+        mutant!(InvitesAnyProcess => return self.invited.contains_key(&node));
+        self.invited.get(&node) == Some(&life)
+    }
+}
+
+/// An empty node without contacts has nobody to ask, so it first listens for former peers.
+fn has_listened(host: &Host) -> bool {
+    mutant!(BootstrapsAtOnce => return true);
+    host.contacts.members().len() > 1 || host.clock.now_ticks >= LISTEN_TICKS
+}
+
+/// Whether this node may report to an empty peer that it has no votes, has lost none, and knows no cluster ID. A node
+/// that has bootstrapped still reports that until it votes, so that the operator can repeat an interrupted request.
 ///
 /// Only data written through a quorum count, because only then does the cluster have enough nodes to restore the
 /// peer. A node of the eventual board recovers its lost operations through the board's own protocol.
-pub(super) fn has_no_votes(host: &Host) -> bool {
+fn has_no_votes(host: &Host) -> bool {
     let durable = host.recovery.durable();
     let has_log = host.log().is_some_and(|log| log.durable().accepted.is_some());
     let is_intact = durable.forgotten.is_empty() && durable.damages.is_empty();
     mutant!(DamageCountsAsBlank => let is_intact = true);
-    !host.has_accepted() && !has_log && is_intact
+    host.cluster().id.is_none() && !host.has_accepted() && !has_log && is_intact
 }

@@ -102,6 +102,15 @@ impl Contacts {
         self.routes.entry(peer).and_modify(|route| route.is_urgent = true);
     }
 
+    pub(super) fn has_two_addresses(&self, peer: NodeId) -> bool {
+        self.routes.contains_key(&peer)
+    }
+
+    /// Makes the node switch to a member's other address as soon as possible.
+    pub(super) fn try_other_address(&mut self, peer: NodeId) {
+        self.routes.entry(peer).and_modify(|route| (route.is_urgent, route.until_ticks) = (true, 0));
+    }
+
     pub(super) fn uses_listed(&self, peer: NodeId) -> bool {
         self.routes.get(&peer).is_some_and(|route| route.uses_listed)
     }
@@ -117,11 +126,11 @@ impl Contacts {
         moved.map(|(node, route)| (*node, &*route.listed))
     }
 
-    /// Switches to the other address of each member whose present one has timed out.
-    fn alternate_routes(&mut self, id: NodeId, clock: Clock) {
+    /// Switches to the other address of each member whose present one has timed out, and is not `pinned`.
+    fn alternate_routes(&mut self, id: NodeId, clock: Clock, pinned: &[NodeId]) {
         for (node, route) in &mut self.routes {
             let pause = if route.is_urgent { 0 } else { KEEP_TICKS };
-            if *node != id && route.until_ticks + pause <= clock.now_ticks {
+            if *node != id && !pinned.contains(node) && route.until_ticks + pause <= clock.now_ticks {
                 (route.uses_listed, route.has_responded, route.is_urgent) = (!route.uses_listed, false, false);
                 route.until_ticks = clock.now_ticks + clock.timeout(TRY_TICKS);
             }
@@ -235,7 +244,8 @@ impl Host {
         if now % ROUTE_TICKS != 1 {
             return self.update_routes();
         }
-        self.contacts.alternate_routes(self.id, self.clock);
+        let pinned = self.pinned_routes();
+        self.contacts.alternate_routes(self.id, self.clock, &pinned);
         self.update_routes();
         // The transport must get the updated addresses before the probes below are sent.
         self.strong.iter_mut().for_each(|strong| strong.settle(out));
@@ -258,6 +268,27 @@ mod tests {
     use crate::host::Options;
     use crate::testing::cluster::node;
 
+    #[test]
+    fn a_witness_with_two_addresses_is_absent_only_after_both_have_failed() {
+        let mut durable = Durable::default();
+        durable.recovery.life.start = 2;
+        let options = Options { strong: Some(<_>::default()), ..Options::default() };
+        let mut host = Host::new(node(1), Members::new([node(1), node(2)]).unwrap(), options, durable, 1);
+        let (listed, logged) = ("present:1".into(), "former:1".into());
+        let route = Route { listed, logged, uses_listed: false, has_responded: false, is_urgent: true, until_ticks: 9 };
+        host.contacts.routes.insert(node(2), route);
+        let later = Clock { now_ticks: 10 * KEEP_TICKS, latency_ticks: 0 };
+        for is_listed in [false, true] {
+            let pinned = host.pinned_routes();
+            host.contacts.alternate_routes(node(1), later, &pinned);
+            host.tick_directory_check(&mut Out::default());
+            assert!(host.contacts.uses_listed(node(2)) == is_listed && host.identity().directory_check.is_some());
+            host.set_unreachable(|_| true);
+        }
+        host.tick_directory_check(&mut Out::default());
+        assert_eq!(host.identity().directory_check, None);
+    }
+
     /// The member's address first refuses a connection. The member then starts there, and is admitted.
     #[test]
     fn the_address_at_which_a_caller_was_verified_stays_in_use() {
@@ -272,7 +303,7 @@ mod tests {
         let sender = Sender { from: node(2), generation: Some(0), identity: Some(member.identity().clone()) };
         let present = Recovery::Present { life: member.identity().life, serves: false, is_listed: false };
         assert!(host.on_admission(&sender, &present.into(), &mut Out::default()));
-        host.contacts.alternate_routes(node(1), Clock { now_ticks: ROUTE_TICKS + 1, latency_ticks: 0 });
+        host.contacts.alternate_routes(node(1), Clock { now_ticks: ROUTE_TICKS + 1, latency_ticks: 0 }, &[]);
         assert!(!host.contacts.uses_listed(node(2)));
     }
 }

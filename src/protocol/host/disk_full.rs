@@ -44,11 +44,9 @@ impl Host {
         let reached = self.strong.as_mut().map_or(0, |strong| strong.on_disk_full(kept, out));
         self.registered.on_disk_full(&durable.registered, out);
         let reloaded = Self::new(self.id, self.contacts.listed().clone(), self.options, durable, self.rng.random());
-        let has_passed = self.pre_vote().is_none();
+        let directory = std::mem::take(&mut self.directory);
         *self = Self { readmission: self.readmission.after_reload(), ..reloaded };
-        if has_passed && !self.recovery.has_lost_all() {
-            self.recovery.set_pre_vote(None);
-        }
+        self.resume_directory_check(&directory);
         self.update_recovering();
         self.set_disk_low(true);
         self.addresses().into_iter().for_each(|addresses| out.notify(Event::Correspondents { addresses }));

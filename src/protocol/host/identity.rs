@@ -86,11 +86,11 @@ impl Host {
         }
         if self.state() == State::Empty {
             let transition;
-            (transition, self.bootstrap) = self.bootstrap.on_message(self, from, theirs, message);
+            (transition, self.bootstrap) = self.bootstrap.on_message(self, sender, theirs, message);
             if transition == Transition::Wait {
                 return Ok(());
             }
-            self.advance_bootstrap(from, transition, out);
+            self.advance_bootstrap(sender, transition, out);
         }
         if self.is_replaced_by(theirs) {
             if theirs.succeeds(self.cluster()) {

@@ -31,6 +31,8 @@ impl Problem {
     pub const STALE_ADDRESS: &str = "stale_address";
     /// A peer runs a release that is too old for a rolling upgrade.
     pub const UNSUPPORTED_RELEASE: &str = "unsupported_release";
+    /// The node's files were copied, and some members have not accepted them yet.
+    pub const COPIED_DIRECTORY: &str = "copied_directory";
     /// The node's database was deleted, moved or replaced while the node was running.
     pub const DATABASE_MISSING: &str = "database_missing";
 
@@ -93,7 +95,14 @@ impl Host {
                 format!("node {id} lists member {node} at {address}, but the replicated log has another address")
             })
         });
-        [self.log_divergence(), self.instance_divergence(), rival, refused].into_iter().chain(moved).flatten().collect()
+        let copied = Problem::if_any(Problem::COPIED_DIRECTORY, self.members_awaited_by_copy(), false, |peers| {
+            format!(
+                "node {id} runs on a copy of its directory, which may be out of date, so it votes only after every \
+                 member has accepted it; it is waiting for {peers}"
+            )
+        });
+        let problems = [self.log_divergence(), self.instance_divergence(), rival, copied, refused];
+        problems.into_iter().chain(moved).flatten().collect()
     }
 
     /// Reports that this node's log differs from its peers' logs. The node refuses calls once too few agreeing members

@@ -1,23 +1,22 @@
 //! Readmission: connects a node's protocols to recovery. It detects state loss, sends state to recovering peers, and
 //! applies their responses. [`crate::recovery`] describes the protocol.
 
-mod pre_vote;
 mod response;
 pub(super) mod transitions;
 
 use log::warn;
 
-pub(super) use self::pre_vote::PreVoteTally;
 pub(super) use self::transitions::{Readmission, is_restoring};
 use self::transitions::{Transition, best_log, configuration_of, has_enough_responses, is_forced, salvaged_logs};
 use super::bootstrap::{self, Bootstrap};
+use super::directory::{self, Cause, is_checked};
 use super::{Host, Message, Out, Screening, Sender, State};
 use crate::cluster::{Cluster, Stored};
 use crate::durable::InstanceState;
 use crate::eventual::Eventual;
 use crate::recovery::message::{InquiryResponse, Page, Referral, Verdict};
 use crate::recovery::state::{BootId, Part};
-use crate::recovery::{Disposition, Message as Recovery, PreVote, Status};
+use crate::recovery::{DirectoryCheck, Disposition, Message as Recovery, Status};
 use crate::types::{Instance, NodeId};
 
 const STALE_SENDER: &str = "the sender was rolled back, or the message is from an earlier boot";
@@ -28,15 +27,10 @@ impl Host {
         let (from, identity) = (sender.from, sender.identity.as_deref());
         let boot_id = identity.map(|identity| identity.life);
         match message {
-            Recovery::Blank => {
-                // The sender's disk is empty now, so its earlier promises no longer count.
-                self.void_votes(from);
-                let (blank, initial) = (bootstrap::has_no_votes(self), bootstrap::proposed_members(self));
-                out.send(from, Recovery::Memory { blank, life: boot_id, initial });
-            }
-            Recovery::Memory { life, blank, initial } => {
-                match Bootstrap::on_report(self, life, blank, initial.as_deref()) {
-                    Ok(transition) => self.advance_bootstrap(from, transition, out),
+            Recovery::Blank => self.on_blank(from, boot_id, out),
+            Recovery::Memory { life, blank, is_invited, initial } => {
+                match Bootstrap::on_report(self, life, (blank, is_invited), initial.as_deref()) {
+                    Ok(transition) => self.advance_bootstrap(sender, transition, out),
                     Err(reason) => out.ignore(from, reason),
                 }
             }
@@ -47,8 +41,8 @@ impl Host {
             }
             Recovery::Progress { batches } => self.recovery.on_progress(from, batches, out),
             Recovery::Inquire(inquiry) => {
-                let is_pre_vote = identity.is_some_and(|identity| !self.saves(identity));
-                response::respond(self, from, inquiry, is_pre_vote, out);
+                let is_directory_check = identity.is_some_and(|identity| !is_checked(identity));
+                response::respond(self, from, inquiry, is_directory_check, out);
             }
             Recovery::Told(response) => self.on_inquiry_response(from, boot_id, response, out),
             Recovery::Compare { digests } => self.on_compare(from, &digests, out),
@@ -66,7 +60,7 @@ impl Host {
     /// Advances the recovery by one tick, and sends the requests that are due.
     pub(super) fn tick_recovery(&mut self, out: &mut Out) {
         self.tick_listening(out);
-        self.tick_pre_vote(out);
+        self.tick_directory_check(out);
         match self.state() {
             State::Empty | State::Recovering if self.log().is_some_and(|log| log.has_lost_sources()) => {
                 self.recovery.withdraw_recovery(Part::Log, out);
@@ -82,6 +76,7 @@ impl Host {
         }
         self.recovery.set_repair_stuck(self.is_repair_stuck());
         self.recovery.set_forced(is_forced(self));
+        self.tick_bootstrap(out);
         if !self.recovery.on_tick() {
             return;
         }
@@ -91,9 +86,7 @@ impl Host {
             part => configuration_of(self, part).nodes(),
         });
         targets[Part::Single as usize].others(self.id).for_each(|peer| self.update_page_request(peer));
-        if self.recovery.ask(self.contacts.members(), |part| targets[part as usize].clone(), out) {
-            self.complete_bootstrap(out);
-        }
+        self.recovery.ask(|part| targets[part as usize].clone(), out);
         self.recover(out);
     }
 
@@ -113,22 +106,22 @@ impl Host {
     pub(super) fn check_boot_id(&mut self, sender: &Sender, message: &Message, out: &mut Out) -> Screening {
         let (from, Some(identity)) = (sender.from, &sender.identity) else { return Ok(()) };
         let is_notice = matches!(message, Message::Recovery(message) if message.is_rollback_notice());
-        let is_pre_vote_response = matches!(message, Message::Recovery(Recovery::Told(it)) if it.is_pre_vote);
+        let is_check_response = matches!(message, Message::Recovery(Recovery::Told(it)) if it.is_directory_check);
         // A node that has lost all its state cannot trust the boot IDs that it has saved for its peers. It compares the
-        // responses to its pre-vote with each other instead: see `recovery::witnesses`.
-        if from == self.id || self.pre_vote() == Some(PreVote::StateLoss) && (is_notice || is_pre_vote_response) {
+        // responses to its directory check with each other instead: see `recovery::witnesses`.
+        if from == self.id || self.directory.status() == directory::Status::Lost && (is_notice || is_check_response) {
             return Ok(());
         }
-        if identity.pre_vote == Some(PreVote::StateLoss) && !self.saves(identity) {
-            self.on_unaware_peer(from);
+        if identity.directory_check == Some(DirectoryCheck::StateLoss) && !is_checked(identity) {
+            self.on_peer_without_state(from);
         }
         // A notice gets no notice in return, or two nodes that distrust each other would exchange them forever.
         if is_notice && !self.recovery.is_current(from, identity.life) {
             return Err(STALE_SENDER);
         }
-        if !self.saves(identity) {
+        if !is_checked(identity) {
             let is_stale = self.recovery.rejects(from, identity.life, out);
-            return if is_stale { Err(STALE_SENDER) } else { self.screen_unsaved(from, identity, message) };
+            return if is_stale { Err(STALE_SENDER) } else { self.screen_unchecked(from, identity, message) };
         }
         let mut renewed = Vec::new();
         let disposition = self.recovery.hear(from, identity, &mut renewed, out);
@@ -136,7 +129,7 @@ impl Host {
         match disposition {
             Disposition::Counts => {
                 self.admission.on_message(from, self.clock.now_ticks);
-                self.end_pre_vote_on_request(message);
+                self.on_message_of_accepted_peer(message, out);
                 self.recovery.on_progress(from, identity.progress, out);
                 Ok(())
             }
@@ -150,7 +143,7 @@ impl Host {
 
     /// Handles the discovery that this node has lost all its state.
     pub(super) fn on_state_loss(&mut self, out: &mut Out) {
-        self.begin_pre_vote();
+        self.update_directory(Cause::Begin, out);
         self.update_recovering();
         let losses = self.losses();
         self.registered.each_mut().for_each(|protocol| protocol.on_state_loss(losses, out));
@@ -184,12 +177,9 @@ impl Host {
     }
 
     fn on_inquiry_response(&mut self, from: NodeId, boot_id: Option<BootId>, response: InquiryResponse, out: &mut Out) {
-        if self.pre_vote().is_some() {
-            self.on_accepted(from);
-            self.advance_pre_vote(out);
-        }
+        self.on_accepted(from, out);
         let learned = response.learned.as_deref();
-        if response.is_pre_vote && self.pre_vote() != Some(PreVote::StateLoss)
+        if response.is_directory_check && self.directory.status() != directory::Status::Lost
             || !self.recovery.expects(from, &response)
             || learned.is_some_and(|page| self.paxos.is_stale(page))
         {
@@ -211,7 +201,7 @@ impl Host {
             board.stop_awaiting(from);
         }
         if response.referral.is_some() {
-            self.apply_referral(from, &response, out);
+            self.apply_referral(&response, out);
         }
         self.update_page_request(from);
         if has_advanced && response.page.is_none() {
@@ -237,16 +227,13 @@ impl Host {
         self.recovery.set_page_request(peer, self.paxos.recovery_request(peer));
     }
 
-    /// Records the nodes that a response names, and whether its sender confirms that the cluster is unused.
-    fn apply_referral(&mut self, from: NodeId, response: &InquiryResponse, out: &mut Out) {
-        let Referral { members, initial, is_unused } = response.referral.as_deref().cloned().unwrap_or_default();
+    /// Records the nodes that a response names.
+    fn apply_referral(&mut self, response: &InquiryResponse, out: &mut Out) {
+        let Referral { members, initial } = response.referral.as_deref().cloned().unwrap_or_default();
         let log = if let Some(Page::Log(log)) = &response.page { Some(log) } else { None };
         let in_log = log.into_iter().flat_map(|log| log.previous.iter().chain(&log.members));
         in_log.chain(&members).for_each(|named| self.contacts.add_referral(named));
         let agrees = bootstrap::agrees_on(self, initial.as_deref());
-        if is_unused && (agrees || !self.members().contains(from)) {
-            self.recovery.record_unused_report(from);
-        }
         let mut stored = self.recovery.durable().cluster.clone();
         for (node, address) in initial.iter().filter(|_| agrees).flat_map(|initial| initial.addresses()) {
             if stored.cluster.initial.is_some() && !address.is_empty() {
@@ -263,32 +250,22 @@ impl Host {
 
     /// Readmits this node for each lost part of its state for which enough peers have responded.
     fn recover(&mut self, out: &mut Out) {
+        if self.directory.status() != directory::Status::Accepted {
+            return self.update_directory(Cause::Responses, out);
+        }
         let mut lost = self.recovery.durable().forgotten.clone();
-        let is_bootstrap = Bootstrap::may_repeat(self);
-        // Ending a pre-vote discards the responses. A repeated bootstrap needs them, so it only clears the mark.
-        if !is_bootstrap && self.pre_vote().is_some() {
-            return self.advance_pre_vote(out);
-        }
-        if is_bootstrap {
-            self.recovery.set_pre_vote(None);
-            self.adopt_contacts(out);
-            // The eventual board continues its recovery, because a cluster that has never voted may still have posts.
-            self.registered.each_mut().filter(|it| it.part() != Some(Part::Board)).for_each(|it| it.founded());
-        }
         if lost.remove(&Part::Log) {
-            self.advance(Part::Log, is_bootstrap, out);
+            self.advance(Part::Log, out);
         }
         self.follow_log(out);
-        lost.into_iter().for_each(|part| self.advance(part, is_bootstrap, out));
+        lost.into_iter().for_each(|part| self.advance(part, out));
         self.update_recovering();
     }
 
-    /// Carries out the next transition of a lost part. At a bootstrap there is nothing to wait for.
-    fn advance(&mut self, part: Part, is_bootstrap: bool, out: &mut Out) {
-        let mut transition = Transition::Readmit;
-        if !is_bootstrap {
-            (transition, self.readmission) = self.readmission.step(self, part);
-        }
+    /// Carries out the next transition of a lost part.
+    fn advance(&mut self, part: Part, out: &mut Out) {
+        let transition;
+        (transition, self.readmission) = self.readmission.step(self, part);
         match (transition, part) {
             (Transition::Wait, _) => return,
             (Transition::ReplaceClusterId(id), _) => {
@@ -358,21 +335,6 @@ impl Host {
         self.paxos.renewed(node);
         self.strong.iter_mut().for_each(|strong| strong.renewed(node));
         self.registered.each_mut().for_each(|protocol| protocol.renewed(node));
-    }
-
-    /// Saves a peer's report that the cluster may have held client data. The report counts even if the response is too
-    /// late to readmit this node, or if its sender has lost its state since. The saved report may then be all that keeps
-    /// the members from bootstrapping an empty cluster.
-    pub(super) fn record_use(&mut self, from: NodeId, message: &Message, out: &mut Out) {
-        let Message::Recovery(Recovery::Told(response)) = message else { return };
-        mutant!(LateReportIgnored if !self.recovery.expects(from, response) => return);
-        let is_used = response.referral.as_ref().is_some_and(|referral| !referral.is_unused);
-        let stored = &self.recovery.durable().cluster;
-        // Only a node that is recovering or copying this part saves the report. A peer that is merely corrupt sends the
-        // same report, and saving it at every restart would keep an unused cluster from bootstrapping again.
-        if is_used && !stored.is_used && self.recovery.wants(response.part) {
-            self.save_stored(Stored { is_used, generation: self.generation(), ..stored.clone() }, out);
-        }
     }
 
     /// Merges a peer's instances. Also syncs the archive: the copied values replace promises and acceptances, so they

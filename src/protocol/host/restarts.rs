@@ -276,7 +276,6 @@ impl Host {
         let needs_no_quorum = match message {
             Message::Recovery(Recovery::Inquire(inquiry)) => inquiry.is_forced,
             Message::Recovery(Recovery::Memory { blank, .. }) => *blank,
-            Message::Recovery(Recovery::Told(response)) => response.referral.as_ref().is_some_and(|it| it.is_unused),
             _ => false,
         };
         is_empty && (needs_no_quorum || is_forced(self))

@@ -8,7 +8,7 @@ use crate::recovery::state::Part;
 ///
 /// | from | to | when |
 /// |---|---|---|
-/// | `Empty` | `Voting` | `--new`, or all contacts are empty too and have the same list (bootstrap) |
+/// | `Empty` | `Voting` | `--new`, or `synod init` finds all contacts empty and with the same list (bootstrap) |
 /// | `Empty` | `Recovering` | `--join`, corruption at startup, or a peer has state or has seen this node before |
 /// | `Empty` | `Recovering` | enough peers to readmit it have bootstrapped more than 3 s ago |
 /// | `Voting` | `Recovering` | corruption at startup, or a peer has seen a later state of it |
@@ -22,7 +22,7 @@ use crate::recovery::state::Part;
 /// peers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum State {
-    /// The disk is empty, and the node does not know yet whether its cluster is new.
+    /// The disk is empty. The node waits for a sign of its cluster, or for an operator to create one.
     Empty,
     /// The node may have lost promises or acceptances.
     Recovering,

@@ -2,6 +2,7 @@
 //! one leaves them in the same generation.
 
 mod adapter;
+pub(crate) mod init;
 pub(crate) mod instances;
 pub(crate) mod lifecycle;
 mod progress;

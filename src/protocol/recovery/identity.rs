@@ -28,13 +28,13 @@ pub struct Identity {
     /// Whether the sender is a lab node.
     pub is_lab: bool,
     /// Set until the members have accepted the sender's data directory.
-    pub pre_vote: Option<PreVote>,
+    pub directory_check: Option<DirectoryCheck>,
 }
 
-/// The mark of a process whose data directory the members have not accepted yet: see `host::readmission::pre_vote`.
+/// The mark of a process whose data directory the members have not accepted yet: see `host::directory`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum PreVote {
+pub enum DirectoryCheck {
     /// The directory has state, but may be an old copy.
     Restart,
     /// The directory is empty, or has lost all its state. The real directory may still exist, for example on a disk

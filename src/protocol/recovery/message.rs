@@ -24,9 +24,12 @@ pub enum Message {
     /// The response to `Blank`.
     #[serde(rename = "recovery.memory")]
     Memory {
-        /// Whether the sender is empty too, and has found no corruption.
+        /// Whether the sender has no votes, and has found no corruption.
         #[serde(rename = "flag")]
         blank: bool,
+        /// Whether the sender has created a cluster of which the receiving process is an initial member.
+        #[serde(default, rename = "invited", skip_serializing_if = "std::ops::Not::not")]
+        is_invited: bool,
         /// The boot ID of the node that sent `Blank`. The response is valid only for that boot.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         life: Option<BootId>,
@@ -86,6 +89,9 @@ pub enum Message {
         /// Whether a different process has responded at that address.
         #[serde(rename = "flag")]
         is_duplicate: bool,
+        /// Whether the sender knows no later state of the caller's node.
+        #[serde(default, rename = "current", skip_serializing_if = "std::ops::Not::not")]
+        is_current: bool,
     },
     /// Requests a comparison of the receiver's replicated state with the sender's.
     #[serde(rename = "recovery.compare")]
@@ -226,8 +232,8 @@ pub struct InquiryResponse {
     pub retired: Vec<Instance>,
     /// Whether the requester is no member yet, and the sender's eventual board has none of its operations.
     pub is_new_to_board: bool,
-    /// Whether the requester was in its pre-vote, so that the sender has not saved the requester's incarnation.
-    pub is_pre_vote: bool,
+    /// Whether the requester was in its directory check, so that the sender has not saved the requester's incarnation.
+    pub is_directory_check: bool,
     /// The boot IDs that the sender has saved.
     pub seen: Vec<SeenBoot>,
 }
@@ -251,8 +257,6 @@ pub struct Referral {
     pub members: Option<Arc<Membership>>,
     /// The sender's initial members, or the members with which it would bootstrap.
     pub initial: Option<Arc<Membership>>,
-    /// Whether the sender has never held client data, and knows of no node that has.
-    pub is_unused: bool,
 }
 
 /// The content of a page.
@@ -388,14 +392,15 @@ struct Members {
     peers: Option<Arc<Membership>>,
     #[serde(skip_serializing_if = "Option::is_none", with = "encoded")]
     initial: Option<Arc<Membership>>,
+    /// Present, and false, in a response with a referral. 0.6.0 recognises a referral by it.
     #[serde(skip_serializing_if = "Option::is_none")]
     unused: Option<bool>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     salvaged: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     new_to_board: bool,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pre_vote: bool,
+    #[serde(rename = "pre_vote", skip_serializing_if = "std::ops::Not::not")]
+    directory_check: bool,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     seen: Vec<SeenBoot>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -410,9 +415,9 @@ impl From<InquiryResponse> for Members {
         let new_to_board = response.is_new_to_board;
         let (part, incarnation, name, salvaged) = (Some(part), Some(incarnation), after, is_salvaged);
         let mut fields = Self { part, incarnation, name, learned, salvaged, retired, new_to_board, ..Self::default() };
-        (fields.pre_vote, fields.seen) = (response.is_pre_vote, response.seen);
-        if let Some(Referral { members, initial, is_unused }) = referral.map(|referral| *referral) {
-            (fields.peers, fields.initial, fields.unused) = (members, initial, Some(is_unused));
+        (fields.directory_check, fields.seen) = (response.is_directory_check, response.seen);
+        if let Some(Referral { members, initial }) = referral.map(|referral| *referral) {
+            (fields.peers, fields.initial, fields.unused) = (members, initial, Some(false));
         }
         match page {
             None => fields,
@@ -445,11 +450,11 @@ impl TryFrom<Members> for InquiryResponse {
         let missing = "a struct member is missing or invalid";
         let (part, incarnation) = members.part.zip(members.incarnation).ok_or(missing)?;
         let (after, learned, is_salvaged) = (members.name.clone(), members.learned.take(), members.salvaged);
-        let referral = members.unused.map(|is_unused| {
-            Box::new(Referral { members: members.peers.clone(), initial: members.initial.clone(), is_unused })
-        });
+        let referral = members
+            .unused
+            .map(|_| Box::new(Referral { members: members.peers.clone(), initial: members.initial.clone() }));
         let (retired, is_new_to_board) = (std::mem::take(&mut members.retired), members.new_to_board);
-        let (is_pre_vote, seen) = (members.pre_vote, std::mem::take(&mut members.seen));
+        let (is_directory_check, seen) = (members.directory_check, std::mem::take(&mut members.seen));
         let page = members.flag.map(|more| page(members, more).ok_or(missing)).transpose()?;
         Ok(Self {
             part,
@@ -461,7 +466,7 @@ impl TryFrom<Members> for InquiryResponse {
             is_salvaged,
             retired,
             is_new_to_board,
-            is_pre_vote,
+            is_directory_check,
             seen,
         })
     }

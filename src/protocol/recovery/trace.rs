@@ -9,6 +9,7 @@ impl Message {
     pub(crate) fn about(&self, name: &'static str) -> Description {
         let words = match self {
             Self::Blank => "no state".to_owned(),
+            Self::Memory { is_invited: true, .. } => "has created the cluster".to_owned(),
             Self::Memory { blank: true, .. } => "no state either".to_owned(),
             Self::Memory { blank: false, .. } => "has state".to_owned(),
             Self::Remember { life, .. } => format!("last seen with boot ID {life}"),

@@ -38,7 +38,7 @@ impl Recovery {
 
     /// Discards a peer's responses. The next inquiry to that peer requests the first page again.
     pub(crate) fn discard_responses_of(&mut self, peer: NodeId) {
-        for PendingInquiry { done, pending, logs, salvaged, .. } in self.inquiries.values_mut() {
+        for PendingInquiry { done, pending, logs, salvaged } in self.inquiries.values_mut() {
             done.remove(&peer);
             logs.remove(&peer);
             salvaged.remove(&peer);
@@ -59,11 +59,11 @@ impl Recovery {
     }
 
     /// Replaces the boot IDs that this node has saved for its peers with the newest ones that the responses to its
-    /// pre-vote report. A node on an empty directory at first assumes that the cluster is unused, so it may have saved
+    /// directory check report. A node without state cannot recognise an old copy, so it may have saved
     /// the boot ID of a peer that had started on a wrong directory too. Returns the peers that have a newer incarnation
     /// than known before.
     pub(crate) fn adopt_peer_states(&mut self, out: &mut Out) -> Vec<NodeId> {
-        mutant!(PreVoteKeepsRecords | RecoversFromOldCopy => return Vec::new());
+        mutant!(CheckKeepsRecords | RecoversFromOldCopy => return Vec::new());
         let mut states: BTreeMap<_, _> = self.durable.heard.keys().map(|node| (*node, PeerState::default())).collect();
         let age = |state: &PeerState| (state.life.incarnation, state.life.start, state.progress);
         let members = self.witnesses.iter().filter(|(node, _)| self.has_responded(super::Part::Log, **node));

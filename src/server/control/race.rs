@@ -290,7 +290,7 @@ fn check_network(nodes: &impl Nodes, disturbs: fn(&LinkRow) -> bool) -> Result<(
 /// The status of each acceptor that is up, once all of them vote.
 fn voting_statuses(nodes: &impl Nodes, acceptors: &Acceptors) -> Result<BTreeMap<NodeId, Status>, Error> {
     // A node that has just started may still be checking with its peers whether it has lost state.
-    let votes = |status: &Status| status.memory.forgotten.is_empty() && status.memory.blank_until.is_empty();
+    let votes = |status: &Status| status.memory.forgotten.is_empty() && !status.memory.empty;
     let all_vote = |all: &BTreeMap<NodeId, Status>| acceptors.up.iter().filter_map(|node| all.get(node)).all(votes);
     let mut statuses = poll(STEP_TIMEOUT, || Ok(Some(agreed_statuses(nodes)?).filter(all_vote)))?.ok_or_else(|| {
         Error::Unavailable("a node is recovering lost state and cannot vote yet; see 'status'".to_owned())

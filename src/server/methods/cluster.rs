@@ -174,11 +174,11 @@ fn confirm_refusal(node_info: NodeInfo, why: ChangeRefusal, change: Change, dead
     })
 }
 
-/// Adds a warning about members that would bootstrap a second cluster if they lost their disk.
+/// Adds a warning about members that could not look for their cluster if they lost their disk.
 fn with_warning(wrote: Wrote, alone: &[NodeId]) -> Wrote {
     let Some(node) = alone.first() else { return wrote };
     let warning = format!(
-        "the start options of {node} name no other node, so after a disk loss it could bootstrap a second cluster; add \
+        "the start options of {node} name no other node, so after a disk loss it could not look for its cluster; add \
          --member for another member to them"
     );
     let message = wrote.message.as_ref().map(|message| format!("{message} Warning: {warning}."));

@@ -158,6 +158,8 @@ pub(crate) struct Driver {
     syncs: LatencyEstimator,
     /// The cluster ID last published to the HTTP threads.
     cluster_id: Option<ClusterId>,
+    /// Runs once the members have accepted a copied directory.
+    on_copy_accepted: Option<Box<dyn FnOnce() + Send>>,
 }
 
 /// Whether the node can save its persistent state, and if not, why.
@@ -246,11 +248,18 @@ impl Driver {
             reports: Reports::default(),
             syncs: LatencyEstimator::default(),
             cluster_id: None,
+            on_copy_accepted: None,
         };
         driver.host.addresses().into_iter().for_each(|addresses| driver.peers.set_peers(addresses));
         driver.publish_cluster_id();
         *driver.batch_queues.era.lock() = Era::of(&driver.host);
         driver
+    }
+
+    /// Makes the node wait until every member has accepted its directory, and then runs `on_accepted`.
+    pub(crate) fn on_copied_directory(&mut self, on_accepted: Box<dyn FnOnce() + Send>) {
+        self.host.on_copied_directory();
+        self.on_copy_accepted = Some(on_accepted);
     }
 
     fn publish_cluster_id(&mut self) {
@@ -319,6 +328,7 @@ impl Driver {
         }
         self.set_clock();
         let (before, has_unserved_reads) = (self.now_ticks, !self.actions.is_empty());
+        let was_empty = self.host.recovery().is_blank();
         // The check costs system calls, so it runs once per tick, before that tick's timers can send anything.
         if self.next_tick <= clock::now() && self.has_just_lost_database() {
             self.enter_database_missing();
@@ -339,7 +349,8 @@ impl Driver {
         self.count_leader_change();
         self.warn_if_nearly_full();
         self.watches.poll(&mut self.host, self.now_ticks, has_ticked);
-        if before / LOST_STATE_REFRESH_TICKS != self.now_ticks / LOST_STATE_REFRESH_TICKS {
+        let is_due = before / LOST_STATE_REFRESH_TICKS != self.now_ticks / LOST_STATE_REFRESH_TICKS;
+        if is_due || was_empty != self.host.recovery().is_blank() {
             *self.batch_queues.lost_state.lock() = RecoveryStatus::of(&self.host).describe_lost_state(&self.host);
         }
         if has_ticked { self.run_periodic_work(ticks) } else { Ok(()) }
@@ -376,6 +387,9 @@ impl Driver {
     }
 
     fn run_periodic_work(&mut self, ticks: u32) -> Result<(), StoreError> {
+        if let Some(on_accepted) = self.on_copy_accepted.take_if(|_| !self.host.is_on_copy()) {
+            on_accepted();
+        }
         self.reports.observe(&self.host);
         self.publish_problems(self.host.problems());
         self.commit_stall.observe(&self.host, ticks);
@@ -444,6 +458,7 @@ impl Driver {
         self.host.set_latency(latency(round_trips.values().copied().max().unwrap_or_default()));
         self.host.set_peer_latencies(|peer| round_trips.get(&peer).copied().map(latency));
         self.host.set_unanswered(|peer| unanswered.get(&peer).copied().map(in_ticks));
+        self.host.set_unreachable(|peer| self.peers.has_given_up(peer));
         self.window = self.host.set_windows(|peer| round_trips.contains_key(&peer).then(|| self.peers.window(peer)));
         let transfers = self.peers.transfers();
         let of_overlays = Vec::from_iter(transfers.iter().filter(|it| it.is_of_overlay).map(|it| it.peer));

@@ -14,10 +14,13 @@ use synod_protocol::strong::Replica;
 use synod_protocol::types::{Ballot, NodeId};
 
 use super::rate_limiter::RateLimiter;
-use super::status::describe_stale_generation;
+use super::status::{EMPTY_ADVICE, describe_stale_generation};
 
 /// A synced transaction that takes longer is reported.
 const SLOW_SYNC: Duration = Duration::from_millis(100);
+
+/// An empty node first gets this many ticks to find its cluster, before it asks for an operator.
+const SEARCH_TICKS: u64 = 100;
 
 type Addresses = BTreeMap<NodeId, Arc<str>>;
 
@@ -27,6 +30,7 @@ pub(super) struct Reports {
     leader: Option<(NodeId, Ballot)>,
     members: Addresses,
     later_generation: Option<u64>,
+    is_empty: bool,
     foreign: Option<(NodeId, Cluster)>,
     foreign_seen: RateLimiter,
     leader_found: RateLimiter,
@@ -56,6 +60,10 @@ impl Reports {
             self.foreign = host.foreign().cloned();
         }
         let Some(strong) = host.strong() else { return };
+        if !self.is_empty && host.recovery().is_blank() && !host.is_lab() && strong.now_ticks() >= SEARCH_TICKS {
+            warn!("the data directory is empty, so this node is waiting; {EMPTY_ADVICE}");
+            self.is_empty = true;
+        }
         let (now, members) = (Instant::now(), strong.log().membership().addresses());
         if strong.leader() != self.leader {
             let limiter = if strong.leader().is_some() { &mut self.leader_found } else { &mut self.leader_lost };

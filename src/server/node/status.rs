@@ -79,6 +79,11 @@ pub(crate) struct Snapshot {
     pub has_copies: bool,
 }
 
+/// What an operator should do about a production node that is empty, and has found no sign of a cluster.
+pub const EMPTY_ADVICE: &str = "if the cluster has run before, check that the disk is mounted and that --data names the \
+                                right directory, and start the other members; only to create a new cluster, run \
+                                'synod init'";
+
 /// The state that a node may have lost, and the progress of its recovery: see [`synod_protocol::recovery`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecoveryStatus {
@@ -108,8 +113,10 @@ pub struct RecoveryStatus {
     pub gaps: Vec<GapRow>,
     /// The corrupt records that have not been repaired, and the data that a forced recovery has discarded.
     pub damage: Vec<DamageRow>,
-    /// A node without state checks whether the other members have state, to find out whether the cluster is new. These
-    /// members have not responded yet.
+    /// Whether the node's directory is empty, and the node has found no sign of a cluster.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub empty: bool,
+    /// The contacts of such a node that have not reported that they are empty too, and have the same contacts.
     pub blank_until: Vec<NodeId>,
     /// If a leader lacked entries that this node has committed, the epoch of that leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -178,7 +185,8 @@ impl RecoveryStatus {
             forgotten,
             gaps,
             damage: damage.map(|damage| DamageRow { table: damage.table, what: damage.what, at: damage.at }).collect(),
-            blank_until: if status.is_blank { host.recovery().unasked(host.members()).collect() } else { Vec::new() },
+            empty: status.is_blank,
+            blank_until: host.unconfirmed_contacts(),
             alarm: log.and_then(Log::incomplete_epoch),
         }
     }
@@ -197,6 +205,9 @@ impl RecoveryStatus {
         }
         if self.whole {
             return None;
+        }
+        if self.empty && !host.is_lab() {
+            return Some(format!("{me} has an empty data directory; {EMPTY_ADVICE}").into());
         }
         let names = |nodes: &[NodeId]| nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
         let rollbacks = self.damage.iter().filter(|damage| Corruption::is_rollback(&damage.what));

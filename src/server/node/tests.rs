@@ -105,7 +105,8 @@ impl SingleNode {
         let mut store = FaultyStore { memory: MemoryStore::default(), mode: mode.clone(), is_short: false };
         store.write(&[Record::Log(LogRecord::Prove)], "", true).unwrap();
         let options = host::Options { strong: Some(strong::Options::default()), ..host::Options::default() };
-        let host = Host::new(id, Members::new([id]).unwrap(), options, store.load().unwrap(), 1);
+        let mut host = Host::new(id, Members::new([id]).unwrap(), options, store.load().unwrap(), 1);
+        host.request_init(10_000);
         let inputs = Arc::new(CombiningQueue::default());
         let ring = Arc::new(Ring::new(false));
         let peers =

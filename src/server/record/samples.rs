@@ -248,7 +248,7 @@ fn recovery() -> Vec<Message> {
     let (incarnation, ballot) = (life.incarnation, ballot());
     let response = |part, page| InquiryResponse {
         is_new_to_board: false,
-        is_pre_vote: false,
+        is_directory_check: false,
         seen: Vec::new(),
         is_salvaged: false,
         retired: Vec::new(),
@@ -270,17 +270,17 @@ fn recovery() -> Vec<Message> {
     let no_log = message::Log { promised: None, holds, hash: 0, members: None, previous: None };
     let last = Page::Single { rows: vec![], more: false };
     let last = InquiryResponse { after: Some("x".into()), ..response(Part::Single, Some(last)) };
-    let referral = Some(Box::new(message::Referral { members: members(), initial: members(), is_unused: false }));
+    let referral = Some(Box::new(message::Referral { members: members(), initial: members() }));
     let seen = vec![message::SeenBoot { node: node(), life, progress: 1000 }];
     let messages = [
         Recovery::Blank,
-        Recovery::Memory { blank: true, life: Some(life), initial: members() },
-        Recovery::Memory { blank: false, life: None, initial: None },
+        Recovery::Memory { blank: true, is_invited: true, life: Some(life), initial: members() },
+        Recovery::Memory { blank: false, is_invited: false, life: None, initial: None },
         Recovery::Remember { life, progress: 1000 },
         Recovery::Progress { batches: 7 },
         Recovery::Probe { life, is_listed: true },
         Recovery::Present { life, serves: true, is_listed: false },
-        Recovery::Refused { life, is_duplicate: true },
+        Recovery::Refused { life, is_duplicate: true, is_current: true },
         Recovery::Compare { digests: Box::default() },
         Recovery::Compared { verdict: Default::default() },
         Recovery::Inquire(Inquiry { part: Part::Single, incarnation, after: None, learn: None, is_forced: false }),
@@ -307,7 +307,7 @@ fn recovery() -> Vec<Message> {
             learn: Some(Box::default()),
             is_forced: true,
         }),
-        Recovery::Told(InquiryResponse { is_pre_vote: true, seen, ..response(Part::Log, None) }),
+        Recovery::Told(InquiryResponse { is_directory_check: true, seen, ..response(Part::Log, None) }),
         Recovery::Told(InquiryResponse { learned: Some(Box::default()), ..response(Part::Single, None) }),
     ];
     messages.map(Message::from).into()

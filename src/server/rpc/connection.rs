@@ -251,6 +251,7 @@ impl PeerConnection {
     fn begin_call(&self, state: &mut State) -> Option<Vec<u8>> {
         if self.peer.release_gate().is_closed() {
             state.messages = SendQueue::default();
+            self.peer.on_outcome(false);
             self.query_release_if_due();
             return None;
         }
@@ -327,10 +328,10 @@ impl PeerConnection {
         let (generation, clock, life) = (*generation, Some(clock.clone()), Some(identity.clone()));
         let (from, to, cluster) = (self.shared.me, self.peer.peer(), wire::cluster_of(identity));
         let (alone, progress, lab) = (identity.lacks_contacts, Some(identity.progress), identity.is_lab);
-        let (release, pre_vote) = (Some(Release::CURRENT), identity.pre_vote);
+        let (release, directory_check) = (Some(Release::CURRENT), identity.directory_check);
         wire::call(
             &outgoing.message,
-            Envelope { from, to, release, generation, clock, life, cluster, alone, progress, lab, pre_vote },
+            Envelope { from, to, release, generation, clock, life, cluster, alone, progress, lab, directory_check },
         )
     }
 
@@ -340,16 +341,22 @@ impl PeerConnection {
             [_] => vec![decode(body)?],
             _ => decode::<Vec<Item>>(body)??.into_iter().map(|item| item.0).collect(),
         };
-        let mut arrived = Vec::with_capacity(answers.len());
+        let (mut arrived, mut is_served) = (Vec::with_capacity(answers.len()), false);
         for (request, answer) in requests.iter().zip(answers) {
             match answer {
-                Ok(answer) => arrived.extend(self.arrival_of(request, answer)),
+                Ok(answer) => {
+                    let is_ignored = answer.ignored.is_some();
+                    let arrival = self.arrival_of(request, answer);
+                    is_served |= arrival.as_ref().is_some_and(|arrival| is_service(&arrival.message, is_ignored));
+                    arrived.extend(arrival);
+                }
                 Err(fault) => {
                     debug!("{} refused a message: {fault}", self.peer.peer());
                     self.is_misdirected.fetch_or(fault.code == IGNORED.code, Ordering::Relaxed);
                 }
             }
         }
+        self.peer.on_outcome(is_served);
         Ok(arrived)
     }
 
@@ -375,7 +382,7 @@ impl PeerConnection {
             false,
             answer.progress,
             answer.lab,
-            answer.pre_vote,
+            answer.directory_check,
         );
         let late = answer.late_ms.map(|ms| Duration::from_millis(ms.into()));
         self.peer.record_delay(late.unwrap_or_default());
@@ -456,6 +463,15 @@ impl PeerConnection {
             return Err(io::Error::new(ErrorKind::TimedOut, "timed out"));
         }
         Ok(())
+    }
+}
+
+/// Whether a response shows that the peer deals with this node. A process of any cluster responds to a probe.
+const fn is_service(response: &Message, is_ignored: bool) -> bool {
+    match response {
+        Message::Recovery(Recovery::Refused { .. } | Recovery::Remember { .. }) => true,
+        Message::Recovery(Recovery::Present { .. }) | Message::Elsewhere => false,
+        _ => !is_ignored,
     }
 }
 
@@ -572,6 +588,7 @@ impl Thread<'_> {
     fn on_failure(&mut self, messages: &[Outgoing], error: &CallError) -> Result<(), Ended> {
         let PeerConnection { shared, peer, .. } = self.connection;
         peer.traffic().failures.fetch_add(1, Ordering::Relaxed);
+        peer.on_outcome(false);
         // Closing the connection locally also causes an error. That error is not the peer's failure, so ignore it.
         if !self.connection.state.lock().closed {
             peer.on_failure(error);

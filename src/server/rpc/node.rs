@@ -212,9 +212,10 @@ impl Status {
     /// Whether this part of the node's state is intact.
     #[must_use]
     pub fn has(&self, part: Part) -> bool {
-        let RecoveryStatus { blank_until, forgotten, gaps, .. } = &self.memory;
+        let RecoveryStatus { empty, blank_until, forgotten, gaps, .. } = &self.memory;
         let has_log = || gaps.is_empty() && self.log.as_ref().is_none_or(|log| log.votes || log.learner);
-        blank_until.is_empty()
+        !empty
+            && blank_until.is_empty()
             && forgotten.iter().all(|row| row.part != part.name())
             && (part != Part::Log || has_log())
     }

@@ -329,6 +329,10 @@ impl Transport for Peers {
         self.connections.read().iter().filter_map(|(node, both)| Some((*node, both.peer.unanswered()?))).collect()
     }
 
+    fn has_given_up(&self, peer: NodeId) -> bool {
+        self.connections.read().get(&peer).is_none_or(|both| both.peer.has_given_up())
+    }
+
     fn transfers(&self) -> Vec<Transfer> {
         self.connections.read().values().filter_map(|both| both.others.transfer()).collect()
     }

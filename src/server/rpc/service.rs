@@ -424,7 +424,7 @@ pub(super) fn wire_response(refusal: Refusal, is_peer: bool, response: PeerRespo
         answer.generation = Some(response.generation);
         answer.clock = Some(response.clock);
         (answer.from, answer.cluster) = (Some(response.from), wire::cluster_of(&response.identity));
-        (answer.lab, answer.pre_vote) = (response.identity.is_lab, response.identity.pre_vote);
+        (answer.lab, answer.directory_check) = (response.identity.is_lab, response.identity.directory_check);
         (answer.progress, answer.life) = (Some(response.identity.progress), Some(response.identity));
         answer.release = Some(Release::CURRENT);
         answer.ignored = response.ignored.map(str::to_owned);

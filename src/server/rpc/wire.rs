@@ -14,7 +14,7 @@ use synod_protocol::answer::Answer;
 use synod_protocol::clock::Stamp;
 use synod_protocol::cluster::Cluster;
 use synod_protocol::host::Sender;
-use synod_protocol::recovery::{Identity, PreVote};
+use synod_protocol::recovery::{DirectoryCheck, Identity};
 use synod_protocol::types::NodeId;
 use synod_protocol::{Members, Message, paxos};
 use synod_xmlrpc as xmlrpc;
@@ -50,15 +50,19 @@ pub(crate) struct Envelope {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lab: bool,
     /// Set until the members have accepted the sender's data directory.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub pre_vote: Option<PreVote>,
+    #[serde(default, rename = "pre_vote", skip_serializing_if = "Option::is_none")]
+    pub directory_check: Option<DirectoryCheck>,
 }
 
 impl Envelope {
     /// The sender, as the protocols see it.
     pub(super) fn into_sender(self) -> Sender {
-        let Self { from, generation, life, cluster, alone, progress, lab, pre_vote, .. } = self;
-        Sender { from, generation: Some(generation), identity: identity(life, cluster, alone, progress, lab, pre_vote) }
+        let Self { from, generation, life, cluster, alone, progress, lab, directory_check, .. } = self;
+        Sender {
+            from,
+            generation: Some(generation),
+            identity: identity(life, cluster, alone, progress, lab, directory_check),
+        }
     }
 }
 
@@ -69,12 +73,12 @@ pub(super) fn identity(
     alone: bool,
     progress: Option<u64>,
     lab: bool,
-    pre_vote: Option<PreVote>,
+    directory_check: Option<DirectoryCheck>,
 ) -> Option<Arc<Identity>> {
     let mut identity = life?;
     let whole = Arc::make_mut(&mut identity);
     (whole.cluster, whole.lacks_contacts, whole.progress) = (cluster.unwrap_or_default(), alone, progress.unwrap_or(0));
-    (whole.is_lab, whole.pre_vote) = (lab, pre_vote);
+    (whole.is_lab, whole.directory_check) = (lab, directory_check);
     Some(identity)
 }
 

@@ -55,7 +55,7 @@ pub(super) fn assemble(
     let Settings { id, members, join, new, generation, data, seal, lab, parent, .. } = settings;
     let Settings { trace, decided_files, decided_format, zero, access, tls, calling, paxos, strong, .. } = settings;
     // A node that has state and is missing from its own member list is treated as joining, because it uses the list
-    // only for addresses. An empty node must pass `--join` explicitly to skip the bootstrap.
+    // only for addresses. An empty node must pass `--join` explicitly.
     let join = join || !new && !members.contains_key(&id) && data.join("node.db").exists();
     let listed_address = members.get(&id).cloned();
     let members: BTreeMap<NodeId, String> =
@@ -72,6 +72,13 @@ pub(super) fn assemble(
 
     let mut store = Sqlite::open_with(&data, id, seal.as_deref())?;
     let mut durable = store.load()?;
+    if new && !lab && !durable.recovery.is_empty() {
+        return Err(NodeError::Settings(format!(
+            "{} already belongs to a cluster, and --new would create a second one if this disk were lost; start the \
+             node without --new",
+            data.display()
+        )));
+    }
     identity::check_restored(&data, &durable, &contacts)?;
     let mut records = generation_records(generation, &durable, &data)?;
     records.iter().for_each(|record| durable.apply(record));

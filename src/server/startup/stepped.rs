@@ -79,6 +79,12 @@ impl SteppedNode {
         })
     }
 
+    /// Tells a node that has just started that its directory's files are copies. The simulator decides that, because it
+    /// rewrites the files itself after a power failure.
+    pub fn on_copied_directory(&mut self) {
+        self.driver.on_copied_directory(Box::new(|| ()));
+    }
+
     /// The protocols' state.
     #[must_use]
     pub const fn host(&self) -> &Host {
@@ -209,6 +215,10 @@ impl Transport for TimedTransport {
 
     fn unanswered(&self) -> BTreeMap<NodeId, Duration> {
         self.peers.unanswered()
+    }
+
+    fn has_given_up(&self, peer: NodeId) -> bool {
+        self.peers.has_given_up(peer)
     }
 
     fn transfers(&self) -> Vec<Transfer> {

@@ -6,10 +6,11 @@ use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 
 use synod_protocol::ask::ClientRequest;
+use synod_protocol::host::Problem;
 
 use super::nodes::Nodes;
 use crate::node::driver::TICK;
-use crate::node::status::Snapshot;
+use crate::node::status::{EMPTY_ADVICE, Snapshot};
 use crate::rpc::handle::Handle;
 use crate::rpc::http::{Reply, Request};
 
@@ -52,6 +53,14 @@ pub(super) fn is_ready(nodes: &Nodes) -> Result<(), String> {
     let Snapshot { strong, members, commit_stall, problems, memory, has_copies, .. } = status(handle)?;
     if let Some(problem) = problems.iter().find(|problem| problem.refuses) {
         return Err(format!("this node refuses calls ({}); run 'synod doctor'", problem.name));
+    }
+    if memory.empty && !handle.node_info.lab {
+        return Err(format!("this node's data directory is empty; {EMPTY_ADVICE}"));
+    }
+    if problems.iter().any(|problem| problem.name == Problem::COPIED_DIRECTORY) {
+        return Err(
+            "this node runs on a copied directory that a member has not accepted; run 'synod doctor'".to_owned()
+        );
     }
     if !memory.has_state {
         return Err("this node's state is empty or corrupt, and not yet recovered".to_owned());

@@ -47,7 +47,7 @@ mod shadows;
 pub(crate) mod votes;
 mod watchers;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clients::Clients;
 pub(crate) use clients::manual::written;
@@ -55,7 +55,7 @@ use ledger::Ledger;
 use members::Changes;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
-use readers::{Readers, TICK_MS};
+use readers::Readers;
 use replay::{MS, Replay};
 use replicas::Replicas;
 use synod_protocol::ask::{ClientRequest, ClientResult};
@@ -71,8 +71,6 @@ use synod_protocol::types::{NodeId, RequestId};
 use synod_protocol::{Effect, Event, Message as HostMessage, Record};
 use votes::Votes;
 
-use super::bootstrap::{EMPTY_LISTENS_MS, LISTENS, Witnesses};
-use super::view::View;
 use super::{Call, NodeIdentity, Subject, UNDETECTABLE, Verdict, ensure};
 use crate::disk::DiskFaultEffects;
 use crate::manual::Request;
@@ -95,7 +93,8 @@ pub(crate) struct LogChecker {
     /// The reference state machine of each generation.
     replays: BTreeMap<u64, Replay>,
     votes: BTreeMap<NodeId, Votes>,
-    witnesses: Witnesses,
+    /// The nodes that have lost some of their state.
+    harmed: BTreeSet<NodeId>,
 }
 
 impl LogChecker {
@@ -112,7 +111,7 @@ impl LogChecker {
             replicas: Replicas::new(members.clone()),
             replays: BTreeMap::new(),
             votes: BTreeMap::new(),
-            witnesses: Witnesses::default(),
+            harmed: BTreeSet::new(),
             members,
         }
     }
@@ -158,25 +157,13 @@ impl LogChecker {
         self.replay(who.generation).check_session_lasts(id, until_ms * MS)
     }
 
-    /// Ends the run if wiped nodes bootstrap a second cluster and cannot detect it. This can happen after other nodes
-    /// have joined: the initial members list only each other as contacts, and may all be wiped.
-    fn stop_at_undetectable_state_loss(&mut self, host: &Host) -> Verdict {
-        if self.changes.is_none() {
-            return Ok(());
-        }
-        let view = View::of(host);
-        if self.witnesses.is_undetectable_bootstrap(host, &view, &self.members) {
-            // This simulator makes clocks jump, so measure the wait in the node's own ticks. A lab restart resets the
-            // tick count.
-            let waited_ms = host.strong().map_or(0, |strong| strong.now_ticks() * TICK_MS);
-            let must_listen = self.members.len() == 1 && host.generation() == 1 && view.incarnation == 0;
-            ensure(!must_listen || waited_ms >= EMPTY_LISTENS_MS, LISTENS, || {
-                format!("{} votes {waited_ms} ms after its start", host.id())
-            })?;
-            return ensure(false, UNDETECTABLE, || format!("ended early: wiped node {} bootstraps again", host.id()));
-        }
-        self.witnesses.observe(host.id(), &view, self.clients.now_ms);
-        Ok(())
+    /// Ends the run if a wiped lab node bootstraps again. Only a lab does that without an operator, if its initial
+    /// members list only each other, and are all wiped after other nodes have joined.
+    fn stop_at_undetectable_state_loss(&self, host: &Host) -> Verdict {
+        let has_forgotten = self.changes.is_some() && host.is_lab() && self.harmed.contains(&host.id());
+        ensure(!has_forgotten || !host.has_bootstrapped(), UNDETECTABLE, || {
+            format!("ended early: wiped lab node {} bootstraps again", host.id())
+        })
     }
 
     /// Compares a node's response with the replay of the chosen entries.
@@ -252,9 +239,7 @@ impl Subject for LogChecker {
 
     fn on_loss(&mut self, node: NodeId, disk: &Durable, harmed: DiskFaultEffects) {
         self.replicas.on_loss(node, disk.generation, &disk.log, harmed);
-        if !harmed.noticed {
-            self.witnesses.disk_replaced(node, disk.recovery.is_empty());
-        }
+        self.harmed.insert(node);
     }
 
     fn next_call(&mut self, members: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
@@ -352,9 +337,6 @@ impl Subject for LogChecker {
     fn on_receive(&mut self, who: NodeIdentity, sender: Sender, message: &HostMessage) {
         let incarnation = sender.identity.map_or(0, |identity| identity.life.incarnation);
         self.votes.entry(who.node).or_default().receive(sender.from, incarnation, message);
-        if sender.generation == Some(who.generation) {
-            self.witnesses.on_receive(who.node, sender.from);
-        }
         self.transfers += u64::from(matches!(message, HostMessage::Log(Message::Lead { .. })));
     }
 
@@ -450,7 +432,6 @@ impl Subject for LogChecker {
 
     fn on_restart(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let Some(strong) = host.strong() else { return Ok(()) };
-        self.witnesses.started(who.node, &View::of(host), self.clients.now_ms);
         self.stop_at_undetectable_state_loss(host)?;
         self.replicas.on_restart(who, strong.log().durable())
     }

@@ -3,14 +3,14 @@
 use std::fmt;
 
 use synod_protocol::host::Host;
-use synod_protocol::recovery::state::{Corruption, Part};
+use synod_protocol::recovery::state::Part;
 use synod_protocol::strong::Replica;
 use synod_protocol::types::Ballot;
 
 /// A node's stage of recovery.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Health {
-    /// The node does not know yet whether its cluster is new.
+    /// The node has no state, and has found no sign of a cluster.
     #[default]
     Empty,
     /// The node has lost state, and waits for recovery responses.
@@ -43,12 +43,6 @@ pub(crate) struct View {
     pub(crate) is_changing: bool,
     pub(crate) is_in_handoff: bool,
     pub(crate) has_responses: bool,
-    /// Whether the node holds client data or a membership change.
-    pub(crate) is_used: bool,
-    /// Whether the node holds client data, a membership change, or evidence of corruption. A rollback that a peer has
-    /// revealed counts only once a peer has also reported client data. Until then the node's state is the same as after
-    /// a rollback in a cluster that was never used, and such a cluster must bootstrap again.
-    pub(crate) has_data: bool,
 }
 
 pub(crate) const fn replicated(host: &Host) -> &Replica {
@@ -66,9 +60,6 @@ impl View {
             () if !durable.gaps.is_empty() => Health::Gaps,
             () => Health::Voting,
         };
-        let is_used = !log.is_unused() || host.has_accepted();
-        let is_evidence =
-            |damage: &Corruption| !Corruption::is_rollback(&damage.what) || recovery.durable().cluster.is_used;
         Self {
             health,
             is_acceptor_intact: !recovery.is_lost(Part::Single) && !recovery.is_lost(Part::Register),
@@ -87,8 +78,6 @@ impl View {
             is_changing: durable.is_changing(),
             is_in_handoff: host.acceptors().previous.is_some(),
             has_responses: recovery.logs().next().is_some(),
-            is_used,
-            has_data: is_used || recovery.durable().damages.iter().any(is_evidence),
         }
     }
 

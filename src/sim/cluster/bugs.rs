@@ -30,7 +30,7 @@ pub const KNOWN: &[Mutant] = &[
     // Bootstrap, membership and timing.
     Mutant::ContactsAreMembers,
     Mutant::AnswersDespiteGaps,
-    Mutant::BootstrapsAtOnce,
+    Mutant::BootstrapsUnasked,
     Mutant::EpochCancelsTransfer,
     Mutant::RepairAsksOneSource,
     Mutant::LatencyIgnored,
@@ -54,7 +54,8 @@ pub const KNOWN: &[Mutant] = &[
     Mutant::EarlierAnswersCount,
     Mutant::LossSavedAtOnce,
     Mutant::RecoversFromOldCopy,
-    Mutant::LateReportIgnored,
+    Mutant::TimerOutvotesWitness,
+    Mutant::CopyTrusted,
     Mutant::GapEndsOwnEpoch,
     Mutant::FullDiskEndsRepair,
     Mutant::EarlierEntryTakenBack,

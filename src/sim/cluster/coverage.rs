@@ -17,6 +17,7 @@ macro_rules! conditions {
 }
 
 conditions! {
+    Initialized: "an operator requests a new cluster",
     Committed: "an entry is committed",
     Decided: "a value is chosen",
     DecidedOnNarrowLink: "a value of 1 MB is chosen at 1 Mbit/s",
@@ -91,7 +92,6 @@ conditions! {
     DisksReplaced: "posts and keys survive the replacement of every disk",
     Disaster: "safety holds throughout a disaster",
     UndetectableDisaster: "a disaster ends at an undetectable fault",
-    SecondBootstrap: "ended early: wiped nodes bootstrap again",
     UnwitnessedRollback: "ended early: no witness sees a rollback",
 }
 

@@ -3,8 +3,8 @@
 //! Each member has several directories: the real one, empty ones, old copies, and those of its earlier starts. One
 //! member, the *witness*, keeps running on its real directory. A joining node and any learners or removed nodes look
 //! on. The oracle follows one directory per node, so it is switched off, and two rules of the guide's chapter `state`
-//! are checked instead. First, a start that has not passed its pre-vote invalidates no other directory. Second, no node
-//! recovers from a directory that another responder knows to be rolled back.
+//! are checked instead. First, a start that has not passed its directory check invalidates no other directory. Second,
+//! no node recovers from a directory that another responder knows to be rolled back.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -14,8 +14,9 @@ use synod_protocol::Message;
 use synod_protocol::host::{Host, Sender};
 use synod_protocol::recovery::message::Message as Recovery;
 use synod_protocol::recovery::state::{BootId, Part};
-use synod_protocol::recovery::{Identity, PreVote};
+use synod_protocol::recovery::{DirectoryCheck, Identity};
 use synod_protocol::types::NodeId;
+use synod_server::rpc::client::PEER_TIMEOUT;
 
 use super::clients::Task;
 use super::coverage::Sometimes;
@@ -26,8 +27,8 @@ use super::swarm::{MS, SECOND};
 use super::world::{Step, Stop, World, index, node_id};
 use crate::check::{Verdict, ensure};
 
-/// How long a restarted node waits for a silent member, minus a margin for delayed ticks.
-const AWAITS_WITNESS: u64 = 240 * MS;
+/// How long the transport tries to reach a silent member.
+const AWAITS_WITNESS: u64 = PEER_TIMEOUT.as_micros() as u64;
 /// The number of each member's real directory.
 const REAL: usize = 0;
 
@@ -37,23 +38,26 @@ pub(super) struct Mistakes {
     /// The number of responses that a readmission needs.
     needed: usize,
     members: BTreeMap<NodeId, Member>,
-    /// The starts whose pre-vote has not ended.
+    /// The starts whose directory check has not ended.
     unaccepted: Vec<(NodeId, BootId)>,
     /// The starts that the witness knows to be rolled back.
     rolled_back: Vec<(NodeId, BootId)>,
-    /// Whether a start on a rolled-back directory has passed its pre-vote, because the witness was out of its reach.
+    /// Whether a start on a rolled-back directory has passed its directory check, because the witness was out of its
+    /// reach.
     is_unwitnessed: bool,
 }
 
 #[derive(Default)]
 struct Member {
-    /// The number of the directory in use, and of the last one that has passed a pre-vote.
+    /// The number of the directory in use, and of the last one that has passed a directory check.
     directory: usize,
     accepted: usize,
     /// The number of directories besides the real one.
     others: usize,
-    /// Whether a directory besides the real one has passed a pre-vote.
+    /// Whether a directory besides the real one has passed a directory check.
     has_moved: bool,
+    /// The directories whose files the node recognises as copies.
+    copies: BTreeSet<usize>,
     started: u64,
     /// While the process recovers its log: its incarnation, and the members that have sent their logs to it. A member
     /// that runs on a rolled-back directory is not counted.
@@ -72,28 +76,31 @@ impl Mistakes {
     /// Checks a turn of a node. Returns `false` after a rollback that no witness could detect, because the nodes may
     /// then disagree.
     pub(super) fn observe(&mut self, host: &Host, received: &[(Sender, Message)], now: u64) -> Result<bool, Stop> {
-        self.observe_pre_vote(host, now)?;
+        self.observe_directory_check(host, now)?;
         self.check_responders(host, received)?;
-        // No node may save a record of a start that has not passed its pre-vote. A node that is waiting for its own
-        // readmission is exempt, because it discards its records of other nodes before it is readmitted.
+        // No node may save a record of a start that has not passed its directory check. A node that is waiting for its
+        // own readmission is exempt, because it discards its records of other nodes before it is readmitted.
         let mut saved = host.recovery().durable().heard.iter();
         let kept = saved.find(|(node, peer)| has_start(&self.unaccepted, **node, peer.life));
-        ensure(kept.is_none() || host.identity().pre_vote == Some(PreVote::StateLoss), rule::HARMLESS_START, || {
-            format!("node {} has saved {kept:?}", host.id())
-        })?;
+        ensure(
+            kept.is_none() || host.identity().directory_check == Some(DirectoryCheck::StateLoss),
+            rule::HARMLESS_START,
+            || format!("node {} has saved {kept:?}", host.id()),
+        )?;
         Ok(!self.is_unwitnessed)
     }
 
-    fn observe_pre_vote(&mut self, host: &Host, now: u64) -> Verdict {
+    fn observe_directory_check(&mut self, host: &Host, now: u64) -> Verdict {
         let (id, life) = (host.id(), host.identity().life);
-        let Some(member) = self.members.get_mut(&id).filter(|_| host.identity().pre_vote.is_none()) else {
+        let Some(member) = self.members.get_mut(&id).filter(|_| host.identity().directory_check.is_none()) else {
             return Ok(());
         };
         self.unaccepted.retain(|(node, boot)| *node != id || !is_same_start(*boot, life));
         (member.accepted, member.has_moved) = (member.directory, member.has_moved || member.directory != REAL);
         let is_old_copy = self.rolled_back.contains(&(id, life));
         self.is_unwitnessed |= is_old_copy;
-        ensure(!is_old_copy || now - member.started >= AWAITS_WITNESS, rule::NO_OLD_SOURCE, || {
+        let is_recognised = member.copies.remove(&member.directory);
+        ensure(!is_old_copy || !is_recognised && now - member.started >= AWAITS_WITNESS, rule::NO_OLD_SOURCE, || {
             format!("node {id} votes on an old copy without waiting for node {}", self.witness)
         })
     }
@@ -107,9 +114,9 @@ impl Mistakes {
         let has_witness = responders.contains(&self.witness);
         for (sender, message) in received {
             if let (Some(identity), Message::Recovery(Recovery::Told(response))) = (&sender.identity, message)
-                && (response.part, response.incarnation, response.is_pre_vote) == (Part::Log, incarnation, false)
+                && (response.part, response.incarnation, response.is_directory_check) == (Part::Log, incarnation, false)
                 && response.page.is_some()
-                && identity.pre_vote.is_none()
+                && identity.directory_check.is_none()
                 && !self.rolled_back.contains(&(sender.from, identity.life))
             {
                 responders.insert(sender.from);
@@ -152,7 +159,7 @@ impl World {
         let serves = |host: &Host| {
             let (replica, applied) = (replicated(host), replicated(host).services().applied());
             let is_led = replica.leader().is_some_and(|(_, epoch)| epoch.round == applied.epoch);
-            host.has_state() && host.identity().pre_vote.is_none() && is_led && applied.counter >= committed
+            host.has_state() && host.identity().directory_check.is_none() && is_led && applied.counter >= committed
         };
         let is_unwitnessed = |world: &Self| world.mistakes.as_ref().is_some_and(|it| it.is_unwitnessed);
         let failing = |world: &Self| members.iter().copied().find(|at| !world.machines[*at].host().is_some_and(serves));
@@ -227,6 +234,7 @@ impl World {
                     let directory = self.member(at).others;
                     let parked = self.parked(at, directory);
                     if kind > 4 { copy.write_to(&parked) } else { fs::create_dir(parked) }?;
+                    self.member(at).copies.extend((kind == 7).then_some(directory));
                     self.start_on(at, witness, directory)?;
                 }
             }
@@ -269,6 +277,9 @@ impl World {
         let machine = &mut self.machines[at];
         (machine.contacts, machine.joins, machine.is_new) = (contacts, joins, false);
         self.start(at)?;
+        if self.member(at).copies.contains(&directory) {
+            self.machines[at].process.iter_mut().for_each(|process| process.node.on_copied_directory());
+        }
         let (Some(host), Some(witness), Some(mistakes)) =
             (self.machines[at].host(), self.machines[witness].host(), &mut self.mistakes)
         else {
@@ -283,7 +294,9 @@ impl World {
     }
 
     fn pause(&mut self) -> Step {
-        let delay = self.dice.scaled(MS, SECOND + 10 * self.setup.round());
+        // Some pauses outlast the transport's patience with the witness.
+        let least = if self.dice.one_in(4) { AWAITS_WITNESS } else { 0 };
+        let delay = least + self.dice.scaled(MS, SECOND + 10 * self.setup.round());
         self.run_until(self.now + delay)
     }
 

@@ -66,8 +66,7 @@ impl World {
     }
 
     fn require_progress(&mut self, core: &[usize]) -> Step {
-        let circumstances = |world: &Self| (world.memberships(core), world.is_bootstrapping());
-        let (mut promise, mut intactness, before) = (self.promise(core), self.intactness(core), circumstances(self));
+        let (mut promise, mut intactness, before) = (self.promise(core), self.intactness(core), self.memberships(core));
         self.log(|_| format!("liveness: {promise:?} on nodes {:?}", core.iter().map(|at| at + 1).collect::<Vec<_>>()));
         let is_damaged = self.members_in(core).any(|at| self.oracle.nodes[at].view.health != Health::Voting);
         let mut probes = Vec::new();
@@ -87,9 +86,9 @@ impl World {
                 self.run_until(self.now + POLL)?;
             }
         }
-        // Recompute the guarantee if a membership change or the first write began meanwhile. A node that was intact
+        // Recompute the guarantee if a membership change began meanwhile. A node that was intact
         // before still counts as intact, so discarding its own state cannot weaken the guarantee.
-        if before != circumstances(self) {
+        if before != self.memberships(core) {
             let now = self.intactness(core);
             intactness.iter_mut().flatten().zip(now.iter().flatten()).for_each(|(was, is)| *was |= is);
             promise = promise.min(self.liveness_guarantee(core, &intactness));
@@ -185,7 +184,7 @@ impl World {
                 && !members.iter().all(can_readmit);
         let is_unharmed =
             self.oracle.nodes.iter().all(|node| node.last_fault.is_none()) && members == [self.oracle.initial.clone()];
-        if (is_unharmed || self.is_bootstrapping()) && up == self.in_use() {
+        if is_unharmed && up == self.in_use() {
             Promise::LogAndAcceptors
         } else if is_stuck || !suffice(&members, 0) {
             Promise::Nothing
@@ -204,17 +203,11 @@ impl World {
         state.is_some_and(|state| state.version() < V7) && self.members_in(up).count() < members.len()
     }
 
-    /// Whether the cluster is still before its first write, when it must survive any restarts and wipes.
-    fn is_bootstrapping(&self) -> bool {
-        !self.oracle.has_held_data && self.oracle.initial.len() > 1
-    }
-
     /// Whether the other nodes could readmit this one if it lost its disk now.
     pub(super) fn survives_loss(&self, lost: usize) -> bool {
         let is_intact = |at: &usize| *at != lost && self.oracle.nodes[*at].is_intact();
         let mut sets = self.memberships(&self.in_use()).into_iter().chain(self.oracle.acceptors());
-        self.is_bootstrapping()
-            || sets.all(|members| members.iter().map(index).filter(is_intact).count() >= members.blocking())
+        sets.all(|members| members.iter().map(index).filter(is_intact).count() >= members.blocking())
     }
 
     /// The committed membership, and the uncommitted ones in the logs of these nodes.

@@ -54,6 +54,8 @@ pub(super) struct Process {
     pub(super) calls: Vec<OpenCall>,
     /// The process's connection to each peer that it has called.
     pub(super) links: BTreeMap<NodeId, Link>,
+    /// The connections that have completed their handshake.
+    pub(super) established: Vec<Link>,
     pub(super) paused_until: u64,
     /// When the driver's current iteration ends.
     busy_until: u64,
@@ -71,7 +73,12 @@ pub(super) struct OpenCall {
 pub(super) enum Caller {
     Peer(Route),
     Stray(usize),
-    Client { client: usize, attempt: u64 },
+    /// The caller of `cluster.init`, who looks at the nodes instead of the response.
+    Operator,
+    Client {
+        client: usize,
+        attempt: u64,
+    },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -171,9 +178,10 @@ impl World {
             Err(NodeError::Store(error)) => return Err(store_failure(at, error)),
             Err(error) => return Err(io::Error::other(error).into()),
         };
-        let (calls, links) = (Vec::new(), BTreeMap::new());
-        machine.process = Some(Process { node, calls, links, paused_until: 0, busy_until: 0, wake_at: u64::MAX });
-        (machine.boot, machine.has_power) = (machine.boot + 1, true);
+        let (calls, links, established) = (Vec::new(), BTreeMap::new(), Vec::new());
+        machine.process =
+            Some(Process { node, calls, links, established, paused_until: 0, busy_until: 0, wake_at: u64::MAX });
+        (machine.boot, machine.has_power, machine.is_new) = (machine.boot + 1, true, false);
         self.wake_for_input(at);
         if self.histories.is_some() { Ok(()) } else { self.observe_start(at) }
     }
@@ -274,7 +282,7 @@ impl World {
         let Some(point) = self.machines[at].disk.lock().crash_point else { return Err(store_failure(at, error)) };
         if matches!(point, disk::CrashPoint::Torn(_)) {
             self.reach(Sometimes::TornWrite);
-            self.assume_interrupted_turn(at)?;
+            self.stop_at_undetectable_state_loss(at)?;
         }
         // Deliver the responses that the driver released before the write, because they left the machine before the
         // power failed.
@@ -296,6 +304,7 @@ impl World {
             match caller {
                 Caller::Peer(route) => self.send_response(route, body),
                 Caller::Stray(call) => self.strays.respond(call, Some(&body)),
+                Caller::Operator => {}
                 Caller::Client { client, attempt } => self.respond_to_client(client, attempt, Some(body), turns),
             }
         }
@@ -315,6 +324,7 @@ impl World {
             match caller {
                 Caller::Peer(route) => self.close_connection(route),
                 Caller::Stray(call) => self.strays.respond(call, None),
+                Caller::Operator => {}
                 Caller::Client { client, attempt } => self.respond_to_client(client, attempt, None, 0),
             }
         }

@@ -348,7 +348,6 @@ impl World {
         if let Some(what) = what {
             self.log(|_| format!("the disk of node {}: {what}", node_id(at)));
             self.coverage.count(action.name());
-            self.machines[at].is_new = false;
             self.oracle.record_disk_fault(at, action);
         }
         Ok(())

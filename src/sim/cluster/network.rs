@@ -22,6 +22,8 @@ const RETRANSMISSION: u64 = 200 * MS;
 const TIMEOUT_CHECK: u64 = 500 * MS;
 /// How often the receiver of a large packet makes its progress visible to the caller.
 const PROGRESS: u64 = 200 * MS;
+/// The round trips before the first request of a connection: one for TCP, and one for TLS.
+const HANDSHAKE_ROUND_TRIPS: u64 = 2;
 /// The rate of each message fault at a flaky machine, per thousand.
 const FLAKY_RATE: u64 = 300;
 /// How many packets are kept for replay, for each pair of nodes and each [`Shape`].
@@ -182,7 +184,9 @@ impl World {
         let (callee, exchange, machine) = (index(link.peer()), self.network.next_exchange, &mut self.machines[caller]);
         machine.process.iter_mut().for_each(|process| _ = process.links.insert(link.peer(), link.clone()));
         self.network.next_exchange += 1;
-        let (boot, since) = (machine.boot, self.now);
+        let boot = machine.boot;
+        let handshake = self.connect(caller, &link);
+        let since = self.now + handshake;
         let previous = self.network.exchanges.iter().rfind(|(_, it)| it.link.is_same(&link)).map(|(number, _)| *number);
         self.reach_if(previous.is_some(), Sometimes::Pipelined);
         let pending = Exchange { link, caller, boot, since, previous, is_answered: false, held: Vec::new() };
@@ -207,16 +211,28 @@ impl World {
                 // A proxy may return an old response in place of the real one.
                 old.route = if kind == Kind::Response { route } else { old.route };
                 self.reach_if(old.sent + 30 * SECOND < self.now, Sometimes::LateReplay);
-                self.transmit(Packet { sent: self.now, ..old });
+                self.transmit(Packet { sent: self.now, ..old }, 0);
             }
         }
-        self.transmit(packet);
+        self.transmit(packet, handshake);
+    }
+
+    /// Opens a link's connection if it has none, and returns how long that takes. A refusal takes no extra time.
+    fn connect(&mut self, caller: usize, link: &Link) -> u64 {
+        let callee = index(link.peer());
+        let is_listening = self.machines[callee].process.is_some();
+        let Some(process) = &mut self.machines[caller].process else { return 0 };
+        if !is_listening || process.established.iter().any(|open| open.is_same(link)) {
+            return 0;
+        }
+        process.established.push(link.clone());
+        2 * HANDSHAKE_ROUND_TRIPS * (self.network.distances[caller] + self.network.distances[callee])
     }
 
     pub(super) fn send_response(&mut self, route: Route, body: Vec<u8>) {
         let packet = Packet { route, kind: Kind::Response, body: Rc::new(body), sent: self.now };
         self.record(&packet);
-        self.transmit(packet);
+        self.transmit(packet, 0);
         self.network.exchanges.get_mut(&route.exchange).into_iter().for_each(|exchange| exchange.is_answered = true);
         self.release_after(route.exchange);
     }
@@ -327,10 +343,10 @@ impl World {
         self.dice.between(most * 3 / 4, most)
     }
 
-    fn transmit(&mut self, packet: Packet) {
+    fn transmit(&mut self, packet: Packet, handshake: u64) {
         let route = packet.route;
         let transfer = packet.body.len() as u64 * MS / self.setup.bytes_per_ms;
-        let mut delay = self.latency(route.caller, route.callee) + transfer;
+        let mut delay = handshake + self.latency(route.caller, route.callee) + transfer;
         if self.draws_fault(route, self.faults.delay) {
             delay += self.dice.scaled(MS, self.faults.outage / 4);
         }
@@ -380,6 +396,10 @@ impl World {
 
     pub(super) fn announce_exit(&mut self, peer: usize) {
         for at in 0..self.machines.len() {
+            self.machines[at]
+                .process
+                .iter_mut()
+                .for_each(|it| it.established.retain(|open| index(open.peer()) != peer));
             let delay = 3 * self.latency(peer, at);
             self.after(delay, Event::Network(NetworkEvent::PeerExited { at, peer }));
         }
@@ -405,7 +425,7 @@ impl World {
             NetworkEvent::CheckTimeouts => {
                 // Only the oldest request of a connection can time out.
                 let is_late = |exchange: &Exchange| {
-                    u128::from(self.now - exchange.since) > PEER_TIMEOUT.as_micros()
+                    u128::from(self.now.saturating_sub(exchange.since)) > PEER_TIMEOUT.as_micros()
                         && exchange.previous.is_none_or(|previous| !self.network.exchanges.contains_key(&previous))
                 };
                 let late = self.network.exchanges.iter().filter(|(_, exchange)| is_late(exchange));
@@ -484,7 +504,10 @@ impl World {
     /// Fails an exchange, and with it all others of its connection. The callee may still read the requests that have
     /// already reached its machine.
     fn break_connection(&mut self, exchange: u64, error: LinkError) {
-        let Some(link) = self.network.exchanges.get(&exchange).map(|exchange| exchange.link.clone()) else { return };
+        let Some((link, caller)) = self.network.exchanges.get(&exchange).map(|it| (it.link.clone(), it.caller)) else {
+            return;
+        };
+        self.machines[caller].process.iter_mut().for_each(|it| it.established.retain(|open| !open.is_same(&link)));
         let is_other = |number: &u64, other: &mut Exchange| *number != exchange && other.link.is_same(&link);
         let others = Vec::from_iter(self.network.exchanges.extract_if(.., is_other));
         self.reach_if(!others.is_empty(), Sometimes::PipelineBroken);

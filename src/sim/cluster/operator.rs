@@ -1,20 +1,23 @@
-//! An operator who provisions machines, edits their start options, and backs up and restores the cluster.
+//! An operator who creates the cluster, provisions machines, edits their start options, and backs up and restores the
+//! cluster.
 
 use std::io;
 use std::path::PathBuf;
 
+use synod_api::cluster::ChangeOptions;
 use synod_protocol::host::Host;
 use synod_protocol::service::reply::Position;
 use synod_protocol::strong::backup::BackupChunk;
 use synod_protocol::types::NodeId;
 use synod_store::backup::{self, BackupError};
-use synod_xmlrpc::Bytes;
+use synod_xmlrpc::{Bytes, to_call};
 
 use super::clients::Task;
 use super::coverage::Sometimes;
-use super::machine::Crash;
+use super::machine::{Caller, Crash};
 use super::oracle::{Oracle, replicated, rule};
-use super::world::{Step, Stop, World, index, node_id};
+use super::swarm::{MS, SECOND};
+use super::world::{Event, Step, Stop, World, index, node_id};
 use crate::check::{BrokenInvariant, ensure};
 
 #[derive(Default)]
@@ -26,6 +29,23 @@ pub(super) struct Operator {
 }
 
 impl World {
+    /// Calls `cluster.init` at an empty member, and repeats that until the cluster exists.
+    pub(super) fn initialize(&mut self) {
+        if self.oracle.is_created {
+            return;
+        }
+        let interval = SECOND / 4 + 2 * self.setup.round();
+        self.after(interval, Event::Init);
+        let is_empty = |at: &usize| self.machines[*at].host().is_some_and(|host| host.recovery().is_blank());
+        let Some(at) = self.oracle.initial.iter().map(index).find(is_empty) else { return };
+        let mut body = Vec::new();
+        let options = ChangeOptions { deadline_ms: Some((2 * interval / MS) as u32) };
+        to_call("cluster.init", &(options,), &mut body).expect("the options are valid");
+        self.log(|_| format!("cluster.init at node {}", node_id(at)));
+        self.reach(Sometimes::Initialized);
+        self.accept(at, Caller::Operator, &body);
+    }
+
     /// Chooses a node's contact list: the initial members, the current members, or a single node from either set.
     pub(super) fn choose_contacts(&mut self, at: usize) {
         let listed = if self.dice.one_in(2) { &self.oracle.initial } else { self.oracle.members() };

@@ -15,7 +15,6 @@ use synod_protocol::host::{Host, Sender};
 use synod_protocol::log::entries::Command;
 use synod_protocol::log::state::Record as LogRecord;
 use synod_protocol::quorum::Members;
-use synod_protocol::recovery::Message as Recovery;
 use synod_protocol::recovery::state::{BootId, Part, Record as RecoveryRecord};
 use synod_protocol::service::command::V7;
 use synod_protocol::service::reply::Position;
@@ -26,7 +25,6 @@ use super::coverage::Sometimes;
 use super::liveness::WithGaps;
 use super::nemesis::Action;
 use super::world::{Step, World, index, node_id};
-use crate::check::bootstrap::Witnesses;
 pub(super) use crate::check::log::calls::CallId;
 use crate::check::log::calls::Calls;
 use crate::check::log::replay::Replay;
@@ -40,15 +38,15 @@ pub(super) struct Oracle {
     pub(super) generation: u64,
     pub(super) initial: Members,
     pub(super) nodes: Vec<Observed>,
-    /// The replay of the committed log. `None` before the first client data, when a cluster may still bootstrap again.
+    /// The replay of the committed log. `None` before the first client data.
     pub(super) ledger: Option<Replay>,
     /// The highest commit index before the first client data.
     committed_early: Position,
     pub(super) calls: Calls,
-    pub(super) has_held_data: bool,
-    pub(super) witnesses: Witnesses,
-    /// The cross-node log checker. `None` once a majority has lost its state before the first write, because the new
-    /// bootstrap may reuse epochs and indexes.
+    /// Whether any node has committed an entry, or accepted a value. Until then the operator repeats `cluster.init`.
+    pub(super) is_created: bool,
+    /// The cross-node log checker. `None` once a majority has lost its state before the cluster was created, because
+    /// the next attempt may reuse epochs and indexes.
     replicas: Option<Replicas>,
     /// The epochs that have begun since the first client write. They must be unique even if `replicas` is `None`.
     pub(super) epochs: BTreeSet<Ballot>,
@@ -85,6 +83,8 @@ pub(super) struct Observed {
     /// Whether the node started with a non-empty log that named it as the only member.
     started_alone: bool,
     started_as_sole_acceptor: bool,
+    /// Whether the node's process started after the cluster was created.
+    started_late: bool,
     votes: Votes,
     /// The highest promised epoch and the highest log rank that the node has ever had on disk.
     highest: (Option<Ballot>, (Option<Ballot>, u64)),
@@ -109,8 +109,7 @@ impl Oracle {
             ledger: None,
             committed_early: Position::default(),
             calls: Calls::default(),
-            has_held_data: false,
-            witnesses: Witnesses::default(),
+            is_created: false,
             epochs: BTreeSet::new(),
             instances: instances::Instances::default(),
             writers: BTreeMap::new(),
@@ -131,9 +130,6 @@ impl Oracle {
         let node = &mut self.nodes[at];
         (node.is_faulty, node.last_fault) = (true, Some(fault));
         node.is_rolled_back = fault == Action::Rollback || node.is_rolled_back && fault != Action::Wipe;
-        if matches!(fault, Action::Wipe | Action::Rollback) {
-            self.witnesses.disk_replaced(node_id(at), fault == Action::Wipe);
-        }
     }
 
     /// Whether every initial member has run, and the cluster has committed client data.
@@ -243,27 +239,13 @@ impl Observed {
     }
 }
 
-/// Checks that a recovering node has saved a report of client data from a peer that it knows. A second bootstrap counts
-/// as undetectable if no node has saved such a report, so an ignored report must be a violation of its own.
-fn check_use_is_saved(host: &Host, received: &[(Sender, Message)]) -> Verdict {
-    let durable = host.recovery().durable();
-    let reporter = received.iter().find_map(|(sender, message)| {
-        let Message::Recovery(Recovery::Told(response)) = message else { return None };
-        let (identity, known) = (sender.identity.as_ref()?, durable.heard.get(&sender.from)?);
-        let is_known = identity.life == known.life && identity.cluster.id? == host.cluster().id?;
-        (is_known && response.part == Part::Log && !response.referral.as_ref()?.is_unused).then_some(sender.from)
-    });
-    ensure(reporter.is_none() || durable.cluster.is_used, rule::REMEMBERS_USE, || {
-        format!("node {} ignores the report of node {}", host.id(), crate::check::shown(reporter))
-    })
-}
-
 fn is_sole_acceptor(host: &Host) -> bool {
     host.acceptors().nodes().iter().eq([host.id()])
 }
 
 impl World {
     pub(super) fn observe_start(&mut self, at: usize) -> Step {
+        let is_created = self.oracle.is_created;
         let (Some(host), node) = (self.machines[at].host(), &mut self.oracle.nodes[at]) else { return Ok(()) };
         let (log, view) = (replicated(host).log().durable(), View::of(host));
         if node.is_faulty && node.last_fault == Some(Action::CorruptEntry) && node.view.health == Health::Voting {
@@ -273,14 +255,13 @@ impl World {
         // If the seal is on another disk, the node must detect a rollback at start-up. So do not exempt it from any
         // check.
         node.is_rolled_back &= !self.setup.has_seal_disk;
-        self.oracle.witnesses.started(host.id(), &view, self.now);
+        node.started_late = is_created;
         let is_faulty = node.is_faulty;
         node.was_warned = false;
         node.started_alone = log.length() > 0 && replicated(host).log().members().iter().eq([host.id()]);
         node.started_as_sole_acceptor = is_sole_acceptor(host);
         node.stale_boots.extend(node.is_rolled_back.then_some(host.identity().life));
-        let is_unaware =
-            node.is_rolled_back || self.oracle.witnesses.was_wiped(host.id()) && view.health == Health::Empty;
+        let is_unaware = node.is_rolled_back || node.last_fault == Some(Action::Wipe) && view.health == Health::Empty;
         (node.is_faulty, node.started, node.votes, node.loads) = (false, self.now, Votes::default(), node.loads + 1);
         (node.view.incarnation, node.owed_log, node.owed_values) = (view.incarnation, None, None);
         node.renewals += u64::from(view.incarnation > 0);
@@ -288,7 +269,7 @@ impl World {
             self.enter_state(at, Sometimes::Unaware);
         }
         self.stop_if_recovered_from_stale_peer(at)?;
-        self.stop_at_undetectable_state_loss(at, &view)?;
+        self.stop_at_undetectable_state_loss(at)?;
         self.check_start(at, is_faulty)?;
         self.observe(at, view, true)
     }
@@ -320,7 +301,6 @@ impl World {
             self.oracle.check_message(at, index(from), message)?;
             self.check_report(index(from), message)?;
             let node = &mut self.oracle.nodes[at];
-            self.oracle.witnesses.on_receive(node_id(at), from);
             node.votes.receive(from, incarnation, message);
             if matches!(message, Message::Log(_) | Message::Recovery(_)) {
                 node.last_heard = Some(index(from));
@@ -345,9 +325,9 @@ impl World {
         node.loads += u64::from(has_reloaded);
         // After a failed write the node reloads its state, so it loses any rollback warning that it has received.
         node.was_warned &= !has_reloaded;
-        if has_reloaded {
-            self.oracle.witnesses.save_failed(host);
-        }
+        ensure(!node.started_late || !host.has_bootstrapped(), rule::ONE_CLUSTER, || {
+            format!("node {} bootstraps, although it started after the cluster was created", host.id())
+        })?;
         node.renewals += u64::from(has_reloaded || view.incarnation != node.view.incarnation);
         if matches!(received, [(_, Message::Log(log::Message::Prepare { .. }))])
             && node.view.is_fetching
@@ -360,9 +340,6 @@ impl World {
         if !received.is_empty() {
             node.votes.check_held(host)?;
         }
-        if !has_reloaded && [node.view.health, view.health] == [Health::Recovering; 2] {
-            check_use_is_saved(host, received)?;
-        }
         if node.is_rolled_back && view.incarnation != node.view.incarnation {
             node.is_rolled_back = false;
             self.reach(Sometimes::RollbackDetected);
@@ -373,7 +350,7 @@ impl World {
         })?;
         self.reach_if(has_reloaded, Sometimes::SaveFailed);
         self.stop_if_recovered_from_stale_peer(at)?;
-        self.stop_at_undetectable_state_loss(at, &view)?;
+        self.stop_at_undetectable_state_loss(at)?;
         self.check_turn(at, &records)?;
         self.observe(at, view, false)?;
         records.iter().try_for_each(|record| self.observe_record(at, record))?;
@@ -424,6 +401,7 @@ impl World {
 
     fn observe(&mut self, at: usize, view: View, is_start: bool) -> Step {
         let before = self.oracle.nodes[at].view;
+        self.oracle.is_created = self.oracle.is_created || self.machines[at].host().is_some_and(Host::has_accepted);
         if view == before && !is_start {
             return Ok(());
         }
@@ -435,9 +413,8 @@ impl World {
         ensure(!view.has_state || view.health == Health::Voting && view.is_acceptor_intact, rule::READY, || {
             format!("node {}: {view}", host.id())
         })?;
-        oracle.witnesses.observe(host.id(), &view, self.now);
         node.highest = (node.highest.0.max(view.promised), node.highest.1.max(view.rank));
-        oracle.has_held_data |= view.has_data;
+        oracle.is_created |= view.committed > 0;
         replicated(host).check_invariants();
         if let Some(epoch) = view.leads {
             if before.leads.or(before.campaigns) == view.leads && view.committed > before.committed.max(view.snapshot) {

@@ -23,7 +23,7 @@ pub(super) struct Setup {
     pub(super) members: usize,
     /// Whether the faults concentrate on two activities, such as elections and log repair.
     is_themed: bool,
-    /// Whether the first start has `--new`.
+    /// Whether the first start has `--new`. Otherwise the operator calls `cluster.init`.
     pub(super) is_new: bool,
     /// Whether the seals are on another disk.
     pub(super) has_seal_disk: bool,

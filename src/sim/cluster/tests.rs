@@ -70,16 +70,13 @@ mod rare_states {
     /// A name, the number of initial members, the faults that lead to the state, and whether a run's report shows it.
     struct RareState(&'static str, u32, &'static [Action], fn(&Report) -> bool);
 
-    const STATES: [RareState; 7] = [
+    const STATES: [RareState; 6] = [
         RareState("FullDiskDuringChange", 2, &[Action::FullDisk, Action::Add], |Report { events, .. }| {
             events.match_indices("fault: full disk, at ").any(|(at, fault)| {
                 let view = events[..at].rsplit_once(&format!(" {}: ", &events[at + fault.len()..][.."node 1".len()]));
                 view.and_then(|(_, view)| view.lines().next())
                     .is_some_and(|view| view.contains("leader, changing members"))
             })
-        }),
-        RareState("SoleMemberBootstrapsAgain", 1, &[Action::Wipe], |Report { events, .. }| {
-            events.contains(Sometimes::SecondBootstrap.name())
         }),
         RareState("ItemIsDeliveredAgain", 1, &[], |Report { events, .. }| events.contains(r#""deliveries":2"#)),
         RareState("BothMembersWipedBesideJoiner", 2, &[Action::Wipe, Action::Add], |Report { events, .. }| {

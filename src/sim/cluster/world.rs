@@ -53,6 +53,7 @@ pub(super) enum Event {
     Echo { at: usize, arrival: Box<Arrival> },
     Client(ClientEvent),
     Stray { until: u64 },
+    Init,
     RandomFault,
     AimedFault { at: usize },
     Branch { seed: u64 },
@@ -106,9 +107,6 @@ impl World {
             (machine.is_in_use, machine.is_new) = (old.exists(), false);
             if machine.is_in_use {
                 Image::of(&old)?.write_to(&machine.dir)?;
-            } else if oracle.initial.contains(machine.id) {
-                // This initial member has no old data directory, so treat it as wiped.
-                oracle.witnesses.disk_replaced(machine.id, true);
             }
         }
         let mut queue = Queue::new();
@@ -149,6 +147,7 @@ impl World {
             self.after(delay, Event::Start { at, boot: 0 });
         }
         self.start_clients();
+        self.after(SECOND / 10, Event::Init);
         self.after(0, Event::Network(NetworkEvent::CheckTimeouts));
         self.schedule_fault();
         self.impair_methods();
@@ -190,6 +189,7 @@ impl World {
                 self.wake_for_input(at);
             }
             Event::Stray { until } => self.step_stray(until)?,
+            Event::Init => self.initialize(),
             _ if !self.is_fault_phase() => {}
             Event::Start { at, boot } if self.machines[at].boot == boot => self.start(at)?,
             Event::Crash { at, boot, crash } if self.machines[at].runs(boot) => self.crash(at, crash)?,

@@ -33,6 +33,7 @@ impl World {
         let id = self.nodes[at].id;
         self.subjects.check(|subject| subject.on_save(id, &records))?;
         if let Some(harmed) = harmed {
+            self.nodes[at].was_harmed = true;
             self.tally.distrusted += u64::from(harmed.noticed);
             self.tally.quarantined += u64::from(harmed.noticed);
             self.note(Some(at), Kind::Quarantine, || About::text(format!("disk fault takes effect: {harmed:?}")));

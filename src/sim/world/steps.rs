@@ -20,6 +20,11 @@ use crate::check::{BoardCall, BrokenInvariant, Call, NodeIdentity, Verdict};
 use crate::faults::Fault;
 use crate::trace::{About, Kind};
 
+/// For how many ticks the operator's request to create the cluster holds.
+const INIT_TICKS: u64 = 100;
+/// This simulator has no transport. A restarted node gives up on its silent peers after this many ticks.
+const GIVE_UP_TICKS: u64 = 30;
+
 impl World {
     /// Gives one input to a node, if it is up.
     pub(super) fn input(&mut self, at: usize, input: Input) -> Verdict {
@@ -170,6 +175,7 @@ impl World {
             }
             Input::Snapshot(_) | Input::Tick => {}
         }
+        let has_first_disk = !self.nodes[at].was_harmed;
         let Some(host) = self.nodes[at].host.as_mut() else { return Ok(None) };
         host.strong_mut().into_iter().for_each(|strong| strong.set_clock(self.now * TICK_MS));
         match input {
@@ -201,7 +207,16 @@ impl World {
                     strong.snapshot_written(*due, out);
                 }
             }
-            Input::Tick => host.on_tick(out),
+            Input::Tick => {
+                // The operator creates the cluster at the nodes that still have their first disk.
+                if !self.is_new && has_first_disk && !self.has_committed {
+                    host.request_init(INIT_TICKS);
+                }
+                let has_given_up = host.strong().is_some_and(|strong| strong.now_ticks() >= GIVE_UP_TICKS);
+                host.set_unreachable(|_| has_given_up);
+                host.on_tick(out);
+                self.has_committed |= host.strong().is_some_and(|strong| strong.applied() > 0);
+            }
             Input::Restart => host.restart(out),
         }
         Ok(None)

@@ -76,7 +76,7 @@ pub fn new_cluster(
     Ok((cluster, aside))
 }
 
-/// Leaves a stopped node without state. Unlike one with an empty directory, it never bootstraps a cluster by itself. Returns
+/// Leaves a stopped node without state. Unlike one with an empty directory, it refuses to create a cluster. Returns
 /// where the former state is kept.
 ///
 /// # Errors
@@ -89,10 +89,7 @@ pub fn discard(dir: &Path, seal_dir: Option<&Path>) -> Result<PathBuf, RecoverEr
             |file: &PathBuf| fs::rename(file, aside.join(file.file_name().unwrap_or_default())).map_err(io_error(file));
         state_files(dir)?.iter().try_for_each(rename)
     })?;
-    let records = [
-        RecoveryRecord::Cluster(Box::new(Stored { is_used: true, ..Stored::default() })),
-        RecoveryRecord::Forget { parts: Part::ALL.into() },
-    ];
+    let records = [RecoveryRecord::Cluster(Box::default()), RecoveryRecord::Forget { parts: Part::ALL.into() }];
     Sqlite::open_with(dir, node, seal_dir)?.write(&records.map(Record::Recovery), "", true)?;
     Ok(aside)
 }
@@ -152,7 +149,7 @@ fn plan(
     };
 
     let cluster = Cluster { id: Some(new.id), initial: Members::new([node]), view: None };
-    let stored = Stored { cluster, generation: *generation, addresses, is_used: true };
+    let stored = Stored { cluster, generation: *generation, addresses };
     let epoch = Ballot { round: log.promised.map_or(0, |epoch| epoch.round).max(last.epoch) + 1, node };
     let mut records = vec![
         Record::Recovery(RecoveryRecord::Cluster(Box::new(stored))),

@@ -3,30 +3,73 @@
 use std::fs;
 use std::time::Duration;
 
-use crate::support::cluster::{Cluster, THREE};
-use crate::support::wait_for;
+use serde_json::{Value as Json, json};
+use synod::protocol::faults::UNAVAILABLE;
 
-#[test]
-fn bootstrap_completes_when_a_node_is_emptied_before_the_last_one_starts() {
-    let mut cluster = Cluster::new(3);
-    cluster.start(&[1, 2], &THREE, &[]);
-    wait_for("node 2 to wait only for node 3", || cluster.status(2)["memory"]["blank_until"] == serde_json::json!([3]));
-    cluster.wipe(&[1]);
-    cluster.start(&[1, 3], &THREE, &[]);
-    assert_one_cluster(&cluster);
+use crate::support::cluster::{Cluster, THREE};
+use crate::support::nodes::fault;
+use crate::support::process::Ran;
+use crate::support::{security, wait_for};
+
+/// How long a test checks that no read is served. This is longer than a bootstrap and an election take on loopback.
+const WINDOW: Duration = Duration::from_secs(1);
+
+fn init(cluster: &Cluster, node: u32) -> Ran {
+    cluster.sh(&format!("synod init --connect {}", cluster.address(node)))
 }
 
 #[test]
-fn bootstrap_completes_when_nodes_are_emptied_before_the_first_write() {
-    for emptied in [&[3][..], &[1, 2], &[2, 3]] {
-        let mut cluster = Cluster::new(3);
-        cluster.start(&THREE, &THREE, &[]);
-        cluster.wait_until_voting(&THREE);
-        cluster.leader(1);
-        cluster.wipe(emptied);
-        cluster.start(emptied, &THREE, &[]);
-        assert_one_cluster(&cluster);
+fn init_creates_a_cluster_once_and_only_with_every_member() {
+    let mut cluster = Cluster::new(3);
+    cluster.start(&[1, 2], &THREE, &[]);
+    let early = fault(cluster.call::<Json>(1, "cluster.init", &(json!({ "deadline_ms": 500 }),)));
+    assert!(early.code == UNAVAILABLE.code && early.string.contains("3 that they are empty"), "{early}");
+    cluster.start(&[3], &THREE, &[]);
+    cluster.assert_no_read(1, "k", WINDOW);
+    assert_eq!(init(&cluster, 2).success(), ["Created a cluster with the members 1, 2, 3."]);
+    assert_one_cluster(&cluster);
+    let again = init(&cluster, 3);
+    assert!(again.code == Some(1) && again.stderr.contains("already knows of the cluster"), "{again:?}");
+}
+
+#[test]
+fn members_that_start_before_their_disks_are_mounted_wait_and_lose_nothing() {
+    let mut cluster = Cluster::with_data(3, &[]);
+    cluster.kill(&THREE);
+    cluster.run("for n in 1 2 3; do mv $n real-$n; done");
+    cluster.start(&THREE, &THREE, &[]);
+    cluster.assert_no_read(1, "k", WINDOW);
+    let second = cluster.call::<Json>(2, "propose", &("second", "i", json!({ "deadline_ms": 200 })));
+    assert_eq!(fault(second).code, UNAVAILABLE.code);
+
+    wait_for("the advice in the log", || cluster.read_log(1).contains("synod init"));
+    let doctor = cluster.sh(&format!("synod doctor --connect {}", cluster.address(1))).stdout;
+    for text in [cluster.read_log(1), security::page(cluster.port(1), "/readyz"), doctor] {
+        assert!(text.find("mounted").unwrap() < text.find("synod init").unwrap(), "{text}");
+        assert!(!text.contains("synod recover"), "{text}");
     }
+
+    // One mounted disk is enough to prevent a second cluster.
+    cluster.kill(&[3]);
+    cluster.run("rm -r 3 && mv real-3 3");
+    cluster.start(&[3], &THREE, &[]);
+    assert_eq!(init(&cluster, 1).code, Some(1));
+    cluster.kill(&[1, 2]);
+    cluster.run("for n in 1 2; do rm -r $n && mv real-$n $n; done");
+    cluster.start(&[1, 2], &THREE, &[]);
+    cluster.assert_intact(&THREE);
+}
+
+#[test]
+fn the_option_new_is_an_error_at_the_second_start() {
+    let mut cluster = Cluster::bootstrap(1, &[1]);
+    cluster.put(1, "k", "kept");
+    cluster.terminate(1);
+    cluster.spawn(1, &[1], &["--new"]);
+    assert_eq!(cluster.exit_code(1), Some(2));
+    assert!(cluster.read_log(1).contains("start the node without --new"));
+    cluster.start(&[1], &[1], &[]);
+    assert_eq!(cluster.get(1, "k").as_deref(), Some("kept"));
 }
 
 #[track_caller]

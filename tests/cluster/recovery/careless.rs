@@ -311,6 +311,7 @@ impl Operator<'_> {
 fn run_seed(seed: u64) {
     let (clients, has_seals, mut cluster) = (Arc::new(PinnedClients::default()), seed % 2 == 1, Cluster::new(5));
     THREE.into_iter().for_each(|node| start(&mut cluster, node, has_seals));
+    cluster.init(1);
     cluster.fill();
     clients.clusters.lock().insert(cluster.id(&THREE));
     cluster.run(&format!("synod backup --connect {} backup", cluster.address(1)));

@@ -114,6 +114,7 @@ fn a_node_that_lost_its_cluster_file_does_not_treat_contacts_as_members() {
 fn nodes_with_the_same_options_bootstrap_if_listed_and_otherwise_wait_to_be_added() {
     let mut cluster = Cluster::new(3);
     cluster.start(&[1, 2, 3], &[1, 2], &["--join-if-unlisted"]);
+    cluster.init(1);
     cluster.put(1, "k", "kept");
     cluster.add(1, 3);
     assert_eq!(cluster.get(3, "k").as_deref(), Some("kept"));

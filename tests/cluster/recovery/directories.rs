@@ -15,6 +15,8 @@ use serde_json::{Value as Json, json};
 use synod::rpc::client::Client;
 use synod_testkit::sample_or_full;
 
+use super::distance::relay;
+use super::mistakes::wait_for_problem;
 use super::writes::{JOURNAL, Kind};
 use crate::support::cluster::{Cluster, THREE};
 use crate::support::load::StopOnDrop;
@@ -100,6 +102,79 @@ fn old_copies_name_their_witness_and_lose_no_write_that_it_has_missed() {
     [2, 1].into_iter().for_each(|node| cluster.correct(node, &[]));
     Kind::ALL.into_iter().zip(&names).for_each(|(kind, names)| cluster.assert_kept(3, kind, names));
     cluster.assert_nothing_was_invalidated();
+}
+
+/// The copies lack the file `origin`, like a snapshot of the whole disk, so only the witness can reveal them.
+#[test]
+fn old_copies_wait_for_a_distant_witness() {
+    let mut cluster = Cluster::with_data(3, &[]);
+    cluster.make_old_copies(&[1, 2], &THREE, 3, &[]);
+    cluster.kill(&[3]);
+    assert_eq!(cluster.propose(1, "missed", "first"), "first");
+    cluster.kill(&[1, 2]);
+    cluster.run("for n in 1 2; do mv $n real-$n && mv old-$n $n && rm $n/origin; done");
+    let relays = THREE.map(|node| (node, relay(cluster.address(node), Duration::from_millis(250))));
+    cluster.proxies = relays[..2].iter().cloned().collect();
+    cluster.start(&[3], &THREE, &[]);
+    cluster.proxies = relays[2..].iter().cloned().collect();
+    cluster.start(&[1, 2], &THREE, &[]);
+    wait_for("the witness's report", || {
+        let second = cluster.call::<Json>(1, "propose", &("second", "missed", json!({ "deadline_ms": 200 })));
+        assert!(second.is_err(), "{second:?}");
+        [1, 2].into_iter().all(|node| cluster.incarnation(node) != 0)
+    });
+    [1, 2].into_iter().for_each(|node| cluster.correct(node, &[]));
+    assert_eq!(cluster.propose(1, "missed", "second"), "first");
+}
+
+/// Returns a cluster whose node 1 runs on a copy that lacks the value `new`. Node 3 lacks it too, and node 2 is down.
+fn cluster_with_a_copy_and_no_witness() -> Cluster {
+    let mut cluster = Cluster::with_data(3, &[]);
+    cluster.kill(&[3]);
+    cluster.put(1, "k", "old");
+    cluster.terminate(1);
+    cluster.run("cp -a 1 copy");
+    cluster.start(&[1], &THREE, &[]);
+    cluster.put(1, "k", "new");
+    cluster.kill(&[1, 2]);
+    cluster.run("rm -r 1 && cp -a copy 1");
+    cluster.start(&[1, 3], &THREE, &[]);
+    wait_for_problem(&cluster, 1, "copied_directory", false);
+    cluster
+}
+
+#[test]
+fn a_copy_waits_for_every_member_even_after_a_restart() {
+    let mut cluster = cluster_with_a_copy_and_no_witness();
+    cluster.assert_no_read(3, "k", WINDOW);
+    cluster.kill(&[1]);
+    cluster.start(&[1], &THREE, &[]);
+    cluster.assert_no_read(1, "k", WINDOW);
+    cluster.start(&[2], &THREE, &[]);
+    assert_eq!(cluster.get(1, "k").as_deref(), Some("new"));
+}
+
+#[test]
+fn the_doctor_gives_a_copy_the_way_out_if_a_member_is_gone() {
+    let mut cluster = cluster_with_a_copy_and_no_witness();
+    let report = cluster.doctor(&[1, 3]);
+    assert_eq!(report["findings"][0]["name"], "copied_directory", "{report}");
+    assert_eq!(report["last_resort"][1]["loses_data"], true, "{report}");
+    cluster.run_repair(&report["last_resort"], &|cluster, machine| cluster.start(&[machine], &THREE, &[]));
+    assert_eq!(cluster.get(3, "k").as_deref(), Some("old"));
+}
+
+#[test]
+fn a_cluster_that_was_copied_as_a_whole_starts_and_is_then_no_copy() {
+    let mut cluster = Cluster::with_data(3, &[]);
+    cluster.kill(&THREE);
+    cluster.run("for n in 1 2 3; do mv $n old-$n && cp -a old-$n $n; done");
+    cluster.start(&THREE, &THREE, &[]);
+    cluster.assert_nothing_was_invalidated();
+    wait_for("the records", || THREE.into_iter().all(|node| !synod::store::origin::is_copy(&cluster.data(node))));
+    cluster.kill(&THREE);
+    cluster.start(&[1, 2], &THREE, &[]);
+    assert_eq!(cluster.get(1, "k").as_deref(), Some("kept"));
 }
 
 #[test]
@@ -259,6 +334,9 @@ fn run_seed(seed: u64) {
     let (&witness, others) = members.split_last().unwrap();
     let (mut cluster, mut rng) = (Cluster::new(witness as u16 + 1), Pcg64Mcg::seed_from_u64(seed));
     eprintln!("seed {seed}");
+    if seed % 4 == 2 {
+        cluster.proxies.insert(witness, relay(cluster.address(witness), Duration::from_millis(100)));
+    }
     cluster.start(&members, &members, &[&flags[..], &["--new"]].concat());
     cluster.fill();
     cluster.make_old_copies(others, &members, witness, &flags);

@@ -153,7 +153,7 @@ fn the_fast_ballot_resumes_after_a_restore_and_a_replacement() {
     for restorer in [SYNOD.into(), binary_of("57fec12")] {
         let mut cluster = Cluster::new(4);
         cluster.program = restorer;
-        cluster.start(&THREE, &THREE, &[]);
+        cluster.start(&THREE, &THREE, &["--new"]);
         cluster.fill();
         let synod = cluster.program.display().to_string();
         cluster.run(&format!("{synod} backup --connect {} backup", cluster.address(1)));

@@ -19,6 +19,7 @@ impl Cluster {
     pub(super) fn with_data(machines: u16, flags: &[&str]) -> Self {
         let mut cluster = Self::new(machines);
         cluster.start(&THREE, &THREE, flags);
+        cluster.init(1);
         cluster.fill();
         cluster
     }

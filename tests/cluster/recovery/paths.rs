@@ -16,6 +16,7 @@ fn stopped(program: PathBuf) -> Cluster {
     let mut cluster = Cluster::new(3);
     cluster.program = program;
     cluster.start(&THREE, &THREE, &SEAL);
+    cluster.init(1);
     cluster.fill();
     cluster.kill(&THREE);
     cluster.program = SYNOD.into();

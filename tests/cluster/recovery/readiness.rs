@@ -33,13 +33,10 @@ fn a_wiped_node_is_ready_only_with_all_posts_and_keys() {
     cluster.wait_until_ready(&THREE);
     cluster.post_many(&THREE, DECISIONS);
     cluster.write_many(1, Kind::DhtKey, DECISIONS);
-    // The eventual board and the hash table use no votes, so a cluster with only such data survives even the loss of
-    // two disks.
-    for wiped in [&[1, 2][..], &[3], &[1], &[2]] {
-        let node = wiped[0];
-        cluster.wipe(wiped);
-        cluster.start(wiped, &THREE, &[]);
-        cluster.wait_until_ready(wiped);
+    for node in [3, 1, 2] {
+        cluster.wipe(&[node]);
+        cluster.start(&[node], &THREE, &[]);
+        cluster.wait_until_ready(&[node]);
         assert_eq!(cluster.count_posts(node), 3 * DECISIONS);
         let keys: usize = cluster
             .database(node)

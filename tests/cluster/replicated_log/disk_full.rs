@@ -114,6 +114,7 @@ fn a_node_survives_a_full_btrfs() {
     let words = format!("{MOUNT} && head -c 30M /dev/urandom > \"$0/filler\" && exec \"$@\"");
     nodes.run_under(0, ["unshare", "-m", "sh", "-c", &words, &data]);
     nodes.start_stopped_nodes();
+    nodes.init();
     leader(&nodes);
     let database = path_on_disk(&mut nodes, 0, "node.db");
     let sync = || assert!(Command::new("sync").arg("-f").arg(&database).status().unwrap().success());
@@ -202,6 +203,7 @@ fn on_small_disks(count: u16, run: &str) -> Nodes {
         nodes.run_under(node, ["unshare", "-rm", "sh", "-c", &words, data.to_str().unwrap()]);
     }
     nodes.start_stopped_nodes();
+    nodes.init();
     leader(&nodes);
     nodes
 }

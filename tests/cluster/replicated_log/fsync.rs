@@ -41,6 +41,7 @@ fn kill_at(syncs: impl IntoIterator<Item = u64>) {
         wipe(&nodes);
         let words = strace(&nodes, &format!("signal=SIGKILL:when={sync}"));
         nodes.run_under(0, words);
+        nodes.set_args(0, &["--new".into()]);
         nodes.spawn(0);
         let acknowledged = write_until_exit(&mut nodes, OPERATIONS);
         killed += usize::from(acknowledged < OPERATIONS);
@@ -62,6 +63,7 @@ fn a_sync_that_fails_stops_the_node_and_nothing_is_acknowledged_after_it() {
         wipe(&nodes);
         let words = strace(&nodes, &format!("error=EIO:when={sync}"));
         nodes.run_under(0, words);
+        nodes.set_args(0, &["--new".into()]);
         nodes.spawn(0);
         // Several threads may share the writes, and one of them must reach this sync.
         let acknowledged = write_until_exit(&mut nodes, 10 * OPERATIONS);
@@ -110,7 +112,9 @@ fn write_until_exit(nodes: &mut Nodes, operations: u64) -> u64 {
 #[track_caller]
 fn assert_recovers(nodes: &mut Nodes, acknowledged: u64, case: &str) {
     nodes.run_under(0, [""; 0]);
+    nodes.set_args(0, &[]);
     nodes.start(0);
+    nodes.init();
     let found = get(nodes, &[0], "k").map_or(0, |(value, version)| {
         assert_eq!(value, version.to_string(), "{case}");
         version

@@ -65,8 +65,8 @@ pub(super) enum Report {
     /// The state of a voting node. Its configuration is derived from the first `visible` entries, which is the whole
     /// log unless a defect is enabled.
     Answer { promised: Epoch, log: Log, visible: u8 },
-    /// The response of a non-voting node, with the initial members that it knows or would bootstrap with.
-    Abstention { is_unused: bool, initial: Option<Set> },
+    /// The response of a non-voting node.
+    Abstention,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -269,21 +269,16 @@ impl Node {
         self.learn_identity(Identity { initial: Some(self.options.contacts), id: None });
     }
 
-    /// The initial members that this node has, or would bootstrap with.
-    pub(super) fn initial(&self) -> Option<Set> {
-        self.identity.initial.or_else(|| (!self.options.joins).then_some(self.options.contacts))
-    }
-
     fn report(&self) -> Option<Report> {
         let Self { promised, log, .. } = *self;
         Some(match (&self.role, self.corrupt) {
             (Role::Empty { .. }, _) => return None,
-            (Role::Recovering { .. }, _) => Report::Abstention { is_unused: log.is_unused(), initial: self.initial() },
+            (Role::Recovering { .. }, _) => Report::Abstention,
             (_, None) => Report::Answer { promised, log, visible: log.len() },
             (_, Some(position)) if self.has_bug(Defect::CorruptNodeResponds) => {
                 Report::Answer { promised, log, visible: position - 1 }
             }
-            (_, Some(_)) => Report::Abstention { is_unused: false, initial: self.initial() },
+            (_, Some(_)) => Report::Abstention,
         })
     }
 
@@ -293,20 +288,12 @@ impl Node {
         if self.has_bug(Defect::SoleMemberTrustsItself) && self.configuration().nodes() == Set::of(&[self.id]) {
             return Some((self.promised, self.log));
         }
-        let initial = self.initial()?;
-        let (mut highest, mut best, mut is_unused) = (self.promised, None::<(Log, u8)>, true);
-        let responded = reports.matching(Option::is_some);
-        for from in responded {
-            match reports[from]? {
-                Report::Answer { promised, log, visible } => {
-                    highest = highest.max(promised);
-                    is_unused &= log.is_unused();
-                    if best.is_none_or(|(best, _)| log.rank() > best.rank()) {
-                        best = Some((log, visible));
-                    }
-                }
-                Report::Abstention { is_unused: theirs, initial: list } => {
-                    is_unused &= theirs && (list == Some(initial) || !initial.contains(from));
+        let (mut highest, mut best) = (self.promised, None::<(Log, u8)>);
+        for report in reports.values().flatten() {
+            if let Report::Answer { promised, log, visible } = *report {
+                highest = highest.max(promised);
+                if best.is_none_or(|(best, _)| log.rank() > best.rank()) {
+                    best = Some((log, visible));
                 }
             }
         }
@@ -319,16 +306,13 @@ impl Node {
             };
             configuration.is_covered_by(voters_reporting)
         });
-        let others = initial.without(self.id);
-        let has_witness = if self.has_bug(Defect::NonMemberReportsUnused) { responded } else { others } != Set::EMPTY;
-        let is_bootstrap = is_unused && has_witness && responded.includes(others);
-        (are_enough || is_bootstrap).then(|| (highest, best.map_or_else(Log::default, |(log, _)| log)))
+        best.filter(|_| are_enough).map(|(log, _)| (highest, log))
     }
 
     pub(super) fn readmit(&mut self) {
         if let Some((promised, log)) = self.readmission() {
             (self.promised, self.log, self.role) = (promised, log, Role::Follower);
-            self.learn_identity(Identity { initial: self.initial(), id: None });
+            self.learn_identity(self.identity);
         }
     }
 

@@ -4,7 +4,7 @@ use stateright::Property;
 
 use super::log::{Entry, Log};
 use super::node::{Node, Role};
-use super::{Action, Budget, Scenario, State};
+use super::{Action, Budget, Scenario, Start, State};
 use crate::quorum::{NodeId, PerNode, Set};
 
 /// No two commits contradict each other.
@@ -48,7 +48,6 @@ fn is_durable(scenario: &Scenario, state: &State) -> bool {
 /// Restarts every node, and clears the state that the liveness check ignores, so that the check runs only once for each
 /// combination of disk contents.
 pub(super) fn end_faults(scenario: &Scenario, state: &mut State) {
-    let is_unused = scenario.is_unused(state);
     for id in scenario.nodes {
         let node = &mut state.nodes[id];
         node.role = match node.role {
@@ -57,7 +56,7 @@ pub(super) fn end_faults(scenario: &Scenario, state: &mut State) {
             _ => Role::Follower,
         };
     }
-    state.budget = if is_unused { scenario.budget } else { Budget::NONE };
+    state.budget = Budget::NONE;
     (state.delayed, state.history.epochs, state.history.lost, state.is_healed) = (None, 0, Set::EMPTY, true);
 }
 
@@ -76,18 +75,16 @@ fn is_live(scenario: &Scenario, state: &State, up: Set) -> bool {
     let mut pending =
         pending.filter_map(|entry| if let Entry::Members(members) = entry { Some(members) } else { None });
     let has_majorities = suffices(acknowledged.configuration(scenario.initial).new) && pending.all(suffices);
-    has_majorities || (up.includes(scenario.initial) && is_bootstrapping(scenario, state))
+    has_majorities || (up.includes(scenario.initial) && awaits_init(scenario, state))
 }
 
-/// Whether the cluster can still complete its bootstrap. Before the first write, the initial members make progress if
-/// all are up, however many have lost their state.
-fn is_bootstrapping(scenario: &Scenario, state: &State) -> bool {
-    let members = || scenario.initial.iter().map(|id| &state.nodes[id]);
-    let know_the_list = members().any(|node| node.identity.initial.is_some())
-        || members().all(|node| node.initial() == Some(scenario.initial));
-    let is_lost_sole_member =
-        scenario.initial.len() == 1 && members().any(|node| matches!(node.role, Role::Recovering { .. }));
-    scenario.is_unused(state) && know_the_list && !is_lost_sole_member && members().all(|node| node.corrupt.is_none())
+/// Whether no node knows of a cluster, and all its initial members are empty and list each other.
+fn awaits_init(scenario: &Scenario, state: &State) -> bool {
+    let is_waiting = |node: &Node| matches!(node.role, Role::Empty { .. }) && node.options.contacts == scenario.initial;
+    scenario.start == Start::Empty
+        && state.history.ids == 0
+        && state.nodes.values().all(|node| node.identity.initial.is_none())
+        && scenario.initial.iter().all(|id| is_waiting(&state.nodes[id]))
 }
 
 /// Runs the nodes in `up` without faults: they recover, and then campaign in turn. Returns whether one commits a write
@@ -105,8 +102,8 @@ fn makes_progress(scenario: &Scenario, mut state: State, up: Set) -> bool {
             state.nodes[id].corrupt = None;
         }
         send(state, id);
-        if state.nodes[id].may_bootstrap() {
-            state.nodes[id].bootstrap();
+        if scenario.may_init(state, &state.nodes[id]) {
+            scenario.initial.iter().for_each(|invited| state.nodes[invited].bootstrap());
         }
         state.nodes[id].readmit();
     }
@@ -179,13 +176,6 @@ pub(super) const MESSAGE_OUTLIVES_SENDER: Witness =
         state.delayed.is_some_and(|message| {
             message.identity.initial.is_some() && state.nodes[message.from].identity.initial.is_none()
         })
-    });
-
-pub(super) const MAJORITY_RECOVERING: Witness =
-    ("a bootstrap goes on while a majority is recovering", |scenario, state| {
-        let recovering = scenario.nodes.select(|id| matches!(state.nodes[id].role, Role::Recovering { .. }));
-        recovering.is_majority_of(scenario.initial)
-            && recovering.iter().any(|id| state.nodes[id].readmission().is_some())
     });
 
 pub(super) const UNAVAILABLE: Witness = ("too much is lost, and the cluster waits", |scenario, state| {

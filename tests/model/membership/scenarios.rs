@@ -1,8 +1,8 @@
 //! The bounded scenarios to explore. Each bug must fail in a scenario that the correct protocol passes.
 
 use super::properties::{
-    ALL_ACKNOWLEDGED, ALL_RECOVERED, ALL_REPLACED, JOINT_ELECTION, JOINT_READMISSION, MAJORITY_RECOVERING,
-    MESSAGE_OUTLIVES_SENDER, MUTUAL_REPAIR, UNAVAILABLE,
+    ALL_ACKNOWLEDGED, ALL_RECOVERED, ALL_REPLACED, JOINT_ELECTION, JOINT_READMISSION, MESSAGE_OUTLIVES_SENDER,
+    MUTUAL_REPAIR, UNAVAILABLE,
 };
 use super::{Budget, Defect, Scenario, Start};
 use crate::quorum::Set;
@@ -60,7 +60,6 @@ fn three_nodes_bootstrap() {
     verify(Scenario {
         // By symmetry one faulty node suffices, since there is only one campaign.
         faulty: Set::up_to(1),
-        witnesses: &[ALL_RECOVERED, MAJORITY_RECOVERING],
         ..bootstrap(3, 3, Budget { campaigns: 1, wipes: 1, ..ONE_WRITE })
     });
 }
@@ -73,6 +72,23 @@ fn three_nodes_bootstrap_with_two_wipes() {
         any_options: false,
         ..bootstrap(3, 3, Budget { campaigns: 1, wipes: 2, ..ONE_WRITE })
     });
+}
+
+const ALL_WIPED: Scenario = Scenario {
+    start: Start::Used,
+    any_options: true,
+    witnesses: &[UNAVAILABLE],
+    ..running(2, 2, Budget { campaigns: 1, wipes: 2, ..ONE_WRITE })
+};
+
+#[test]
+fn members_that_are_all_wiped_wait() {
+    verify(ALL_WIPED);
+}
+
+#[test]
+fn wiped_members_that_bootstrap_unasked_start_a_second_cluster() {
+    refute_in(ALL_WIPED, Defect::BootstrapsUnasked);
 }
 
 // Fixed members.
@@ -186,13 +202,8 @@ fn single_node_cluster_survives_two_membership_changes() {
 }
 
 #[test]
-fn bootstrap_without_listening_for_peers_starts_a_second_cluster() {
-    refute_in(FROM_ONE, Defect::BootstrapsWithoutListening);
-}
-
-#[test]
-fn non_member_that_reports_an_unused_cluster_loses_a_write() {
-    refute_in(FROM_ONE, Defect::NonMemberReportsUnused);
+fn a_wiped_first_member_that_bootstraps_unasked_starts_a_second_cluster() {
+    refute_in(FROM_ONE, Defect::BootstrapsUnasked);
 }
 
 const TWO_TO_ONE: Scenario = Scenario {

@@ -116,7 +116,7 @@ fn a_foreign_group_keeps_its_access_by_the_setgid_bit_and_a_failure_is_logged() 
         return;
     }
     cluster.wrapper = ["unshare", "-r"].map(String::from).into();
-    cluster.start(&[1], &[1], &["--decided-format=journal"]);
+    cluster.start(&[1], &[1], &["--new", "--decided-format=journal"]);
     let access_after_rotation = |mode: u32, instance: &str| {
         fs::set_permissions(&decided, Permissions::from_mode(mode)).unwrap();
         chown(&journal, None, Some(GROUP)).unwrap();

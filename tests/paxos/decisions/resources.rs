@@ -62,6 +62,7 @@ fn decided_files_do_not_use_up_the_inodes_that_the_database_needs() {
         { (cd "$0/decided" && touch $(seq -f %g.txt 500) 2>/dev/null); exec "$@"; }"#;
     nodes.run_under(0, ["unshare", "-rm", "sh", "-c", script, nodes.data_of(0).to_str().unwrap()]);
     nodes.start(0);
+    nodes.init();
     let has_metric = |line: &str| nodes.client(0).get("/metrics").unwrap().lines().any(|found| found == line);
     write(&nodes, "kv.put", &("k", 1));
     decide_many(&nodes, "a/", 600);

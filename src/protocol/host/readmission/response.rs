@@ -5,23 +5,24 @@ use std::ops::Bound::{Excluded, Unbounded};
 use crate::Out;
 use crate::durable::InstanceState;
 use crate::eventual::Eventual;
+use crate::host::directory::Status;
 use crate::host::{Host, bootstrap};
 use crate::overlay::Overlay;
 use crate::paxos::learner;
+use crate::recovery::Message as Recovery;
 use crate::recovery::message::{Inquiry, InquiryResponse, Page, Referral};
 use crate::recovery::state::Part;
-use crate::recovery::{Message as Recovery, PreVote};
 use crate::types::{Instance, NodeId};
 
-pub(super) fn respond(host: &Host, from: NodeId, inquiry: Inquiry, is_pre_vote: bool, out: &mut Out) {
+pub(super) fn respond(host: &Host, from: NodeId, inquiry: Inquiry, is_directory_check: bool, out: &mut Out) {
     let Inquiry { part, incarnation, after, learn, is_forced } = inquiry;
     let known = host.recovery.durable().heard.get(&from).map(|known| known.life.incarnation);
-    if !is_pre_vote && known != Some(incarnation) {
+    if !is_directory_check && known != Some(incarnation) {
         return out.ignore(from, "the request is not from the sender's current incarnation");
     }
     let (is_intact, log) = (is_intact(host, part), host.log().filter(|_| part == Part::Log));
     let is_salvaged = is_forced && (!is_intact || log.is_some_and(|log| !log.durable().votes()));
-    let responds = if is_pre_vote { can_readmit(host) } else { is_intact || is_salvaged };
+    let responds = if is_directory_check { can_readmit(host) } else { is_intact || is_salvaged };
     let learned = host.paxos.pending_page(learn.as_deref().filter(|_| responds)).map(Box::new);
     let sends_page = responds && may_send_open_instances(learned.as_deref());
     let page = match log {
@@ -34,7 +35,7 @@ pub(super) fn respond(host: &Host, from: NodeId, inquiry: Inquiry, is_pre_vote: 
     let retired = retired_prefixes_for(host, page.as_ref());
     let is_new_to_board = part == Part::Board && host.protocol::<Eventual>().is_some_and(|it| it.is_new(from));
     // A node that has lost all its state reports no boot IDs: they may come from a peer's start on a wrong directory.
-    let seen = if host.pre_vote() == Some(PreVote::StateLoss) { Vec::new() } else { host.recovery.seen_boots() };
+    let seen = if host.directory.status() == Status::Lost { Vec::new() } else { host.recovery.seen_boots() };
     let response = InquiryResponse {
         part,
         incarnation,
@@ -45,7 +46,7 @@ pub(super) fn respond(host: &Host, from: NodeId, inquiry: Inquiry, is_pre_vote: 
         is_salvaged,
         retired,
         is_new_to_board,
-        is_pre_vote,
+        is_directory_check,
         seen,
     };
     out.send(from, Recovery::Told(response));
@@ -53,7 +54,7 @@ pub(super) fn respond(host: &Host, from: NodeId, inquiry: Inquiry, is_pre_vote: 
 
 fn referral(host: &Host) -> Box<Referral> {
     let members = host.log().and_then(|log| log.durable().members_at(u64::MAX).cloned());
-    Box::new(Referral { members, initial: bootstrap::proposed_members(host), is_unused: bootstrap::is_unused(host) })
+    Box::new(Referral { members, initial: bootstrap::proposed_members(host) })
 }
 
 fn page(host: &Host, to: NodeId, part: Part, after: Option<&str>, omits_learned: bool) -> Option<Page> {
@@ -73,12 +74,14 @@ fn page(host: &Host, to: NodeId, part: Part, after: Option<&str>, omits_learned:
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
-/// Whether this node may send a page in response to a pre-vote. The page tells the requester that this node can restore
-/// every part that has votes. A node that lacks such a part sends no page, because it may need the requester's real
-/// directory for its own recovery.
+/// Whether this node may send a page in response to a directory check. The page tells the requester that this node can
+/// restore every part that has votes. A node that lacks such a part sends no page, because it may need the requester's
+/// real directory for its own recovery.
 fn can_readmit(host: &Host) -> bool {
     mutant!(RecoveringPeerReadmits => return is_intact(host, Part::Log));
-    host.pre_vote().is_none() && is_intact(host, Part::Log) && host.recovery.durable().has_acceptor_state()
+    host.directory.status() == Status::Accepted
+        && is_intact(host, Part::Log)
+        && host.recovery.durable().has_acceptor_state()
 }
 
 /// Whether this part of the state is intact, so that the node may send it to a recovering peer. The eventual board

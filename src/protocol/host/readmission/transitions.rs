@@ -124,7 +124,7 @@ fn is_log_current(host: &Host) -> bool {
 
 /// Whether the peers that have sent this part of their state intersect every quorum in which this node may have
 /// voted. A sole member has no peer to query, and waits for an operator.
-pub(super) fn has_enough_responses(host: &Host, part: Part) -> bool {
+pub(in crate::host) fn has_enough_responses(host: &Host, part: Part) -> bool {
     let has_peers = |members: &Members| members.others(host.id).next().is_some();
     configuration_of(host, part).sets().all(|set| has_peers(set) && host.recovery.has_enough_responses(part, set))
 }

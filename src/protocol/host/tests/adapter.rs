@@ -33,6 +33,10 @@ impl Adapter for HostAdapter {
         let disk = cluster.disks.entry(id).or_insert_with(Durable::empty);
         let context = StartContext { is_new, joins: !contacts.contains(id), random: cluster.rng.random(), progress: 0 };
         disk.begin(context).iter().for_each(|record| disk.apply(record));
+        if is_new {
+            // The server saves the initial members when it starts with `--new`.
+            disk.recovery.cluster.cluster.initial.get_or_insert_with(|| contacts.clone());
+        }
         let eventual = cluster.adapter.eventual;
         let registry = registry::Options { register: Some(Default::default()), eventual, ..Default::default() };
         let (paxos, strong) = (paxos::Options::default().for_service(), Some(strong::Options::default().for_service()));
@@ -70,6 +74,12 @@ impl Adapter for HostAdapter {
     fn tick(cluster: &mut HostCluster) {
         cluster.deliver_due();
         cluster.now += 1;
+        // The transport gives up at once on a peer that is down or cut off.
+        let running: BTreeSet<NodeId> = cluster.nodes.keys().copied().collect();
+        for (&id, host) in &mut cluster.nodes {
+            let is_cut = |peer| cluster.cuts.contains(&(id, peer)) || cluster.cuts.contains(&(peer, id));
+            host.set_unreachable(|peer| !running.contains(&peer) || is_cut(peer));
+        }
         cluster.tick_nodes();
         cluster.deliver_due();
     }
@@ -80,6 +90,7 @@ impl HostCluster {
     pub(super) fn of(members: &[u32], seed: u64) -> Self {
         let mut cluster = Self::empty(seed);
         members.iter().for_each(|id| cluster.boot(*id, members));
+        cluster.init(members[0]);
         cluster.until("bootstrap", |cluster| members.iter().all(|id| cluster.host(*id).cluster().id.is_some()));
         cluster
     }
@@ -105,6 +116,11 @@ impl HostCluster {
     pub(super) fn boot_as(&mut self, is_new: bool, id: u32, contacts: &[u32]) {
         self.adapter.arguments.insert(node(id), (is_new, Members::new(contacts.iter().copied().map(node)).unwrap()));
         self.start(node(id));
+    }
+
+    /// The operator's `synod init` at this node.
+    pub(super) fn init(&mut self, id: u32) {
+        self.step(node(id), |host, _| host.request_init(1000));
     }
 
     pub(super) fn stop(&mut self, ids: &[u32]) {

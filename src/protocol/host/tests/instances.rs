@@ -8,7 +8,7 @@ use crate::cluster::View;
 use crate::paxos::learner::Known;
 use crate::quorum::Configuration;
 use crate::recovery;
-use crate::recovery::state::PeerState;
+use crate::recovery::state::{Part, PeerState};
 use crate::testing::archive::MockSource;
 
 const THREE: [u32; 3] = [1, 2, 3];
@@ -131,7 +131,9 @@ fn fast_ballot_resumes_in_a_new_view_once_instances_are_copied() {
         assert_eq!(chosen_in(&mut cluster, id, id.into()), fast, "node {id}");
     }
     // A node copies the instances again after each start.
-    cluster.adapter.is_lost = Some(|message| matches!(message, Message::Recovery(recovery::Message::Told(_))));
+    cluster.adapter.is_lost = Some(
+        |message| matches!(message, Message::Recovery(recovery::Message::Told(response)) if response.part == Part::Single),
+    );
     cluster.boot(4, &[1]);
     cluster.run(100);
     assert_eq!(chosen_in(&mut cluster, 4, 5), ballot(1, 4));
@@ -218,6 +220,7 @@ fn bootstrap_adopts_the_restart_count_of_an_unused_member() {
     let mut cluster = HostCluster::empty(1);
     cluster.replace_disk(node(1), Durable { restarts: 1, ..Durable::empty() });
     THREE.into_iter().for_each(|id| cluster.boot(id, &THREE));
+    cluster.init(1);
     cluster.until("bootstrap", |cluster| THREE.into_iter().all(|id| cluster.votes(id)));
     assert_eq!(THREE.map(|id| cluster.host(id).restarts()), [1; 3]);
 }

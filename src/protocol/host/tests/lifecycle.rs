@@ -85,6 +85,7 @@ pub(crate) fn wiped_first_member_waits_for_former_peers_before_bootstrap() {
     cluster.stop(&[2, 3]);
     cluster.run(20);
     cluster.boot(1, &[1]);
+    cluster.init(1);
     cluster.run(40);
     [2, 3].into_iter().for_each(|id| cluster.boot(id, &[1]));
     cluster.until("readmission", |cluster| cluster.votes(1) && has_one_key(cluster, 1));
@@ -191,7 +192,7 @@ fn empty_node_that_calls_with_a_members_id_is_refused() {
         for round in 0..20 {
             let mut out = Out::default();
             cluster.nodes.get_mut(&node(1)).unwrap().on_call(sender.clone(), Blank.into(), &mut out);
-            let message = Refused { life, is_duplicate: is_running && round > 0 }.into();
+            let message = Refused { life, is_duplicate: is_running && round > 0, is_current: true }.into();
             assert_eq!(out.drain().next(), Some(Effect::Send { to: node(3), message }));
             cluster.step(node(1), Host::supervise);
             cluster.run(10);
@@ -207,81 +208,6 @@ fn initial_member_that_starts_late_learns_the_cluster_id() {
     cluster.boot_as(true, 3, &THREE);
     cluster.until("catch-up", |cluster| has_one_key(cluster, 3));
     assert_eq!(cluster.host(3).cluster(), cluster.host(1).cluster());
-}
-
-#[test]
-fn bootstrap_completes_if_any_nodes_are_wiped_before_the_first_write() {
-    for (ticks, emptied) in [1, 3, 8, 100].into_iter().flat_map(|ticks| (1..8).map(move |emptied| (ticks, emptied))) {
-        let mut cluster = HostCluster::empty(ticks);
-        cluster.adapter.delay = (1, 1);
-        THREE.into_iter().for_each(|id| cluster.boot(id, &THREE));
-        cluster.run(ticks);
-        for id in THREE.into_iter().filter(|id| emptied >> (id - 1) & 1 == 1) {
-            cluster.wipe(id);
-            cluster.boot(id, &THREE);
-        }
-        cluster.until("bootstrap", |cluster| THREE.into_iter().all(|id| cluster.votes(id)));
-        assert!((0..3).any(|_| cluster.put(1, "first")), "{ticks} {emptied}");
-    }
-}
-
-#[test]
-fn bootstrap_completes_if_the_source_of_a_recovering_node_is_emptied() {
-    for ticks in 0..40 {
-        let mut cluster = HostCluster::of(&[1, 2], 1);
-        cluster.adapter.delay = (2, 0);
-        for id in [1, 2] {
-            cluster.wipe(id);
-            cluster.boot(id, &[1, 2]);
-            cluster.run(ticks);
-        }
-        cluster.until("bootstrap", |cluster| cluster.votes(1) && cluster.votes(2));
-    }
-}
-
-#[test]
-fn wiped_nodes_do_not_bootstrap_again_after_a_write() {
-    let mut cluster = HostCluster::of(&THREE, 1);
-    assert!(cluster.put(1, "acknowledged"));
-    cluster.run(50);
-    for id in [1, 2, 3] {
-        cluster.wipe(id);
-        cluster.boot(id, &THREE);
-        cluster.run(if id == 2 { 300 } else { 0 });
-    }
-    cluster.run(300);
-    assert!(THREE.into_iter().all(|id| !cluster.votes(id)));
-}
-
-/// Nodes 1 and 2 return to copies from before any write. Only node 3 can tell them whether they have lost data.
-#[test]
-fn rolled_back_majority_bootstraps_again_only_if_the_cluster_was_never_used() {
-    for is_used in [false, true] {
-        let mut cluster = HostCluster::of(&THREE, 1);
-        let disks = cluster.disks.clone();
-        assert!(!is_used || cluster.put(1, "acknowledged"));
-        cluster.stop(&[1, 2]);
-        [1, 2].into_iter().for_each(|id| cluster.boot(id, &THREE));
-        cluster.run(100);
-        cluster.stop(&[1, 2]);
-        [1, 2].into_iter().for_each(|id| cluster.replace_disk(node(id), disks[&node(id)].clone()));
-        [1, 2].into_iter().for_each(|id| cluster.boot(id, &THREE));
-        cluster.run(100);
-        assert!([1, 2].into_iter().all(|id| cluster.host(id).identity().life.incarnation > 0));
-        cluster.wipe(3);
-        cluster.boot(3, &THREE);
-        cluster.run(300);
-        assert_eq!(THREE.map(|id| cluster.votes(id)), [!is_used; 3]);
-    }
-}
-
-#[test]
-fn empty_nodes_with_different_contact_lists_do_not_bootstrap() {
-    let mut cluster = HostCluster::empty(1);
-    cluster.boot(1, &[1, 2]);
-    [2, 3].into_iter().for_each(|id| cluster.boot(id, &THREE));
-    cluster.run(300);
-    assert!(THREE.into_iter().all(|id| !cluster.votes(id)));
 }
 
 /// This test does not set the measured latency, so only the election's back-off can lengthen the timeouts.
@@ -416,6 +342,7 @@ fn new_member_posts_although_a_peer_fails_right_after_its_addition() {
     let mut cluster = HostCluster::empty(1);
     cluster.adapter.eventual = Some(eventual::Options::default());
     [1, 2].into_iter().for_each(|id| cluster.boot(id, &[1, 2]));
+    cluster.init(1);
     assert!(cluster.put(1, "used"));
     for has_posted in [false, true] {
         cluster.adapter.is_lost = Some(|message| matches!(message, Message::Registered(_)));

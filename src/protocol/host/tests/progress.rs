@@ -21,6 +21,7 @@ fn a_proposal_during_the_bootstrap_does_not_block_it() {
     let mut cluster = HostCluster::empty(1);
     cluster.adapter.is_lost = Some(|message| matches!(message, Message::Recovery(_)));
     [1, 2, 3].into_iter().for_each(|id| cluster.boot_as(id == 1, id, &[1, 2, 3]));
+    cluster.init(2);
     cluster.run(10);
     cluster.ask(1, propose(0, "early"));
     cluster.run(2);
@@ -41,6 +42,7 @@ fn a_probe_from_a_former_peer_prevents_a_second_bootstrap() {
     let probe = crate::recovery::Message::Probe { life: identity.life, is_listed: false };
     let sender = Sender { from: node(2), generation: Some(host.generation()), identity: Some(identity) };
     host.on_call(sender, Message::Recovery(probe), &mut out);
+    host.request_init(1000);
     (0..500).for_each(|_| host.on_tick(&mut out));
     assert!(!host.strong().unwrap().log().votes());
 }
@@ -48,30 +50,7 @@ fn a_probe_from_a_former_peer_prevents_a_second_bootstrap() {
 #[test]
 fn an_empty_member_joins_a_bootstrap_although_another_is_down() {
     let (mut cluster, all) = (HostCluster::empty(1), [1, 2, 3, 4]);
-    cluster.adapter.is_lost = Some(|message| matches!(message, Message::Log(_)));
-    all.into_iter().for_each(|id| cluster.boot_as(id == 4, id, &all));
-    cluster.cut(node(3), node(4));
-    cluster.until("bootstrap", |cluster| cluster.votes(1) && cluster.votes(2));
-    cluster.stop(&[4]);
-    assert!(!cluster.votes(3));
-    cluster.adapter.is_lost = None;
-    assert!(cluster.put(1, "value"));
-}
-
-#[test]
-fn bootstrap_does_not_wait_for_joiners_known_only_to_other_nodes() {
-    let (mut cluster, all) = (HostCluster::empty(1), [1, 2]);
-    for (member, joiner) in [(1, 3), (2, 4)] {
-        cluster.boot(member, &all);
-        cluster.boot(joiner, &[member]);
-        cluster.run(20);
-        cluster.stop(&[member]);
-        cluster.wipe(member);
-        cluster.boot(member, &all);
-        cluster.run(20);
-        cluster.stop(&[member]);
-    }
-    all.into_iter().for_each(|id| cluster.boot(id, &all));
+    [1, 2, 3].into_iter().for_each(|id| cluster.boot_as(id < 3, id, &all));
     assert!(cluster.put(1, "value"));
 }
 

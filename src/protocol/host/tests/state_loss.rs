@@ -7,7 +7,7 @@ use super::*;
 use crate::log::entries::{Command, Entries};
 use crate::log::members::Membership;
 use crate::log::{self, LogSummary};
-use crate::recovery::message::{Inquiry, InquiryResponse, Log, Message as Recovery, Page, Referral};
+use crate::recovery::message::{Inquiry, InquiryResponse, Log, Message as Recovery, Page};
 use crate::recovery::state::{BootId, Corruption, DurableState, Part, PeerState, Record as Saved};
 use crate::recovery::{Identity, StartContext};
 
@@ -295,81 +295,6 @@ pub(crate) fn removed_member_is_queried_until_its_removal_is_chosen() {
     }
 }
 
-/// Both members were wiped while a third node was joining. That third node now has the only copy of the log.
-#[test]
-fn bootstrap_waits_for_a_caller_even_if_its_message_was_ignored() {
-    let life = BootId { start: 1, ..BootId::default() };
-    let notice = Message::from(Recovery::Remember { life: BootId::default(), progress: 0 });
-    let later_incarnation = BTreeMap::from([(node(1), LOST)]);
-    let ignored = [
-        (prepare(1, 5), BTreeMap::new()),
-        (Recovery::Progress { batches: 0 }.into(), later_incarnation.clone()),
-        (notice, later_incarnation),
-    ];
-    for ((message, incarnations), is_unused) in ignored.iter().flat_map(|call| [(call, false), (call, true)]) {
-        let (mut host, _) = inquiring_host(2, &Part::ALL);
-        let identity = Identity { life, incarnations: incarnations.clone(), ..Identity::default() };
-        let caller = Sender { identity: Some(Arc::new(identity)), ..sent_by(5, host.generation()) };
-        receive(&mut host, caller, message.clone());
-        (0..100).for_each(|_| _ = effects(&mut host, Host::on_tick));
-        abstain(&mut host, 2, true);
-        assert!(host.recovery().is_lost(Part::Log), "{message:?}");
-
-        let caller = sender_in(&host, (5, 0, false));
-        receive(&mut host, caller, prepare(1, 5));
-        abstain(&mut host, 5, is_unused);
-        assert_eq!(host.recovery().is_lost(Part::Log), !is_unused, "{message:?}");
-    }
-}
-
-/// Node 2 reports client data in a response that cannot readmit node 1, and then loses its own state. That response is
-/// the only remaining sign of the data.
-#[test]
-fn any_response_that_reports_client_data_prevents_a_repeated_bootstrap() {
-    let expected = || first_page(Part::Log, None);
-    let responses = [
-        InquiryResponse { incarnation: LOST, ..expected() },
-        InquiryResponse { is_pre_vote: true, ..expected() },
-        InquiryResponse { part: Part::Single, after: Some("x".into()), ..expected() },
-        expected(),
-    ];
-    for (response, is_unused) in responses.iter().flat_map(|response| [(response, false), (response, true)]) {
-        let (mut host, _) = inquiring_host(2, &Part::ALL);
-        let referral = Some(Box::new(Referral { members: None, initial: None, is_unused }));
-        let sender = sender_in(&host, (2, 0, false));
-        receive(&mut host, sender, Recovery::Told(InquiryResponse { referral, ..response.clone() }));
-        abstain(&mut host, 2, true);
-        assert_eq!(host.recovery().is_lost(Part::Log), !is_unused, "{response:?}");
-    }
-}
-
-/// Node 2's report of client data arrives only after node 1 has learned that node 2 was wiped.
-#[test]
-fn a_report_of_client_data_counts_although_its_sender_has_lost_its_state_since() {
-    let (mut host, _) = inquiring_host(3, &Part::ALL);
-    let (before, after) = (sender_in(&host, (2, 0, false)), sender_in(&host, (2, LOST, false)));
-    receive(&mut host, after, Recovery::Progress { batches: 0 });
-    let referral = Some(Box::new(Referral { members: None, initial: None, is_unused: false }));
-    receive(&mut host, before, Recovery::Told(InquiryResponse { referral, ..first_page(Part::Log, None) }));
-    assert!(host.recovery().durable().cluster.is_used);
-}
-
-/// The last response completes both the pre-vote and the conditions for a repeated bootstrap.
-#[test]
-fn a_repeated_bootstrap_inherits_the_log_in_the_responses() {
-    let (mut host, _) = inquiring_host(2, &Part::ALL);
-    let epoch = Ballot { round: 3, node: node(2) };
-    for part in Part::ALL.into_iter().filter(|part| *part != Part::Log).chain([Part::Log]) {
-        let initial = Some(Arc::new(host.members().clone().into()));
-        let referral = Some(Box::new(Referral { members: None, initial, is_unused: true }));
-        let page = (part == Part::Log).then(|| log_page(Some(epoch), 1, 7));
-        let sender = sender_in(&host, (2, 0, false));
-        receive(&mut host, sender, Recovery::Told(InquiryResponse { referral, ..first_page(part, page) }));
-    }
-    let log = host.strong().unwrap().log();
-    assert_eq!((log.votes(), log.durable().promised), (false, Some(epoch)));
-}
-
 fn log_page(epoch: Option<Ballot>, length: u64, hash: u64) -> Page {
     let holds = LogSummary { accepted: epoch, length, committed: 0 };
     Page::Log(Box::new(Log { promised: epoch, holds, hash, members: None, previous: None }))
@@ -388,19 +313,7 @@ fn first_page(part: Part, page: Option<Page>) -> InquiryResponse {
         is_salvaged: false,
         retired,
         is_new_to_board: false,
-        is_pre_vote: false,
+        is_directory_check: false,
         seen: Vec::new(),
-    }
-}
-
-/// A peer responds to all inquiries without any state.
-fn abstain(host: &mut Host, from: u32, is_unused: bool) {
-    for part in Part::ALL {
-        let initial = Some(Arc::new(host.members().clone().into()));
-        let referral = Some(Box::new(Referral { members: None, initial, is_unused }));
-        let incarnation = host.identity().life.incarnation;
-        let response = InquiryResponse { incarnation, referral, ..first_page(part, None) };
-        let sender = sender_in(host, (from, 0, false));
-        receive(host, sender, Recovery::Told(response));
     }
 }

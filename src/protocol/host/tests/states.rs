@@ -9,6 +9,7 @@ use super::*;
 fn states_after_boot(cluster: &mut HostCluster, id: u32) -> Vec<State> {
     cluster.adapter.delay = (2, 0);
     cluster.boot(id, &[1, 2]);
+    cluster.init(2);
     let mut states = Vec::new();
     cluster.until("vote", |cluster| {
         states.push(cluster.host(id).state());

@@ -5,7 +5,7 @@ use super::lifecycle::has_one_key;
 use super::*;
 use crate::log::members::Change;
 use crate::recovery::Message::{Remember, Told};
-use crate::recovery::state::{Corruption, Part};
+use crate::recovery::state::{Corruption, Part, PeerState};
 
 const THREE: [u32; 3] = [1, 2, 3];
 const FIVE: [u32; 5] = [1, 2, 3, 4, 5];
@@ -107,7 +107,7 @@ pub(crate) fn old_copies_wait_for_a_slow_witness() {
     cluster.adapter.is_lost = Some(|message| matches!(message, Message::Recovery(Remember { .. })));
     [1, 2].into_iter().zip(&copies).for_each(|(id, copy)| boot_on(&mut cluster, id, copy));
     let request = cluster.ask(1, proposal(Instance::default(), "lost"));
-    cluster.run(20);
+    cluster.run(400);
     cluster.adapter.is_lost = None;
     cluster.run(300);
     assert!(!cluster.adapter.results.contains_key(&request));
@@ -123,6 +123,37 @@ pub(crate) fn old_copies_wait_for_a_slow_witness() {
     assert_all_have_the_key(&mut cluster);
 }
 
+/// Node 1 returns to a copy from before a write that only nodes 1 and 2 have. Node 2 is down.
+#[test]
+pub(crate) fn a_copy_votes_only_after_every_member_has_accepted_it() {
+    let (mut cluster, copies) = cluster_with_old_copies();
+    cluster.stop(&[3]);
+    cluster.disk_mut(node(3)).recovery.heard.clear();
+    cluster.boot(3, &THREE);
+    boot_on(&mut cluster, 1, &copies[0]);
+    cluster.step(node(1), |host, _| host.on_copied_directory());
+    assert!(!cluster.put(3, "on the old state"));
+    let problems = cluster.host(1).problems();
+    assert_eq!((&*problems[0].name, &problems[0].peers[..]), (Problem::COPIED_DIRECTORY, &[node(2)][..]));
+    cluster.boot(2, &THREE);
+    assert_all_have_the_key(&mut cluster);
+    assert!(!cluster.host(1).is_on_copy());
+}
+
+#[test]
+fn a_sole_member_and_a_cluster_that_was_copied_as_a_whole_start() {
+    for members in [&[1][..], &THREE] {
+        let mut cluster = cluster_with_data(members);
+        cluster.stop(members);
+        for &id in members {
+            cluster.boot(id, members);
+            cluster.step(node(id), |host, _| host.on_copied_directory());
+        }
+        assert!(cluster.put(1, "moved"));
+        assert!(cluster.nodes.values().all(|host| !host.is_on_copy() && host.identity().life.incarnation == 0));
+    }
+}
+
 /// The old copies cannot reach the witness, and accept each other. A wiped node reaches both kinds of member.
 #[test]
 fn no_node_recovers_from_an_old_copy_that_another_responder_knows() {
@@ -131,8 +162,8 @@ fn no_node_recovers_from_an_old_copy_that_another_responder_knows() {
     cluster.adapter.is_lost = Some(|message| matches!(message, Message::Log(_)));
     [1, 2].into_iter().zip(&copies).for_each(|(id, copy)| boot_on(&mut cluster, id, copy));
     cluster.run(100);
-    assert_eq!(cluster.host(2).identity().pre_vote, None);
-    cluster.step(node(3), |host, _| host.recovery.set_pre_vote(None));
+    assert_eq!(cluster.host(2).identity().directory_check, None);
+    cluster.step(node(3), |host, out| host.update_directory(directory::Cause::Waiver, out));
     cluster.adapter.is_lost = None;
     cluster.cuts.retain(|(from, to)| ![from, to].contains(&&node(1)));
     boot_on(&mut cluster, 1, &Durable::empty());
@@ -140,7 +171,7 @@ fn no_node_recovers_from_an_old_copy_that_another_responder_knows() {
     assert!(cluster.host(1).recovery().is_lost(Part::Log) && cluster.host(3).identity().incarnations.is_empty());
 }
 
-/// Both empty nodes take the cluster for unused, so node 2 saves the wrong start of node 1. Only node 1 is corrected.
+/// Node 2 has no state, and has saved a wrong start of node 1, which it could not recognise.
 #[test]
 pub(crate) fn a_wiped_node_rejoins_after_it_has_met_a_wrong_start() {
     let mut cluster = cluster_with_data(&THREE);
@@ -149,19 +180,19 @@ pub(crate) fn a_wiped_node_rejoins_after_it_has_met_a_wrong_start() {
     for id in [1, 2] {
         cluster.wipe(id);
         cluster.boot(id, &[3]);
-        cluster.stop(&[id]);
-        cluster.boot(id, &THREE);
     }
-    cluster.until("a saved loss", |cluster| cluster.host(2).identity().incarnations.contains_key(&node(1)));
-    cluster.boot(3, &THREE);
+    let wrong = PeerState { life: cluster.host(1).identity().life, progress: 0 };
+    cluster.stop(&[1, 2]);
+    cluster.disk_mut(node(2)).recovery.heard.insert(node(1), wrong);
+    [2, 3].into_iter().for_each(|id| cluster.boot(id, &THREE));
     cluster.run(100);
     boot_on(&mut cluster, 1, &real);
     assert_all_have_the_key(&mut cluster);
     assert_eq!(cluster.host(1).identity().life.incarnation, 0);
 }
 
-/// Two of five nodes stay in their pre-votes, and write meanwhile. Their new batch counts do not belong to the boot IDs
-/// that their peers have saved.
+/// Two of five nodes stay in their directory checks, and write meanwhile. Their new batch counts do not belong to the
+/// boot IDs that their peers have saved.
 #[test]
 fn a_minority_that_starts_early_keeps_its_state() {
     let mut cluster = cluster_with_data(&FIVE);
@@ -173,9 +204,9 @@ fn a_minority_that_starts_early_keeps_its_state() {
     assert!(FIVE.iter().all(|id| cluster.host(*id).identity().life.incarnation == 0));
 }
 
-/// Node 2 has passed its pre-vote, but then has no majority. Its request does not admit node 1.
+/// Node 2 has passed its directory check, but then has no majority. Its request does not admit node 1.
 #[test]
-fn a_proposer_in_a_minority_ends_no_pre_vote() {
+fn a_proposer_in_a_minority_ends_no_directory_check() {
     let mut cluster = cluster_with_data(&FIVE);
     cluster.stop(&[1, 3, 4, 5]);
     cluster.run(200);
@@ -226,7 +257,6 @@ fn a_survivor_that_lags_saves_no_wipe() {
     assert_mistake_is_harmless(cluster, &[1, 2, 3], &FIVE);
 }
 
-/// The joiner starts before the first write, and takes the cluster for unused from then on.
 #[test]
 fn an_early_joiner_saves_no_wipe() {
     let mut cluster = HostCluster::of(&THREE, 1);

@@ -14,7 +14,7 @@ use synod_protocol::types::NodeId;
 use super::window::Window;
 use crate::node::latency::LatencyEstimator;
 use crate::node::rate_limiter::RateLimiter;
-use crate::rpc::client::Traffic;
+use crate::rpc::client::{PEER_TIMEOUT, Traffic};
 use crate::rpc::release_gate::ReleaseGate;
 use synod_client::resolver::AddressCache;
 
@@ -41,6 +41,9 @@ struct Timing {
     unanswered_since: Option<Instant>,
     /// The delay that an injected link fault added to the peer's last response.
     delay: Duration,
+    /// When this node first called the peer after the peer had last served a call.
+    unserved_since: Option<Instant>,
+    has_given_up: bool,
 }
 
 /// The last logged reachability.
@@ -115,7 +118,21 @@ impl Reachability {
     }
 
     pub(in crate::rpc) fn on_call(&self) {
-        self.timing.lock().unanswered_since.get_or_insert_with(clock::now);
+        let mut timing = self.timing.lock();
+        timing.unanswered_since.get_or_insert_with(clock::now);
+        timing.unserved_since.get_or_insert_with(clock::now);
+    }
+
+    /// Records the end of a call. Only that can make this node give up, so a slow connection or handshake does not.
+    pub(super) fn on_outcome(&self, is_served: bool) {
+        let mut timing = self.timing.lock();
+        timing.unserved_since.take_if(|_| is_served);
+        timing.has_given_up = timing.unserved_since.is_some_and(|since| clock::since(since) >= PEER_TIMEOUT);
+    }
+
+    /// Whether calls have failed, or been turned away, for [`PEER_TIMEOUT`].
+    pub(in crate::rpc) fn has_given_up(&self) -> bool {
+        self.timing.lock().has_given_up
     }
 
     /// How long this node has been calling the peer without getting any response.

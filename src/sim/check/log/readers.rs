@@ -15,7 +15,7 @@ use crate::check::{Call, NodeIdentity, Verdict, ensure};
 /// The readers' first request number.
 const FIRST_REQUEST: u64 = 1 << 41;
 /// A tick, in milliseconds.
-pub(super) const TICK_MS: u64 = 10;
+const TICK_MS: u64 = 10;
 /// Reads per thousand ticks.
 const CALL_RATE: u32 = 150;
 

@@ -50,8 +50,9 @@ impl Votes {
     pub(crate) fn check_held(&self, host: &Host) -> Verdict {
         let (me, log) = (host.id(), replicated(host).log());
         let current = |node| host.recovery().durable().heard.get(&node).map_or(0, |peer| peer.life.incarnation);
-        // Skip the responses that a node collects during its pre-vote: it discards them when the pre-vote ends.
-        for (node, _) in host.recovery().logs().filter(|_| host.identity().pre_vote.is_none()) {
+        // Skip the responses that a node collects during its directory check: it discards them when the directory check
+        // ends.
+        for (node, _) in host.recovery().logs().filter(|_| host.identity().directory_check.is_none()) {
             ensure(self.recovery_responses.get(&node) >= Some(&current(node)), rule::CURRENT_VOTES, || {
                 format!("node {me} recovers by a response that node {node} sent before it lost its state")
             })?;

@@ -7,8 +7,7 @@ use synod_protocol::host::{Host, Sender};
 use synod_protocol::recovery::message::Message as Recovery;
 use synod_protocol::recovery::state::{BootId, Part};
 
-use super::{View, is_sole_acceptor, replicated, rule};
-use crate::check::bootstrap::EMPTY_LISTENS_MS;
+use super::{is_sole_acceptor, replicated, rule};
 use crate::check::ensure;
 use crate::cluster::coverage::Sometimes;
 use crate::cluster::swarm::MS;
@@ -36,9 +35,10 @@ impl World {
             message,
             Message::Recovery(Recovery::Probe { .. } | Recovery::Present { .. } | Recovery::Refused { .. })
         );
-        // While a sender has not passed its own pre-vote, the receiver counts none of its votes, so that sender cannot
-        // mislead it.
-        if !is_stale || is_admission || identity.pre_vote.is_some() || is_behind(life, seen.life, seen.progress) {
+        // While a sender has not passed its own directory check, the receiver counts none of its votes, so that sender
+        // cannot mislead it.
+        if !is_stale || is_admission || identity.directory_check.is_some() || is_behind(life, seen.life, seen.progress)
+        {
             return Ok(());
         }
         self.oracle.nodes[at].misled_by.insert(index(sender.from));
@@ -59,36 +59,21 @@ impl World {
         Ok(())
     }
 
-    /// Runs [`Self::stop_at_undetectable_state_loss`] for a turn that a power failure interrupted, because the turn's
-    /// records may have reached the disk.
-    pub(crate) fn assume_interrupted_turn(&self, at: usize) -> Step {
-        let Some(view) = self.machines[at].host().map(View::of) else { return Ok(()) };
-        self.stop_at_undetectable_state_loss(at, &view)
-    }
-
     /// Ends the run if a node that lost its state votes again because no peer that recorded the state has contacted
-    /// it.
-    pub(super) fn stop_at_undetectable_state_loss(&self, at: usize, view: &View) -> Step {
+    /// it. This also applies to a turn that a power failure interrupted, because its records may have reached the disk.
+    pub(crate) fn stop_at_undetectable_state_loss(&self, at: usize) -> Step {
         let (Some(host), node) = (self.machines[at].host(), &self.oracle.nodes[at]) else { return Ok(()) };
         let log = replicated(host).log();
         let is_alone = log.members().iter().eq([host.id()]);
-        let has_listened = |time| {
-            ensure(!is_alone || self.now - node.started >= time, rule::LISTENS, || {
-                format!("node {} votes {} ms after its start", host.id(), (self.now - node.started) / MS)
-            })
-        };
-        if node.started_alone && log.votes() {
-            has_listened(SOLE_MEMBER_LISTENS)?;
-        }
+        let (waited, must_listen) = (self.now - node.started, node.started_alone && is_alone && log.votes());
+        ensure(!must_listen || waited >= SOLE_MEMBER_LISTENS, rule::LISTENS, || {
+            format!("node {} votes {} ms after its start", host.id(), waited / MS)
+        })?;
         let accepts_alone = is_sole_acceptor(host)
             && !has_lost_all(host)
-            && (!node.started_as_sole_acceptor || self.now - node.started >= SOLE_MEMBER_LISTENS);
+            && (!node.started_as_sole_acceptor || waited >= SOLE_MEMBER_LISTENS);
         if node.is_rolled_back && !node.was_warned && (is_alone && log.votes() || accepts_alone) {
             return Err(Stop::Undetectable(Sometimes::UnwitnessedRollback));
-        }
-        if self.oracle.witnesses.is_undetectable_bootstrap(host, view, &self.oracle.initial) {
-            has_listened(EMPTY_LISTENS_MS * MS)?;
-            return Err(Stop::Undetectable(Sometimes::SecondBootstrap));
         }
         Ok(())
     }

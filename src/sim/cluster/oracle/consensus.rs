@@ -33,7 +33,7 @@ impl World {
             replicas.on_loss(who.node, who.generation, log, effects);
         }
         replicas.on_restart(who, log)?;
-        self.oracle.replicas.take_if(|replicas| !self.oracle.has_held_data && replicas.has_lost_majority());
+        self.oracle.replicas.take_if(|replicas| !self.oracle.is_created && replicas.has_lost_majority());
         Ok(())
     }
 

@@ -1,6 +1,5 @@
 //! The names of the invariants: the log's invariants, and those that only the whole-node simulator checks.
 
-pub(crate) use crate::check::bootstrap::LISTENS;
 pub(crate) use crate::check::log::rule::*;
 
 pub(crate) const ONE_VALUE: &str = "all nodes learn the same value of an instance";
@@ -24,9 +23,11 @@ pub(crate) const BOUNDED: &str = "a multicall stops reading at its limit";
 pub(crate) const LAST_WRITER: &str = "the eventual board keeps an acknowledged write until a later one replaces it";
 pub(crate) const ONE_PROCESS: &str = "a member is the process at its address";
 pub(crate) const FORCED: &str = "a forced recovery gives one working cluster with a new ID";
-pub(crate) const HARMLESS_START: &str = "a start that has not passed its pre-vote invalidates no other directory";
+pub(crate) const HARMLESS_START: &str =
+    "a start that has not passed its directory check invalidates no other directory";
 pub(crate) const NO_OLD_SOURCE: &str = "no node relies on a directory that a reachable member knows to be rolled back";
-pub(crate) const REMEMBERS_USE: &str = "a recovering node saves a peer's report that the cluster has been used";
+pub(crate) const LISTENS: &str = "a node that finds itself alone first listens for former peers";
+pub(crate) const ONE_CLUSTER: &str = "only an operator creates a cluster";
 pub(crate) const TRUE_ROLLBACK: &str = "no peer reports an intact directory as rolled back";
 pub(crate) const NO_FALSE_ALARM: &str = "nodes with one history report no divergence";
 pub(crate) const READY: &str = "a node that reports its state has the log, the instances and the registers";

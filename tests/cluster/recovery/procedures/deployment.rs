@@ -52,7 +52,9 @@ impl Deployment {
         cluster.program = program;
         let (members, options, posts) = (Vec::new(), BTreeMap::new(), THREE.len() * sample_or_full(4, 8) * PAGE);
         let mut this = Self { ledger: Ledger::default(), cluster, members, options, has_seal, posts };
-        this.start_as_members(if has_joined { &[REMOVED] } else { &THREE });
+        this.set_members(if has_joined { &[REMOVED] } else { &THREE });
+        this.start(&this.members.clone());
+        this.cluster.init(this.members[0]);
         this.cluster.put(this.members[0], "first", "write");
         if has_joined {
             THREE.into_iter().for_each(|machine| this.join(machine));
@@ -107,12 +109,16 @@ impl Deployment {
 
     /// Starts machines with each other as contacts, and waits until they are ready.
     pub(super) fn start_as_members(&mut self, machines: &[u32]) {
+        self.set_members(machines);
+        self.start(machines);
+        self.cluster.wait_until_ready(machines);
+    }
+
+    fn set_members(&mut self, machines: &[u32]) {
         self.members = machines.to_vec();
         for &machine in machines {
             self.options.insert(machine, Options { contacts: machines.to_vec(), joins: false });
         }
-        self.start(machines);
-        self.cluster.wait_until_ready(machines);
     }
 
     pub(super) fn stop(&mut self, machines: &[u32]) {
