@@ -37,6 +37,7 @@ mod services {
     mod copies;
     mod expiry;
     mod guarantees;
+    mod issued;
     mod leaderless;
     mod limits;
     mod locks;

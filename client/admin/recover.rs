@@ -160,8 +160,8 @@ fn dry_run(args: &RecoverArgs) -> Result<(String, RecoverExit), RecoverError> {
     let text = format!(
         "{dir}: node {id} has lost state. If the other members can supply it, start the node with them and it \
          recovers automatically.\nOtherwise, forced recovery waits for all members, and continues with the best of what \
-         they still have, under a new cluster ID. Revisions and fencing tokens may be issued again. Unless another member \
-         has it, this would be lost or incorrect:\n{}{}Nothing was changed. To force recovery: {}\n",
+         they still have, under a new cluster ID. Locks may be released, fencing tokens and item IDs may skip beyond \
+         32 bits, and revisions may be issued again. Unless another member has it, this would be lost or incorrect:\n{}{}Nothing was changed. To force recovery: {}\n",
         list_losses(&losses),
         new_cluster_hint(args),
         command(args)

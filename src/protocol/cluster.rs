@@ -1,13 +1,15 @@
 //! A cluster's identity and its acceptor configuration, which every node stores and every message carries.
 //!
-//! The design is in `synod::guide::membership`. A [`Cluster`] has three fields: the ID, the initial members and the
-//! acceptors. A field only changes from unknown to known, or to a newer value. So a node merges the fields that it
-//! receives (`Cluster::merged`), and saves the result before it handles the message.
+//! The design is in `synod::guide::membership`. A field of a [`Cluster`] only changes from unknown to known, or to a
+//! newer value. So a node merges the fields that it receives (`Cluster::merged`), and saves the result before it
+//! handles the message.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
 
 use super::quorum::{Configuration, Members};
 use super::types::{Malformed, NodeId, digits};
@@ -32,7 +34,8 @@ pub struct View {
 }
 
 /// A node's knowledge of its cluster. Formatted as `ID INITIAL NUMBER ACCEPTORS PREVIOUS`, as in `00c0ffee00c0ffee
-/// 1,2,3 17 1,2,4 1,2,3`; `-` is an unknown ID or list, and absent parts at the end are left out.
+/// 1,2,3 17 1,2,4 1,2,3`; `-` is an unknown ID or list, and absent parts at the end are left out. If `issued` is
+/// set, ` issued:TOKEN,ITEM` follows.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Cluster {
     /// The cluster ID. It is `None` until the log entry that chooses the ID is committed.
@@ -41,7 +44,41 @@ pub struct Cluster {
     pub initial: Option<Members>,
     /// The current acceptors. It is `None` as long as the initial members are the acceptors.
     pub view: Option<View>,
+    /// The fencing tokens and item IDs that discarded logs of this cluster may have issued.
+    pub issued: Issued,
 }
+
+/// Upper bounds on the numbers that a cluster has issued; 0 if it has issued none. See [`crate::service::issued`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Issued {
+    /// The highest fencing token.
+    pub token: u64,
+    /// The highest ID of a queue item.
+    pub item: u64,
+}
+
+impl Issued {
+    /// The higher of each bound.
+    #[must_use]
+    pub fn merged(self, other: Self) -> Self {
+        Self { token: self.token.max(other.token), item: self.item.max(other.item) }
+    }
+
+    /// Whether each bound is at least that of `other`.
+    #[must_use]
+    pub fn covers(self, other: Self) -> bool {
+        self.merged(other) == self
+    }
+
+    /// The higher of the two bounds.
+    #[must_use]
+    pub fn highest(self) -> u64 {
+        self.token.max(self.item)
+    }
+}
+
+/// Far above any number that a cluster reaches, and low enough for counting to continue without an overflow.
+const MAX_ISSUED: u64 = 1 << 52;
 
 /// A fast ballot has the number of its view in place of a node ID, so that number must fit into 31 bits.
 const BALLOT_NUMBERS: u64 = 1 << 31;
@@ -98,10 +135,11 @@ impl Cluster {
     pub(crate) fn merged(&self, other: &Self) -> Option<Self> {
         let is_newer = other.view_number() > self.view_number();
         let adds = (self.id.is_none() && other.id.is_some()) || (self.initial.is_none() && other.initial.is_some());
-        (adds || is_newer).then(|| Self {
+        (adds || is_newer || !self.issued.covers(other.issued)).then(|| Self {
             id: self.id.or(other.id),
             initial: self.initial.clone().or_else(|| other.initial.clone()),
             view: if is_newer { other.view.clone() } else { self.view.clone() },
+            issued: self.issued.merged(other.issued),
         })
     }
 }
@@ -158,9 +196,12 @@ impl fmt::Display for Cluster {
             Some(initial) => write_members(initial, f)?,
             None => f.write_str(" -")?,
         }
-        let Some(View { number, acceptors }) = &self.view else { return Ok(()) };
-        write!(f, " {number}")?;
-        acceptors.sets().try_for_each(|members| write_members(members, f))
+        if let Some(View { number, acceptors }) = &self.view {
+            write!(f, " {number}")?;
+            acceptors.sets().try_for_each(|members| write_members(members, f))?;
+        }
+        let Issued { token, item } = self.issued;
+        if self.issued == Issued::default() { Ok(()) } else { write!(f, " issued:{token},{item}") }
     }
 }
 
@@ -173,6 +214,10 @@ impl FromStr for Cluster {
             Members::new(nodes).filter(|members| members.len() <= super::log::members::MAX_MEMBERS)
         };
         let parse = || {
+            let (text, issued) = text.split_once(" issued:").unwrap_or((text, "0,0"));
+            let (token, item) = issued.split_once(',')?;
+            let issued = Some(Issued { token: digits(token)?, item: digits(item)? });
+            let issued = issued.filter(|issued| issued.highest() <= MAX_ISSUED)?;
             let mut words = text.split(' ');
             let id = match words.next()? {
                 "-" => None,
@@ -182,11 +227,11 @@ impl FromStr for Cluster {
                 "-" => None,
                 initial => Some(members(initial)?),
             };
-            let Some(number) = words.next() else { return Some(Self { id, initial, view: None }) };
+            let Some(number) = words.next() else { return Some(Self { id, initial, view: None, issued }) };
             let (number, current) = (digits(number)?, members(words.next()?)?);
             let previous = words.next().map_or(Some(None), |previous| members(previous).map(Some))?;
             let view = Some(View { number, acceptors: Configuration { members: current, previous } });
-            words.next().is_none().then_some(Self { id, initial, view })
+            words.next().is_none().then_some(Self { id, initial, view, issued })
         };
         parse().ok_or_else(|| Malformed::new(text, "a cluster identity"))
     }
@@ -220,7 +265,21 @@ mod tests {
         for text in ["- -", "- 1", "00c0ffee00c0ffee.7 1,2,3", "00c0ffee00c0ffee - 9 4", "- 1,2,3 17 1,2,4 1,2,3"] {
             assert_eq!(text.parse::<Cluster>().unwrap().to_string(), text);
         }
-        for text in ["", "-", "c0ffee 1", "- 0", "- 1,", "- 1 9", "- 1 x 1", "- 1 9 1 2 3"] {
+        for text in ["- 1 issued:3,0", "- 1 9 4 issued:0,70"] {
+            assert_eq!(text.parse::<Cluster>().unwrap().to_string(), text);
+        }
+        for text in [
+            "- 1 issued:3",
+            "- 1 issued:18446744073709551615,0",
+            "",
+            "-",
+            "c0ffee 1",
+            "- 0",
+            "- 1,",
+            "- 1 9",
+            "- 1 x 1",
+            "- 1 9 1 2 3",
+        ] {
             assert!(text.parse::<Cluster>().is_err(), "{text}");
         }
     }
@@ -232,6 +291,7 @@ mod tests {
         };
         assert_eq!(merged("- 1 5 2", "00c0ffee00c0ffee - 3 4").unwrap(), "00c0ffee00c0ffee 1 5 2");
         assert_eq!(merged("- 1 5 2", "- 9 6 3 2").unwrap(), "- 1 6 3 2");
-        assert_eq!(merged("- 1 5 2", "- 1"), None);
+        assert_eq!(merged("- 1 issued:5,2", "- 1 issued:3,4").unwrap(), "- 1 issued:5,4");
+        assert_eq!(merged("- 1 5 2 issued:1,0", "- 1"), None);
     }
 }

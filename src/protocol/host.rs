@@ -122,6 +122,9 @@ pub struct Options {
     pub strong: Option<strong::Options>,
     /// The options of the protocols in the [registry]; the node runs only those that have options.
     pub registry: registry::Options,
+    /// The wall clock at the node's start, in milliseconds since 1970. A forced recovery derives from it how many
+    /// fencing tokens and item IDs to skip.
+    pub started_ms: u64,
 }
 
 /// All protocols of a node.

@@ -33,6 +33,7 @@
 //! | [`sessions`] | `session.*`: keys and locks that expire with their client |
 //! | [`dedup`] | the last result of each client |
 //! | `restore` | the initial state of a cluster restored from a backup |
+//! | [`issued`] | the fencing tokens and item IDs that a discarded log has issued |
 //! | [`acceptors`] | the acceptors of Paxos instances and quorum registers |
 //! | `instances` | the retired prefixes of Paxos instances, and their limit in bytes |
 //! | [`learners`] | non-voting nodes that replicate the log |
@@ -59,6 +60,7 @@ pub mod decode;
 pub mod dedup;
 pub mod files;
 mod instances;
+pub mod issued;
 pub mod journal;
 pub mod kv;
 pub mod learners;
@@ -69,7 +71,7 @@ mod position;
 pub mod queues;
 pub mod reply;
 pub mod request;
-mod restore;
+pub(crate) mod restore;
 pub mod sample;
 pub mod sessions;
 pub mod snapshot;
@@ -83,7 +85,7 @@ use std::sync::Arc;
 
 use acceptors::Acceptors;
 use board::{Board, BoardEvent, Post};
-use command::{Action, Command, Lease, RequestKey, V6, V11, fingerprint};
+use command::{Action, Command, Lease, RequestKey, V6, V11, V12, fingerprint};
 use dedup::{ClientTable, Request, RequestStatus};
 use files::{FileEvent, FileInfo, FileText, Files};
 use instances::InstancePolicy;
@@ -144,6 +146,9 @@ struct Extensions {
     instance_limit: Option<u64>,
     #[serde(skip)]
     instances: InstancePolicy,
+    /// The ID of the last item that was added to a queue; 0 before command version 12.
+    #[serde(skip)]
+    last_item: u64,
 }
 
 impl Services {
@@ -183,6 +188,10 @@ impl Services {
         self.state.kv.history.advance_time(self.state.time_ms, &self.limits);
         self.raise_version(command::version(bytes));
         let (mut ended, due_ms) = (Vec::new(), self.state.time_ms.saturating_sub(self.grace_ms()));
+        // Before the expiry, which grants locks to waiters.
+        if let Action::Skip { issued } = command.action {
+            self.skip(issued, &mut ended);
+        }
         self.state.locks.expire(self.now(), due_ms, &mut ended);
         self.state.kv.expire(at, due_ms, &self.limits, notices);
         if let Some(session) = command.action.session().filter(|key| self.state.ext.sessions.of(key).is_ok()) {
@@ -204,6 +213,10 @@ impl Services {
         let before = self.version();
         if version <= before.max(1) {
             return;
+        }
+        if before < V12 && version >= V12 {
+            // The entry that raises the version has not added its item yet.
+            self.state.ext.last_item = self.issued().item.saturating_sub(1);
         }
         self.state.ext.version = version;
         if before < V6 && version >= V6 {
@@ -306,7 +319,14 @@ impl Services {
                 take(name, owner, wait_ms, Lease::Session(session), Share::Alone)
             }
             Action::LockShare { name, owner, wait_ms, lease, share } => take(name, owner, wait_ms, lease, share),
-            Action::QueuePut { name, value, .. } => locks.put(now, name, value, limits, ended),
+            Action::QueuePut { name, value, .. } => {
+                let id = at.counter.max(ext.last_item + 1);
+                locks.put(now, id, name, value, limits, ended)?;
+                if ext.version >= V12 {
+                    ext.last_item = id;
+                }
+                Ok(if id == at.counter { Reply::Opened { at } } else { Reply::Added { at, id } })
+            }
             Action::QueueAck { name, token } => locks.acknowledge(now, name, token, ended),
             Action::LockRenew { name, owner, token, ttl_ms } => locks.renew(now, name, owner, token, ttl_ms),
             Action::LockRelease { name, owner, token } => {
@@ -338,7 +358,7 @@ impl Services {
             Action::Txn { body, .. } | Action::TxnFor { body, .. } | Action::TxnV8 { body, .. } => {
                 self.transact(command, body, ended, notices)
             }
-            Action::Expire => Ok(Reply::Ticked),
+            Action::Expire | Action::Skip { .. } => Ok(Reply::Ticked),
             Action::LockSteal { name, owner, ttl_ms } => locks.steal(now, name, owner, ttl_ms, limits),
             Action::Learner { node, address } => ext.learners.set(at, node, address),
             Action::Acceptors { members, previous } => {

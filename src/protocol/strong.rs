@@ -73,7 +73,8 @@ use super::log::state::DurableState;
 use super::log::{self, Log, Notice as LogNotice};
 use super::types::{Ballot, NodeId, RequestId};
 use super::{Event, Out};
-use crate::service::command::{Action, Command as ServiceCommand, V6, VERSION, version};
+use crate::cluster::Issued;
+use crate::service::command::{Action, Command as ServiceCommand, V6, VERSION, proposed_time, version};
 use crate::service::reply::{Notice, Position, Reply};
 use crate::service::{Services, txn};
 
@@ -144,6 +145,8 @@ pub struct Replica {
     backup: BackupSource,
     kept: KeptStates,
     disk: DiskState,
+    /// The numbers that discarded logs may have issued.
+    issued_before: Issued,
     /// Whether the log contains commands that this build does not support.
     is_too_old: bool,
     /// Whether this node's state differs from that of a majority.
@@ -204,6 +207,7 @@ impl Replica {
             backup: BackupSource::default(),
             kept: KeptStates::default(),
             disk: DiskState::default(),
+            issued_before: Issued::default(),
             is_too_old: false,
             is_diverged: false,
             hashes: VecDeque::new(),
@@ -363,6 +367,11 @@ impl Replica {
     /// Lets the log repair try `node` again, because it has responded to a recovery request.
     pub(super) fn mark_responsive(&mut self, node: NodeId) {
         self.log.mark_responsive(node);
+    }
+
+    /// Sets the numbers that discarded logs may have issued.
+    pub(super) const fn set_issued(&mut self, issued: Issued) {
+        self.issued_before = issued;
     }
 
     /// Sets the nodes that this node must reach in addition to the members.
@@ -616,8 +625,23 @@ impl Replica {
 
     /// Appends a command of the services, if this node leads. Every write of a client enters the log here.
     fn append_command(&mut self, command: Arc<[u8]>) -> Option<(Ballot, u64)> {
+        if !self.skips_issued() {
+            let (author, time_ms) = (self.id.number(), proposed_time(&command).unwrap_or(0));
+            let skip =
+                ServiceCommand { request: None, time_ms, author, action: Action::Skip { issued: self.issued_before } };
+            self.log.append(Command::Service(skip.encode().into()))?;
+        }
         let command = self.versions().convert_for_log(command);
         self.log.append(Command::Service(command))
+    }
+
+    /// Whether the log is past the numbers of discarded logs, or has an entry that skips them.
+    fn skips_issued(&self) -> bool {
+        let skips = |bytes| match ServiceCommand::decode(bytes).map(|command| command.action) {
+            Ok(Action::Skip { issued }) => issued.covers(self.issued_before),
+            _ => false,
+        };
+        self.services.issued().covers(self.issued_before) || self.log.durable().commands_after(self.applied).any(skips)
     }
 
     /// Appends a command that the leader itself issues.
@@ -853,6 +877,12 @@ impl Replica {
     fn last_applicable_slot(&self) -> u64 {
         mutant!(AppliesUncommitted => return self.log.durable().length());
         self.log.durable().committed
+    }
+
+    /// The numbers that this log may have issued. Its unapplied entries count too: another node may have applied them.
+    pub(super) fn issued(&self) -> Issued {
+        mutant!(UnappliedNumbersForgotten => return self.services.issued());
+        backup::replay(self.services.clone(), self.log.durable()).as_ref().unwrap_or(&self.services).issued()
     }
 
     /// Applying is deterministic: a command runs at the time in its entry, never at the local time.

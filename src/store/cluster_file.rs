@@ -15,7 +15,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
-use synod_protocol::cluster::Stored;
+use synod_protocol::cluster::{Issued, Stored};
 use synod_protocol::durable::Durable;
 use synod_protocol::log::entries::Command;
 use synod_protocol::service::command::V7;
@@ -24,8 +24,9 @@ use super::StoreError;
 use super::files::{io_error, replace};
 
 pub(super) const FILE: &str = "cluster";
-/// The version of the format.
-pub const VERSION: u32 = 1;
+/// The newest version of the format. It adds `issued` to the line `cluster`. A file without that has version 1, which
+/// the last release reads.
+pub const VERSION: u32 = 2;
 
 /// Reads the file, which may be missing; `None` if it is corrupt.
 ///
@@ -55,7 +56,8 @@ pub(super) fn write(dir: &Path, stored: &Stored) -> Result<(), StoreError> {
 }
 
 fn encode(Stored { cluster, generation, addresses }: &Stored) -> String {
-    let mut text = format!("synod cluster {VERSION}\ncluster {cluster}\ngeneration {generation}\n");
+    let version = if cluster.issued == Issued::default() { 1 } else { VERSION };
+    let mut text = format!("synod cluster {version}\ncluster {cluster}\ngeneration {generation}\n");
     for (node, address) in addresses.iter().filter(|(_, address)| !address.contains(['\n', '\r'])) {
         _ = writeln!(text, "address {node} {address}");
     }
@@ -68,7 +70,8 @@ fn decode(text: &str) -> Option<Stored> {
         return None;
     }
     let mut stored = Stored::default();
-    for line in body.strip_prefix(&format!("synod cluster {VERSION}\n"))?.lines() {
+    let lines = (1..=VERSION).find_map(|version| body.strip_prefix(&format!("synod cluster {version}\n")))?;
+    for line in lines.lines() {
         match line.split_once(' ').unwrap_or((line, "")) {
             ("cluster", cluster) => stored.cluster = cluster.parse().ok()?,
             ("generation", generation) => stored.generation = generation.parse().ok()?,
@@ -91,7 +94,7 @@ mod tests {
     #[test]
     fn every_flipped_bit_in_the_cluster_file_is_detected() {
         let (cluster, addresses) =
-            ("00c0ffee00c0ffee 1,2 17 1,4 1,2".parse().unwrap(), [("1".parse().unwrap(), "a:1".into())]);
+            ("00c0ffee00c0ffee 1,2 17 1,4 1,2 issued:3,9".parse().unwrap(), [("1".parse().unwrap(), "a:1".into())]);
         let stored = Stored { cluster, generation: 3, addresses: addresses.into() };
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(read(dir.path()).unwrap(), Some(Stored::default()));

@@ -102,6 +102,17 @@ fn an_equal_job_of_another_client_does_not_count_as_imported() {
 }
 
 #[test]
+fn a_repeated_import_adds_nothing_if_item_ids_exceed_revisions() {
+    let nodes = Nodes::lab(1);
+    call_many(&nodes, "queue.put", (0..50).map(|_| json!(["earlier", 1])));
+    nodes.restart_all();
+    for _ in 0..2 {
+        import(&nodes, JOBS).assert_exit(0);
+        assert_eq!(jobs(&nodes), ["mail", "print", "print"]);
+    }
+}
+
+#[test]
 fn a_repeated_import_continues_where_it_failed() {
     let (nodes, puts) = (single_node(), AtomicUsize::new(0));
     let proxy = only_route(&nodes, move |request, forward| {

@@ -32,23 +32,6 @@ pub(super) fn missing<'a>(
     progress: &Progress,
 ) -> Result<(Vec<(usize, Append<'a>)>, Size), Failed> {
     let (mut missing, mut step) = (Vec::new(), 0);
-    for (queue, values) in &input.queues {
-        let mut present = Present(HashMap::new());
-        if step < progress.possible_steps {
-            items(caller, queue, None, |item| {
-                // An item's ID is the revision of its write.
-                present.add_if(item.id <= progress.revision, item.value);
-                Ok(())
-            })?;
-        }
-        for value in values {
-            if step >= progress.possible_steps || !present.take(value) {
-                missing.push((step, Append::Item { queue, value }));
-            }
-            step += 1;
-        }
-    }
-
     let (mut present, mut board) = (Present(HashMap::new()), Size::default());
     if !input.posts.is_empty() {
         posts(caller, None, |post| {
@@ -63,6 +46,23 @@ pub(super) fn missing<'a>(
         }
         missing.extend((!batch.is_empty()).then_some((step, Append::Posts(batch))));
         step += 1;
+    }
+
+    // Items come last, because only the outcome of an item's write bounds the IDs of the earlier ones.
+    for (queue, values) in &input.queues {
+        let mut present = Present(HashMap::new());
+        if step < progress.possible_steps {
+            items(caller, queue, None, |item| {
+                present.add_if(item.id <= progress.item_id, item.value);
+                Ok(())
+            })?;
+        }
+        for value in values {
+            if step >= progress.possible_steps || !present.take(value) {
+                missing.push((step, Append::Item { queue, value }));
+            }
+            step += 1;
+        }
     }
 
     let is_new = |(index, _): &(usize, Append<'_>)| *index >= progress.done_steps;

@@ -1,7 +1,7 @@
 //! Finds out which queue items and posts an earlier run of the same import has written.
 //!
 //! Items and posts have no names, so an equal value in the cluster may be another client's. The cluster's record of
-//! request IDs tells them apart. An import appends in *steps*: one per item, and one per batch of posts. Its client name
+//! request IDs tells them apart. An import appends in *steps*: one per batch of posts, and one per item. Its client name
 //! is a digest of all steps, and a sequence number contains the index of its step.
 
 use synod::api::{AnyWrote, OutcomeAnswer, WriteOptions};
@@ -24,15 +24,17 @@ pub(super) struct Progress {
     pub(super) done_steps: usize,
     /// The number of steps that they may have completed. It is one more if the cluster has forgotten the last outcome.
     pub(super) possible_steps: usize,
-    /// No item or post of an earlier run has a later revision.
+    /// No post of an earlier run has a later revision.
     pub(super) revision: u64,
+    /// No item of an earlier run has a higher ID.
+    pub(super) item_id: u64,
 }
 
 impl Progress {
     /// Asks the cluster for the last request of this import.
     pub(super) fn of(input: &Input, caller: &mut Caller) -> Result<Self, Failed> {
-        let mut progress =
-            Self { client: client_name(input), sequence: 0, done_steps: 0, possible_steps: 0, revision: u64::MAX };
+        let (client, revision, item_id) = (client_name(input), u64::MAX, u64::MAX);
+        let mut progress = Self { client, sequence: 0, done_steps: 0, possible_steps: 0, revision, item_id };
         if input.queues.is_empty() && input.posts.is_empty() {
             return Ok(progress);
         }
@@ -47,7 +49,10 @@ impl Progress {
         progress.done_steps = last_step + usize::from(outcome.is_some() && !was_refused);
         progress.possible_steps = last_step + usize::from(!was_refused);
         match outcome.and_then(|outcome| outcome.answer) {
-            Some(AnyWrote::Wrote(wrote)) => progress.revision = wrote.counter,
+            Some(AnyWrote::Wrote(wrote)) => {
+                progress.revision = wrote.counter;
+                progress.item_id = wrote.id.unwrap_or(u64::MAX);
+            }
             Some(AnyWrote::Txn(txn)) => progress.revision = txn.counter,
             Some(AnyWrote::Lock(_)) | None => {}
         }

@@ -38,7 +38,7 @@ impl Host {
         let (id, assigned) = (strong.applied_id(), strong.services().acceptors());
         let is_new = assigned.number() > self.cluster().view_number();
         if is_new || (id.is_some() && self.cluster().id.is_none()) {
-            let merged = self.cluster().merged(&Cluster { id, initial: None, view: assigned.view() });
+            let merged = self.cluster().merged(&Cluster { id, view: assigned.view(), ..Cluster::default() });
             merged.into_iter().for_each(|merged| self.save_cluster(merged, out));
         } else if assigned.number() != self.handoff.assignment {
             // This node learned the view earlier from a message, which carried no addresses. The applied log has them

@@ -6,7 +6,7 @@ use log::info;
 use super::bootstrap::Transition;
 use super::readmission::is_restoring;
 use super::{Host, Message, Out, Screening, Sender, State};
-use crate::cluster::{Cluster, ClusterId, Stored};
+use crate::cluster::{Cluster, ClusterId, Issued, Stored};
 use crate::log::members::Membership;
 use crate::recovery::Message as Recovery;
 use crate::service::command::{V10, V11};
@@ -162,6 +162,13 @@ impl Host {
             || theirs.succeeds(self.cluster())
     }
 
+    /// Saves that these numbers may have been issued, so that the log skips them.
+    pub(super) fn save_issued(&mut self, issued: Issued, out: &mut Out) {
+        if let Some(merged) = self.cluster().merged(&Cluster { issued, ..Cluster::default() }) {
+            self.save_cluster(merged, out);
+        }
+    }
+
     pub(super) fn save_cluster(&mut self, cluster: Cluster, out: &mut Out) {
         let stored = Stored { cluster, generation: self.generation(), ..self.recovery.durable().cluster.clone() };
         self.save_stored(stored, out);
@@ -239,6 +246,7 @@ impl Host {
         let candidate = cluster.id.is_none().then_some(ClusterId { random: *candidate_id, generation });
         let Some(strong) = &mut self.strong else { return };
         strong.identify(initial_members, cluster.initial.is_some(), candidate);
+        strong.set_issued(cluster.issued);
         let assigned = strong.services().acceptors();
         strong.set_contacts(self.contacts.addresses(initial_members, [assigned.previous(), assigned.members()]));
         self.handoff.assignment = strong.services().acceptors().number();

@@ -11,12 +11,13 @@ use self::transitions::{Transition, best_log, configuration_of, has_enough_respo
 use super::bootstrap::{self, Bootstrap};
 use super::directory::{self, Cause, is_checked};
 use super::{Host, Message, Out, Screening, Sender, State};
-use crate::cluster::{Cluster, Stored};
+use crate::cluster::{Cluster, Issued, Stored};
 use crate::durable::InstanceState;
 use crate::eventual::Eventual;
 use crate::recovery::message::{InquiryResponse, Page, Referral, Verdict};
 use crate::recovery::state::{BootId, Part};
 use crate::recovery::{DirectoryCheck, Disposition, Message as Recovery, Status};
+use crate::service::restore::unreached_number;
 use crate::types::{Instance, NodeId};
 
 const STALE_SENDER: &str = "the sender was rolled back, or the message is from an earlier boot";
@@ -277,6 +278,7 @@ impl Host {
                 self.strong.iter_mut().for_each(|strong| strong.inherit(self.recovery.logs(), out));
             }
             (Transition::Force(_), Part::Log) => {
+                self.skip_lost_numbers(out);
                 let logs = salvaged_logs(self).unwrap_or_default();
                 if best_log(&logs).is_some_and(|best| best.members.is_none()) {
                     self.adopt_contacts(out);
@@ -327,6 +329,19 @@ impl From<Recovery> for Message {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Host {
+    /// Lost entries may have issued any number of fencing tokens and item IDs, so a forced recovery skips as many as a
+    /// restore does. Every quorum that lacks those entries includes this node, and so learns the numbers.
+    fn skip_lost_numbers(&mut self, out: &mut Out) {
+        mutant!(ForcedRecoveryReusesNumbers => return);
+        // A restore has skipped them already, perhaps only as far as the operator has asked for.
+        if is_restoring(self) {
+            return;
+        }
+        let applied = self.strong.as_ref().map_or(0, |strong| strong.services().highest_number());
+        let number = unreached_number(applied.max(self.cluster().issued.highest()), 0, self.options.started_ms);
+        self.save_issued(Issued { token: number, item: number }, out);
+    }
+
     /// Crash-consistent quorums: once a node has lost state, its earlier messages no longer count.
     pub(super) fn void_votes(&mut self, node: NodeId) {
         mutant!(EarlierVotesCount => return);

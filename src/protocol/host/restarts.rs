@@ -179,6 +179,7 @@ impl Host {
     }
 
     fn enter_generation(&mut self, generation: u64, out: &mut Out) {
+        self.keep_issued(out);
         self.disagreements = Default::default();
         self.recovery.enter(generation);
         self.clear_instances(0, Prefixes::default(), out);
@@ -339,6 +340,12 @@ impl Host {
     fn may_follow_generation(&self, sender: &Sender) -> bool {
         mutant!(ServiceFollows => return true);
         self.shares_lab_with(sender.identity.as_deref())
+    }
+
+    /// A node saves the numbers that its log may have issued before it discards that log.
+    fn keep_issued(&mut self, out: &mut Out) {
+        mutant!(RestartReusesNumbers => return);
+        self.save_issued(self.strong.as_ref().map(Replica::issued).unwrap_or_default(), out);
     }
 
     /// A node discards its state before it handles a message of a later generation.

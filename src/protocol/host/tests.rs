@@ -4,6 +4,7 @@
 mod adapter;
 pub(crate) mod init;
 pub(crate) mod instances;
+pub(crate) mod issued;
 pub(crate) mod lifecycle;
 mod progress;
 pub(crate) mod state_loss;

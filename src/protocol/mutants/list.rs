@@ -439,4 +439,7 @@ mutants! {
     VoteFileBoundsNothing: "ignores the batch counts of a vote file that does not continue the database", Store;
     VoteFileDeletedUnread: "deletes a vote file whose batches the database may lack", Store;
     WalLossIgnored: "lets SQLite discard a write-ahead log whose header is corrupt", Store;
+    RestartReusesNumbers: "issues the fencing tokens and item IDs of an earlier generation again", Scripts;
+    UnappliedNumbersForgotten: "forgets the numbers of its unapplied entries when it enters a new generation", Scripts;
+    ForcedRecoveryReusesNumbers: "issues the fencing tokens and item IDs of a lost log again", Scripts;
 }

@@ -13,7 +13,7 @@ use rayon::prelude::*;
 use super::{Finder, Mutant, failure};
 use crate::bully::tests::{candidates, non_members, properties as elections, quiet, scripts as bully};
 use crate::eventual::tests::{scripts as eventual, state_loss as board};
-use crate::host::tests::{self as host, instances, lifecycle, state_loss, wrong_directories};
+use crate::host::tests::{self as host, instances, issued, lifecycle, state_loss, wrong_directories};
 use crate::log::tests as log;
 use crate::log::tests::{changes, recovering, replicas, state_transfer};
 use crate::paxos::tests::{acceptor, archive, catch_up, fast_ballot, fixed_quorum, learning, proposing, scripts};
@@ -69,6 +69,9 @@ const TABLES: &[(&str, fn())] = &[
     ("board_recovery", board::recovery_lasts_until_the_advanced_clock_is_durable),
     ("board_sources", board::recovering_peers_are_no_sources),
     ("board_at_absent_peer", board::recovery_keeps_the_operations_that_only_an_absent_peer_has),
+    ("lab_tokens", issued::a_lab_continues_counting_after_it_discards_all_state),
+    ("unapplied_token", issued::a_lab_skips_a_token_that_only_a_stopped_leader_has_applied),
+    ("forced_tokens", issued::a_forced_recovery_skips_the_numbers_of_lost_writes),
     ("old_copies", wrong_directories::old_copies_wait_for_a_slow_witness),
     ("copied_files", wrong_directories::a_copy_votes_only_after_every_member_has_accepted_it),
     ("unmounted_disks", host::init::members_whose_disks_are_not_mounted_wait),

@@ -29,11 +29,14 @@ use super::limits::Limits;
 use super::locks::Share;
 use super::reply::{Refusal, Resource};
 pub use super::request::RequestKey;
+use crate::cluster::Issued;
 use crate::types::NodeId;
 use crate::values::MAX_VALUE_BYTES;
 
 /// The newest version of this format that this program knows. It also knows all earlier ones.
-pub const VERSION: u8 = 11;
+pub const VERSION: u8 = 12;
+/// The version that adds [`Action::Skip`], and records the ID of the last item.
+pub(super) const V12: u8 = 12;
 /// The version from which every view of the acceptors has a fast ballot, however high the log index is. It adds no action.
 pub(crate) const V11: u8 = 11;
 /// The version from which nodes use the fixed fast quorum and the vote file. It adds no action.
@@ -421,6 +424,11 @@ pub enum Action<'a> {
         /// The prefix of the names of the instances to retire.
         prefix: &'a str,
     },
+    /// Skips the fencing tokens and item IDs of a discarded log: see [`super::issued`].
+    Skip {
+        /// The highest numbers that may have been issued.
+        issued: Issued,
+    },
 }
 
 /// Why bytes are not a command of this version.
@@ -574,6 +582,7 @@ impl<'a> Action<'a> {
             Self::Acceptors { .. } | Self::InstanceLimit { .. } => V7,
             Self::KvDeletePrefix { .. } | Self::KvUpdate { .. } | Self::TxnV8 { .. } => V8,
             Self::InstanceByteLimit { .. } | Self::Retire { .. } => V9,
+            Self::Skip { .. } => V12,
         }
     }
 
@@ -602,6 +611,7 @@ impl<'a> Action<'a> {
             | Self::InstanceLimit { .. }
             | Self::InstanceByteLimit { .. }
             | Self::Retire { .. }
+            | Self::Skip { .. }
             | Self::SessionExpire { .. } => (None, None, None),
             Self::Txn { fence, .. } | Self::TxnFor { fence, .. } | Self::TxnV8 { fence, .. } => (None, None, fence),
             Self::FileCreate { name, fence } | Self::FileDelete { name, fence } => {

@@ -301,15 +301,16 @@ impl Locks {
     pub(super) fn put(
         &mut self,
         now: Now,
+        id: u64,
         name: &str,
         value: &str,
         limits: &Limits,
         ended: &mut Vec<EndedWait>,
-    ) -> Result<Reply, Refusal> {
+    ) -> Result<(), Refusal> {
         let name = Arc::from(name);
-        self.shared.items.put(now.at, &name, value, limits)?;
+        self.shared.items.put(id, &name, value, limits)?;
         self.grant_waiters(now, &name, ended);
-        Ok(Reply::Opened { at: now.at })
+        Ok(())
     }
 
     /// Removes the item that a token holds, and ends the grant.

@@ -18,7 +18,7 @@ pub use synod_api::queues as methods;
 use xxhash_rust::xxh64::Xxh64;
 
 use super::limits::{Limits, check_limit};
-use super::reply::{Position, Refusal, Resource};
+use super::reply::{Refusal, Resource};
 use super::table::{Rows, Table};
 use crate::types::Value;
 
@@ -37,7 +37,8 @@ pub struct Item {
     pub token: Option<u64>,
 }
 
-/// Identifies an item by the name of its queue and by its ID. The ID is the log index of the entry that added the item.
+/// Identifies an item by the name of its queue and by its ID. The ID is the log index of the entry that added the item,
+/// unless a discarded log has [issued](super::issued) that number.
 type ItemKey = (Arc<str>, u64);
 
 /// The items of all queues.
@@ -89,8 +90,8 @@ fn bytes((name, _): &ItemKey, value: &Value) -> u64 {
 }
 
 impl Items {
-    pub(super) fn put(&mut self, at: Position, name: &Arc<str>, value: &str, limits: &Limits) -> Result<(), Refusal> {
-        let (item_key, value) = ((Arc::clone(name), at.counter), Value::new(value));
+    pub(super) fn put(&mut self, id: u64, name: &Arc<str>, value: &str, limits: &Limits) -> Result<(), Refusal> {
+        let (item_key, value) = ((Arc::clone(name), id), Value::new(value));
         check_limit(Resource::Items, self.rows.len() + 1, limits.items)?;
         check_limit(Resource::ItemsBytes, self.index.bytes + bytes(&item_key, &value), limits.items_bytes)?;
         self.insert(item_key, Item { value, deliveries: 0, token: None });

@@ -114,6 +114,13 @@ pub enum Reply {
         /// The number of keys.
         count: u64,
     },
+    /// An item was added to a queue, with an ID above the entry's log index.
+    Added {
+        /// The entry.
+        at: Position,
+        /// The item's ID.
+        id: u64,
+    },
 }
 
 /// An owner's status regarding a lock.

@@ -26,6 +26,18 @@ const HIGHEST: u64 = (1 << 48) - (1 << 44);
 /// The time from which starting numbers are counted: 2026-01-01, in milliseconds since 1970.
 const ORIGIN_MS: u64 = 1_767_225_600_000;
 
+/// A number that is higher than any that a cluster can have issued by `now_ms` (milliseconds since 1970), if it had
+/// reached `highest` `age_ms` earlier.
+pub(crate) fn unreached_number(highest: u64, age_ms: u64, now_ms: u64) -> u64 {
+    let by_clock = now_ms.saturating_sub(ORIGIN_MS).saturating_mul(NUMBERS_PER_MS).min(HIGHEST);
+    if by_clock > highest.max(MIN_SKIP) {
+        return by_clock;
+    }
+    // The number derived from the wall clock is too low, for example because an earlier restore used a clock that ran
+    // ahead. Skips from the highest number instead.
+    highest + MIN_SKIP + age_ms.saturating_mul(NUMBERS_PER_MS).min(HIGHEST.saturating_sub(highest + MIN_SKIP))
+}
+
 impl Services {
     /// The highest number that a new cluster may begin with.
     pub const MAX_FIRST_NUMBER: u64 = HIGHEST;
@@ -35,21 +47,14 @@ impl Services {
     pub fn highest_number(&self) -> u64 {
         let state = &*self.state;
         // Post IDs can outrun the log index, because a transaction may add several posts.
-        state.applied.counter.max(state.kv.highest_version()).max(state.locks.last_token).max(state.board.last_id)
+        state.applied.counter.max(state.kv.highest_version()).max(self.issued().highest()).max(state.board.last_id)
     }
 
     /// A number that is higher than any that the original cluster can have issued by `now_ms` (milliseconds since
     /// 1970). This state must be a backup of age `age_ms`.
     #[must_use]
     pub fn unreached_number(&self, age_ms: u64, now_ms: u64) -> u64 {
-        let (highest, by_clock) =
-            (self.highest_number(), now_ms.saturating_sub(ORIGIN_MS).saturating_mul(NUMBERS_PER_MS).min(HIGHEST));
-        if by_clock > highest.max(MIN_SKIP) {
-            return by_clock;
-        }
-        // The number derived from the wall clock is too low, for example because an earlier restore used a clock that
-        // ran ahead. Skips from the state's highest number instead.
-        highest + MIN_SKIP + age_ms.saturating_mul(NUMBERS_PER_MS).min(HIGHEST.saturating_sub(highest + MIN_SKIP))
+        unreached_number(self.highest_number(), age_ms, now_ms)
     }
 
     /// Like [`Services::start_new_cluster_at`], for a backup of this age and without a clock.

@@ -23,7 +23,7 @@ use xxhash_rust::xxh64::Xxh64;
 
 use super::acceptors::Acceptors;
 use super::chunks::{self, ChunkWriter, FilePosition, encode};
-use super::command::{V6, V7, V9, VERSION};
+use super::command::{V6, V7, V9, V12, VERSION};
 use super::decode::{self, Undecodable};
 use super::dedup::{ClientTable, EvictedRequests};
 use super::instances::InstancePolicy;
@@ -82,6 +82,7 @@ enum Trailer<'a> {
     V7(KvLimits, Parts<'a>, &'a SharedState, V6Parts<'a>, &'a Acceptors),
     InstanceLimit(KvLimits, Parts<'a>, &'a SharedState, V6Parts<'a>, &'a Acceptors, u64),
     V9(KvLimits, Parts<'a>, &'a SharedState, V6Parts<'a>, &'a Acceptors, Option<u64>, &'a InstancePolicy),
+    V12(KvLimits, Parts<'a>, &'a SharedState, V6Parts<'a>, &'a Acceptors, Option<u64>, &'a InstancePolicy, u64),
 }
 
 /// The state that command version 3 added.
@@ -132,10 +133,14 @@ impl State {
                     FIRST_SHARED..V6 => Trailer::Shared(limits, parts, &self.locks.shared),
                     V6 => Trailer::V6(limits, parts, &self.locks.shared, added),
                     V7.. => {
-                        let (shared, acceptors) = (&self.locks.shared, &self.ext.acceptors);
+                        let (shared, Extensions { acceptors, instances, last_item, .. }) =
+                            (&self.locks.shared, &self.ext);
                         match self.ext.instance_limit {
+                            limit if version >= V12 => {
+                                Trailer::V12(limits, parts, shared, added, acceptors, limit, instances, *last_item)
+                            }
                             limit if version >= V9 => {
-                                Trailer::V9(limits, parts, shared, added, acceptors, limit, &self.ext.instances)
+                                Trailer::V9(limits, parts, shared, added, acceptors, limit, instances)
                             }
                             None => Trailer::V7(limits, parts, shared, added, acceptors),
                             Some(limit) => Trailer::InstanceLimit(limits, parts, shared, added, acceptors, limit),
@@ -220,6 +225,9 @@ impl Services {
         }
         if ext.version >= V9 {
             ext.instances.digest(&mut hash);
+        }
+        if ext.version >= V12 {
+            hash.update(&ext.last_item.to_le_bytes());
         }
         if let Some(limit) = ext.instance_limit {
             hash.update(&limit.to_le_bytes());
@@ -376,6 +384,9 @@ impl Services {
                         (limit, rest) = decode::take(rest)?;
                         ext.instance_limit = Some(limit);
                     }
+                }
+                if ext.version >= V12 {
+                    (ext.last_item, rest) = decode::take(rest)?;
                 }
                 if !rest.is_empty() {
                     return Err(Undecodable::Invalid.into());

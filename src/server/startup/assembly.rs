@@ -124,7 +124,9 @@ pub(super) fn assemble(
     };
 
     let seed = random()?;
-    let options = host::Options { lab, paxos, strong: Some(strong), registry: registry::Options::all() };
+    let started_ms =
+        synod_base::clock::wall().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
+    let options = host::Options { lab, paxos, strong: Some(strong), registry: registry::Options::all(), started_ms };
     let ring = Arc::new(Ring::new(trace));
     if lab && platform.has_sockets {
         ring.keep_in(if parent.is_some() { Files::shared(&data, id) } else { Files::own(&data) }, &durable);

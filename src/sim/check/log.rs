@@ -142,7 +142,15 @@ impl LogChecker {
         while let Some(entry) = self.replicas.ledger(generation).entry(replay.committed() + 1) {
             replay.apply(entry, self.clients.now_ms * MS, self.clients.calls(generation))?;
         }
-        Ok(())
+        self.check_numbers(generation)
+    }
+
+    /// Checks that a generation continues the numbers of the earlier ones. That needs a node that has kept its state in
+    /// every majority of the new generation, which begins with the initial members.
+    fn check_numbers(&self, generation: u64) -> Verdict {
+        let is_promised = self.changes.is_none() && self.harmed.is_empty();
+        let Some(replay) = self.replays.get(&generation).filter(|_| is_promised) else { return Ok(()) };
+        self.replays.range(..generation).try_for_each(|(_, earlier)| replay.grants.check_continues(&earlier.grants))
     }
 
     /// Checks a commit index that a node reports or acts on, and replays the newly chosen entries.

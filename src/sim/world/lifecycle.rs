@@ -70,7 +70,7 @@ impl World {
         let paxos = PaxosOptions { fast: is_current, archive: is_current, ..paxos };
         let strong = self.replicated.map(|replicated| replicated.options);
         let registry = self.subjects[0].registry();
-        let options = HostOptions { lab, paxos, strong, registry };
+        let options = HostOptions { lab, paxos, strong, registry, started_ms: 0 };
         let mut host = Host::new(node.id, self.members.clone(), options, node.disk.durable().clone(), hasher.finish());
         // Without a log there is no cluster version. In production, a node begins to use the fixed quorum when the
         // cluster version is raised. Half of these runs imitate that: each node begins to use the fixed quorum at its

@@ -148,7 +148,7 @@ fn plan(
         losses: durable.losses(),
     };
 
-    let cluster = Cluster { id: Some(new.id), initial: Members::new([node]), view: None };
+    let cluster = Cluster { id: Some(new.id), initial: Members::new([node]), ..Cluster::default() };
     let stored = Stored { cluster, generation: *generation, addresses };
     let epoch = Ballot { round: log.promised.map_or(0, |epoch| epoch.round).max(last.epoch) + 1, node };
     let mut records = vec![

@@ -125,6 +125,21 @@ fn restoring_on_each_machine_requires_the_member_list() {
 }
 
 #[test]
+fn separate_restores_continue_after_the_highest_number_given() {
+    let mut cluster = Cluster::bootstrap(3, &THREE);
+    token(&cluster, 1);
+    back_up(&cluster, "backup");
+    cluster.wipe(&THREE);
+    let members = THREE.map(|node| format!("--member {node}={}", cluster.address(node))).join(" ");
+    for node in THREE {
+        cluster.run(&format!("synod restore backup --data {node} --highest 5000 {members}"));
+    }
+    cluster.start(&THREE, &THREE, &[]);
+    let next = token(&cluster, 1);
+    assert!((5001..5100).contains(&next), "{next}");
+}
+
+#[test]
 fn fencing_tokens_never_decrease_across_restores() {
     let mut cluster = Cluster::bootstrap(1, &[1]);
     let mut issued = token(&cluster, 1);

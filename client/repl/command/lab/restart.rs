@@ -27,7 +27,8 @@ acceptor loses a promise, two different values can be chosen.
   added and removed members       kept       kept     as at first
 
 Each race begins with the method lab.reset. In a terminal, --all prompts for
-confirmation, unless you add --yes.
+confirmation, unless you add --yes. Fencing tokens and the IDs of queue items
+keep counting, so that a former holder's token stays invalid.
 
 A call that is waiting to change something deleted fails with fault 103, so it
 cannot act on the next run. Other calls continue. A node that is down is reset

@@ -23,6 +23,13 @@ pub(super) struct HostAdapter {
     /// A filter: the network drops every message for which it returns `true`.
     pub(super) is_lost: Option<fn(&Message) -> bool>,
     pub(super) eventual: Option<eventual::Options>,
+    is_lab: bool,
+}
+
+impl HostAdapter {
+    pub(super) fn lab() -> Self {
+        Self { is_lab: true, ..Self::default() }
+    }
 }
 
 impl Adapter for HostAdapter {
@@ -40,7 +47,7 @@ impl Adapter for HostAdapter {
         let eventual = cluster.adapter.eventual;
         let registry = registry::Options { register: Some(Default::default()), eventual, ..Default::default() };
         let (paxos, strong) = (paxos::Options::default().for_service(), Some(strong::Options::default().for_service()));
-        let options = Options { lab: false, paxos, strong, registry };
+        let options = Options { lab: cluster.adapter.is_lab, paxos, strong, registry, started_ms: 0 };
         cluster.nodes.insert(id, Host::new(id, contacts, options, disk.clone(), cluster.rng.random()));
     }
 

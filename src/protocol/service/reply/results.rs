@@ -31,7 +31,7 @@ impl Reply {
             }
             Self::Deleted { at, version } => Wrote { version, ..wrote(at) },
             Self::DeletedPrefix { at, count } => Wrote { deleted: Some(count), ..wrote(at) },
-            Self::Board { at, id } => Wrote { id: Some(id), ..wrote(at) },
+            Self::Board { at, id } | Self::Added { at, id } => Wrote { id: Some(id), ..wrote(at) },
             Self::Opened { at } => Wrote { id: Some(at.counter), ..wrote(at) },
             Self::File { at, change } => Wrote { message: Some(change.to_string()), ..wrote(at) },
             Self::Members { at }

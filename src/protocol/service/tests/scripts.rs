@@ -283,6 +283,7 @@ fn show_reply(reply: &Reply) -> String {
         Reply::Released { at } => format!("released at {at}"),
         Reply::Limited { at } => format!("limited at {at}"),
         Reply::Opened { at } => format!("opened at {at}"),
+        Reply::Added { at, id } => format!("item {id} at {at}"),
         Reply::Members { at } | Reply::MemberUnaware { at } => format!("members at {at}"),
         Reply::Txn { at, succeeded, results } => {
             format!("{succeeded} at {at}: {}", results.iter().map(show_reply).collect::<Vec<_>>().join("; "))

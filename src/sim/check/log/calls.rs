@@ -33,6 +33,7 @@ impl CallId {
                 | Action::InstanceLimit { .. }
                 | Action::InstanceByteLimit { .. }
                 | Action::Retire { .. }
+                | Action::Skip { .. }
                 | Action::SessionsIdle
                 | Action::SessionsRenewed { .. }
                 | Action::SessionExpire { .. }

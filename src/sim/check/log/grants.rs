@@ -21,6 +21,9 @@ pub(super) struct Grants {
     items: BTreeSet<u64>,
     /// The delivered items, by token.
     taken: BTreeMap<u64, u64>,
+    /// The first token that was granted, and the first item that was put.
+    first: (Option<u64>, Option<u64>),
+    last_item: u64,
     /// How many grants there have been.
     pub(super) count: u64,
 }
@@ -41,6 +44,14 @@ impl Grants {
         self.check_items(command, slot, reply, services)
     }
 
+    /// Checks that the tokens and item IDs continue after those of an earlier generation.
+    pub(super) fn check_continues(&self, earlier: &Self) -> Verdict {
+        let ((token, item), last) = (self.first, (earlier.highest_token, earlier.last_item));
+        ensure(token.is_none_or(|token| token > last.0) && item.is_none_or(|item| item > last.1), rule::TOKENS, || {
+            format!("the first token and item are {:?}, after {last:?}", self.first)
+        })
+    }
+
     /// Whether the fence's token belongs to a current grant. If the fence names a lock, the grant must be for that
     /// lock.
     pub(super) fn holds(&self, Fence { token, lock }: Fence<'_>) -> bool {
@@ -56,6 +67,7 @@ impl Grants {
                 Action::QueueAck { token: of, .. } => of == *token,
                 Action::SessionClose { session } => old.session == Some(session.id),
                 Action::SessionExpire { id } => old.session == Some(id),
+                Action::Skip { issued } => issued.token > self.highest_token,
                 _ => false,
             };
             ensure(stays || ended || old.expires_ms <= time_ms, rule::EXPIRY, || {
@@ -72,6 +84,7 @@ impl Grants {
             ensure(info.token > self.highest_token, rule::TOKENS, || {
                 format!("entry {slot} grants {info:?} after token {}", self.highest_token)
             })?;
+            self.first.0.get_or_insert(info.token);
             self.highest_token = info.token;
             self.count += 1;
             let together = begun.iter().filter(|other| other.name == info.name).count() as u64;
@@ -106,7 +119,11 @@ impl Grants {
         // The response to a retry carries the index of the original entry.
         let is_now = reply.position().is_some_and(|at| at.counter == slot);
         let is_done = match command.action {
-            Action::QueuePut { name, .. } if is_now && name == QUEUE => self.items.insert(slot),
+            Action::QueuePut { name, .. } if is_now && name == QUEUE => {
+                self.last_item = if let Reply::Added { id, .. } = reply { *id } else { slot };
+                self.first.1.get_or_insert(self.last_item);
+                self.items.insert(self.last_item)
+            }
             Action::QueueAck { name, token, .. } if is_now && name == QUEUE => {
                 self.taken.get(&token).is_some_and(|item| self.items.remove(item))
             }

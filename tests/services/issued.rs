@@ -1,0 +1,60 @@
+//! No fencing token or item ID is issued twice, whatever reset or recovery lies between.
+
+use std::fs;
+use std::process::Command;
+
+use serde_json::{Value as Json, json};
+use synod::api::{LockAnswer, Wrote};
+use synod::protocol::faults::FENCED;
+
+use crate::support::nodes::{Nodes, SYNOD, fault, retry_unavailable};
+use crate::support::process::Ran;
+
+/// Takes the lock `job` and adds an item. Returns the token and the item's ID.
+fn issue(nodes: &Nodes, owner: &str) -> (u64, u64) {
+    let (client, request) = (nodes.client(0), |number: u32| json!({"request": format!("{owner}/{number}")}));
+    let acquire = json!(["job", owner, 600_000, 0, request(1)]);
+    let grant: LockAnswer = retry_unavailable(|| client.call("lock.acquire", &acquire)).unwrap();
+    let put: Wrote = retry_unavailable(|| client.call("queue.put", &json!(["jobs", owner, request(2)]))).unwrap();
+    (grant.token.unwrap(), put.id.unwrap())
+}
+
+#[track_caller]
+fn assert_fenced_off(nodes: &Nodes, token: u64) {
+    let write = json!(["key", "stale", {"token": token}]);
+    let refused = fault(retry_unavailable(|| nodes.client(0).call::<_, Json>("kv.put", &write)));
+    assert_eq!(refused.code, FENCED.code, "{refused:?}");
+}
+
+#[test]
+fn a_lab_continues_counting_after_a_restart_of_everything() {
+    let mut nodes = Nodes::lab(3);
+    let former = issue(&nodes, "former");
+    nodes.restart_all();
+    nodes.kill_all();
+    nodes.start_stopped_nodes();
+    let present = issue(&nodes, "present");
+    assert_eq!((former.0, present.0), (1, 2));
+    assert!(present.1 > former.1, "{former:?} {present:?}");
+    assert_fenced_off(&nodes, former.0);
+}
+
+#[test]
+fn a_forced_recovery_skips_the_numbers_of_lost_writes() {
+    let mut nodes = Nodes::production(1);
+    let mut former = issue(&nodes, "first");
+    // The second recovery also loses the numbers that the first has skipped to.
+    for owner in ["second", "third"] {
+        nodes.kill_all();
+        let data = nodes.data_of(0);
+        for file in ["node.db", "node.db-wal", "votes", "cluster"] {
+            _ = fs::remove_file(data.join(file));
+        }
+        Ran::run(Command::new(SYNOD).arg("recover").arg(&data).arg("--yes"), "").assert_exit(0);
+        nodes.start(0);
+        let present = issue(&nodes, owner);
+        assert!(present.0 > former.0 && present.1 > former.1, "{former:?} {present:?}");
+        assert_fenced_off(&nodes, former.0);
+        former = present;
+    }
+}
