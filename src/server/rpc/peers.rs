@@ -290,19 +290,20 @@ impl Transport for Peers {
         wanted.extend(addresses.into_iter().map(|(peer, address)| (peer, address.to_string())));
         wanted.remove(&self.shared.me);
         let mut connections = self.connections.write();
-        connections.retain(|peer, connection| {
-            let stays = wanted.get(peer).is_some_and(|address| address == connection.peer.address());
-            if !stays {
-                connection.close();
-            }
-            stays
-        });
+        let is_obsolete = |peer: &NodeId, connection: &mut Connections| {
+            wanted.get(peer).is_none_or(|address| address != connection.peer.address())
+        };
+        let closed = BTreeMap::from_iter(connections.extract_if(.., is_obsolete));
+        closed.values().for_each(Connections::close);
         for (peer, address) in wanted {
             if connections.contains_key(&peer) {
                 continue;
             }
             match self.open(peer, &address) {
-                Ok(opened) => _ = connections.insert(peer, opened),
+                Ok(opened) => {
+                    closed.get(&peer).into_iter().for_each(|before| opened.peer.continue_from(&before.peer));
+                    connections.insert(peer, opened);
+                }
                 // Treat the peer as unreachable. This node tries to start the thread again at the next membership
                 // change, and after a restart.
                 Err(error) => warn!("cannot start a connection thread for {peer}: {error}"),
@@ -359,6 +360,20 @@ mod tests {
     use synod_protocol::types::Ballot;
 
     use super::*;
+
+    /// A node alternates between the two addresses of a silent member. A leader that responds at neither must be
+    /// replaced.
+    #[test]
+    fn calls_stay_unanswered_when_the_address_changes() {
+        let [me, peer] = [8000, 8001].map(|id| NodeId::new(id).unwrap());
+        let (calling, ring) = (Calling::plain(Duration::from_secs(60)), Arc::new(Ring::new(false)));
+        let addresses = [(peer, "127.0.0.1:1".to_owned())].into();
+        let peers = Peers::start(me, &addresses, &calling, Arc::default(), (1, ring), false).unwrap();
+        peers.connections.read()[&peer].peer.on_call();
+        peers.set_peers([(peer, "127.0.0.1:2".into())].into());
+        assert_eq!(peers.connections.read()[&peer].peer.address(), "127.0.0.1:2");
+        assert!(peers.unanswered().contains_key(&peer));
+    }
 
     /// A follower that is busy receiving log entries must still get its leader's heartbeats.
     #[test]

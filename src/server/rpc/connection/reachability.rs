@@ -140,6 +140,12 @@ impl Reachability {
         self.timing.lock().unanswered_since.map(clock::since)
     }
 
+    /// Takes over from the peer's previous address: a change of address is no response.
+    pub(in crate::rpc) fn continue_from(&self, before: &Self) {
+        let since = before.timing.lock().unanswered_since;
+        self.timing.lock().unanswered_since = since;
+    }
+
     pub(super) fn on_response(&self) {
         self.timing.lock().unanswered_since = None;
         self.address.confirm();
