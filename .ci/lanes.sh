@@ -6,9 +6,10 @@
 # Tests fail instead of skipping, and never rewrite what they compare with.
 export CI=true
 unset UPDATE_GOLDENFILES SYNOD SYNOD_TEST_EARLIER SYNOD_TEST_FULL
-# After a change, only what it affects is compiled again. CARGO_INCREMENTAL would apply to the packages' profile too.
+# After a change, only what it affects is compiled again. A profile's own setting has no effect while CI is set. This one
+# applies to every profile, so the lanes that build as users do unset it.
 unset CARGO_INCREMENTAL
-export CARGO_PROFILE_DEV_INCREMENTAL=true
+export CARGO_BUILD_INCREMENTAL=true
 # As in tests/slow, so that all lanes share one build.
 export CARGO_PROFILE_DEV_OPT_LEVEL=1
 nextest=0.9.132
