@@ -214,7 +214,9 @@ impl World {
     }
 
     fn make_mistakes(&mut self, witness: usize, others: &[usize], copies: &[Image]) -> Step {
-        if self.dice.one_in(3) {
+        if self.dice.one_in(4) {
+            self.revert_together(witness, others, copies)?;
+        } else if self.dice.one_in(3) {
             let mut unreachable = self.dice.shuffled(others.to_vec());
             unreachable.truncate(self.dice.index(others.len()) + 1);
             self.disconnect(witness, &unreachable, 1000 * SECOND);
@@ -230,17 +232,37 @@ impl World {
                     self.start_on(at, witness, directory)?;
                 }
                 kind => {
-                    self.member(at).others += 1;
-                    let directory = self.member(at).others;
-                    let parked = self.parked(at, directory);
-                    if kind > 4 { copy.write_to(&parked) } else { fs::create_dir(parked) }?;
-                    self.member(at).copies.extend((kind == 7).then_some(directory));
+                    let directory = self.add_directory(at, (kind > 4).then_some(copy), kind == 7)?;
                     self.start_on(at, witness, directory)?;
                 }
             }
             self.pause()?;
         }
         Ok(())
+    }
+
+    /// Restarts all other members on their old copies, while the witness is silent for longer than the transport waits.
+    /// The first of them never hears from the witness.
+    fn revert_together(&mut self, witness: usize, others: &[usize], copies: &[Image]) -> Step {
+        let (silence, is_recognised) = (3 * AWAITS_WITNESS, self.dice.one_in(2));
+        self.disconnect(witness, &others[..1], 1000 * SECOND);
+        self.disconnect(witness, &others[1..], silence);
+        others.iter().try_for_each(|at| self.crash(*at, Crash::Process))?;
+        for (&at, copy) in others.iter().zip(copies) {
+            let directory = self.add_directory(at, Some(copy), is_recognised)?;
+            self.start_on(at, witness, directory)?;
+        }
+        self.run_until(self.now + silence)
+    }
+
+    /// Gives a member another directory, which is empty or an old copy, and returns its number.
+    fn add_directory(&mut self, at: usize, copy: Option<&Image>, is_recognised: bool) -> Result<usize, Stop> {
+        self.member(at).others += 1;
+        let directory = self.member(at).others;
+        let parked = self.parked(at, directory);
+        copy.map_or_else(|| fs::create_dir(&parked), |copy| copy.write_to(&parked))?;
+        self.member(at).copies.extend(is_recognised.then_some(directory));
+        Ok(directory)
     }
 
     /// Restarts the members on their real directories. If too few real directories are still valid to readmit the other
