@@ -72,6 +72,13 @@ fn directories_with_command_version_7_open_intact() {
     fixture_opens_intact("eb0803e", "snapshot", 7);
 }
 
+/// Version 12 of the log commands. The lab has skipped a token, so it also has version 2 of the file `cluster`.
+#[test]
+#[ignore = "slow"]
+fn directories_with_command_version_12_open_intact() {
+    ["lab", "snapshot"].into_iter().for_each(|name| fixture_opens_intact("1651cb2", name, 8));
+}
+
 #[test]
 fn decisions_that_57fec12_left_in_a_vote_file_are_kept() {
     decisions_in_a_vote_file_are_kept("57fec12", 8);
