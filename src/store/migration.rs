@@ -30,13 +30,13 @@ const COPY: &str = "node.db.migrating";
 /// The directory that keeps the original database, and the other files that its release needs.
 const ORIGINAL: &str = "before-upgrade";
 
-/// The policy for a corrupt database of an older format.
+/// Whether a database of an older format is migrated. Otherwise it is refused, and nothing changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum IfCorrupt {
-    /// Change nothing.
-    Refuse,
-    /// Migrate it with its corruption, which the next load finds. Only forced recovery does this.
-    Migrate,
+pub(super) enum Migrate {
+    Never,
+    IfIntact,
+    /// The next load finds the corruption. Only forced recovery does this.
+    EvenIfCorrupt,
 }
 
 /// A pending migration of `dir/node.db`.
@@ -47,7 +47,7 @@ pub(super) struct Migration<'a> {
     /// The format of the source.
     pub(super) found: i64,
     pub(super) seal: Option<&'a SealRecord>,
-    pub(super) if_corrupt: IfCorrupt,
+    pub(super) migrate: Migrate,
 }
 
 impl Migration<'_> {
@@ -72,6 +72,9 @@ impl Migration<'_> {
         // Do not checkpoint an existing WAL on close, so that a refused migration leaves the files byte for byte
         // unchanged.
         skip_checkpoint(fs::metadata(&wal).is_ok_and(|wal| wal.len() > 0)).map_err(|error| error.to_string())?;
+        if self.migrate == Migrate::Never {
+            return Err("a new directory was expected; start the node without --new".to_owned());
+        }
 
         build_database(copy, |new| conversion::convert(&source, new, self.found))
             .map_err(|error| format!("cannot write the copy, which needs as much free space as node.db: {error}"))?;
@@ -95,7 +98,7 @@ impl Migration<'_> {
             return Ok(Err(format!("table {table} of the copy differs from the original")));
         }
         Ok(match check::mismatch(source, &copy, self)? {
-            Some(why) if self.if_corrupt == IfCorrupt::Refuse => Err(why),
+            Some(why) if self.migrate != Migrate::EvenIfCorrupt => Err(why),
             _ => Ok(()),
         })
     }

@@ -22,7 +22,7 @@ use synod_protocol::types::NodeId;
 use super::digest::Counts;
 use super::files::{build_database, create_shared_memory_file, io_error, open_database, remove, sync_directory};
 use super::loading::{self, Finding};
-use super::migration::{self, IfCorrupt, Migration};
+use super::migration::{self, Migrate, Migration};
 use super::recovery_tables::DATABASE;
 use super::schema::{self, FORMAT, FORMAT_WITH_VOTES, OLDEST_FORMAT};
 use super::seal::SealRecord;
@@ -62,12 +62,7 @@ const WAL: &str = "node.db-wal";
 const ATTEMPTS: usize = 5;
 
 impl Opening {
-    pub(super) fn of(
-        dir: &Path,
-        id: NodeId,
-        seal: Option<&SealRecord>,
-        if_corrupt: IfCorrupt,
-    ) -> Result<Self, StoreError> {
+    pub(super) fn of(dir: &Path, id: NodeId, seal: Option<&SealRecord>, migrate: Migrate) -> Result<Self, StoreError> {
         let file = dir.join("node.db");
         let failed = |source| StoreError::Sqlite { file: file.clone(), source };
         finish_replacement(dir)?;
@@ -108,7 +103,7 @@ impl Opening {
                 Kind::Old(found) if (OLDEST_FORMAT..FORMAT).contains(&found) => {
                     check_owner_of_old(&connection, dir, id)?;
                     was_old = true;
-                    Migration { dir, id, found, seal, if_corrupt }.run(connection)?;
+                    Migration { dir, id, found, seal, migrate }.run(connection)?;
                 }
                 Kind::Old(found) => {
                     return Err(StoreError::Format { file: file.clone(), found, expected: FORMAT_WITH_VOTES });
@@ -122,7 +117,7 @@ impl Opening {
                 }
                 Kind::Corrupt(why) => {
                     _ = connection.close();
-                    notes.push(salvage_from(dir, id, &why, if_corrupt)?);
+                    notes.push(salvage_from(dir, id, &why, migrate)?);
                 }
             }
         }
@@ -168,14 +163,14 @@ fn read_all_files(dir: &Path) -> Result<(), StoreError> {
 }
 
 /// Builds a new database from the readable rows of a corrupt one, and keeps the corrupt one beside it.
-fn salvage_from(dir: &Path, id: NodeId, why: &str, if_corrupt: IfCorrupt) -> Result<Finding, StoreError> {
+fn salvage_from(dir: &Path, id: NodeId, why: &str, migrate: Migrate) -> Result<Finding, StoreError> {
     let file = dir.join("node.db");
     let found = salvage::Source::open(dir).map_err(|source| refusal(&file, source))?;
     if let Some(owner) = found.owner.filter(|owner| *owner != id.number()) {
         return Err(StoreError::Foreign { dir: dir.to_owned(), owner, id: id.number() });
     }
     let is_old = found.format != FORMAT;
-    if is_old && if_corrupt == IfCorrupt::Refuse {
+    if is_old && migrate != Migrate::EvenIfCorrupt {
         return Err(migration::refusal(dir, found.format, migration::corruption_message(why)));
     }
     let mut is_read = false;

@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 pub use self::new_cluster::{NewCluster, discard, new_cluster, preview_new_cluster};
 use super::files::{io_error, lock};
-use super::migration::IfCorrupt;
+use super::migration::Migrate;
 use super::sqlite::Sqlite;
 use super::verify::{VerifyError, verify};
 use super::{Store, StoreError, seal, snapshot_files, vote_file};
@@ -119,7 +119,7 @@ impl Plan {
     }
 
     fn open(dir: &Path, id: NodeId, seal_dir: Option<&Path>) -> Result<Self, RecoverError> {
-        let mut store = Sqlite::open_migrating(dir, id, seal_dir, IfCorrupt::Migrate)?;
+        let mut store = Sqlite::open_migrating(dir, id, seal_dir, Migrate::EvenIfCorrupt)?;
         let at = crate::local_time();
         let forced = store.load()?.give_up(&at, getrandom::u64().map_err(RecoverError::Random)?);
         Ok(Self { id, store, forced, at })

@@ -53,7 +53,7 @@ use super::checkpointer::{self, Checkpointer};
 use super::digest::{Counts, Writer};
 use super::files::{FileId, io_error, lock};
 use super::loading::{self, Finding, Inspection};
-use super::migration::{self, IfCorrupt};
+use super::migration::{self, Migrate};
 use super::opening::Opening;
 use super::reserve::{Reserve, is_out_of_space};
 use super::schema::{INHERITED, Table, text};
@@ -147,14 +147,22 @@ impl Sqlite {
     /// The directory is in use, belongs to another node, or cannot be read or written; or it has an older format and
     /// cannot be migrated.
     pub fn open_with(dir: &Path, id: NodeId, seal_dir: Option<&Path>) -> Result<Self, StoreError> {
-        Self::open_migrating(dir, id, seal_dir, IfCorrupt::Refuse)
+        Self::open_migrating(dir, id, seal_dir, Migrate::IfIntact)
+    }
+
+    /// Like [`Sqlite::open_with`], for a directory that should be new. An older format is refused, not migrated.
+    ///
+    /// # Errors
+    /// As for [`Sqlite::open_with`].
+    pub fn open_new(dir: &Path, id: NodeId, seal_dir: Option<&Path>) -> Result<Self, StoreError> {
+        Self::open_migrating(dir, id, seal_dir, Migrate::Never)
     }
 
     pub(super) fn open_migrating(
         dir: &Path,
         id: NodeId,
         seal_dir: Option<&Path>,
-        if_corrupt: IfCorrupt,
+        migrate: Migrate,
     ) -> Result<Self, StoreError> {
         super::create_directory(dir).map_err(io_error(dir))?;
         let lock = lock(dir, LOCK_TIMEOUT)?;
@@ -166,7 +174,7 @@ impl Sqlite {
         VoteContent::read(dir, id)?;
         let (seal, found) = Seal::open(dir, id, seal_dir)?;
         let sealed = found.record();
-        let Opening { connection, mut notes, was_old, is_new } = Opening::of(dir, id, sealed.as_ref(), if_corrupt)?;
+        let Opening { connection, mut notes, was_old, is_new } = Opening::of(dir, id, sealed.as_ref(), migrate)?;
         seal.consolidate(dir, seal_dir, found)?;
         let file = dir.join("node.db");
         let failed = |source| StoreError::Sqlite { file: file.clone(), source };

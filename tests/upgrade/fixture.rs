@@ -37,7 +37,7 @@ pub(super) struct Node {
     pub(super) id: u32,
     pub(super) address: String,
     /// The arguments with which the release ran the node.
-    serve: Vec<String>,
+    pub(super) serve: Vec<String>,
     /// The last applied entry and the state hash, when the node is started without its peers.
     applied: Json,
     state_hash: Json,

@@ -147,6 +147,13 @@ fn assert_refused(fixture: &Fixture, node: &Node, reason: &str) {
 }
 
 #[test]
+fn the_option_new_migrates_nothing() {
+    let mut fixture = fixture();
+    fixture.recorded.nodes[0].serve.push("--new".to_owned());
+    assert_refused(&fixture, &fixture.recorded.nodes[0], "start the node without --new");
+}
+
+#[test]
 fn an_unverifiable_directory_is_refused_unchanged() {
     let fixture = Fixture::unpack("2ffe049", "snapshot");
     let node = &fixture.recorded.nodes[0];

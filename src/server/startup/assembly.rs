@@ -70,9 +70,11 @@ pub(super) fn assemble(
         )));
     }
 
-    let mut store = Sqlite::open_with(&data, id, seal.as_deref())?;
+    let must_be_empty = new && !lab;
+    let open = if must_be_empty { Sqlite::open_new } else { Sqlite::open_with };
+    let mut store = open(&data, id, seal.as_deref())?;
     let mut durable = store.load()?;
-    if new && !lab && !durable.recovery.is_empty() {
+    if must_be_empty && !durable.recovery.is_empty() {
         return Err(NodeError::Settings(format!(
             "{} already belongs to a cluster, and --new would create a second one if this disk were lost; start the \
              node without --new",

@@ -19,7 +19,7 @@ use synod_protocol::types::{Ballot, NodeId};
 use super::{RecoverError, copy_state, copy_to_temp_dir, owner, state_files};
 use crate::backup::{first_snapshot, replay};
 use crate::files::{io_error, lock, sync_directory};
-use crate::migration::IfCorrupt;
+use crate::migration::Migrate;
 use crate::sqlite::Sqlite;
 use crate::{Store, StoreError, journal, seal};
 
@@ -53,7 +53,7 @@ pub fn preview_new_cluster(
 ) -> Result<NewCluster, RecoverError> {
     let node = owner(dir, seal_dir)?;
     let (copy, seals) = copy_to_temp_dir(dir, node, seal_dir)?;
-    let durable = Sqlite::open_migrating(copy.path(), node, seals.as_deref(), IfCorrupt::Migrate)?.load()?;
+    let durable = Sqlite::open_migrating(copy.path(), node, seals.as_deref(), Migrate::EvenIfCorrupt)?.load()?;
     Ok(plan(node, &durable, highest, 0)?.0)
 }
 
@@ -70,7 +70,7 @@ pub fn new_cluster(
 ) -> Result<(NewCluster, PathBuf), RecoverError> {
     let node = preview_new_cluster(dir, seal_dir, highest)?.node;
     let aside = set_aside(dir, |aside| copy_state(dir, node, seal_dir, aside)?.iter().try_for_each(|file| sync(file)))?;
-    let mut store = Sqlite::open_migrating(dir, node, seal_dir, IfCorrupt::Migrate)?;
+    let mut store = Sqlite::open_migrating(dir, node, seal_dir, Migrate::EvenIfCorrupt)?;
     let (cluster, records) = plan(node, &store.load()?, highest, random)?;
     store.write(&records, &crate::local_time(), true)?;
     Ok((cluster, aside))

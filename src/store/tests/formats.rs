@@ -6,7 +6,7 @@ use std::assert_matches;
 use rusqlite::Connection;
 use tempfile::TempDir;
 
-use super::super::migration::IfCorrupt;
+use super::super::migration::Migrate;
 use super::super::schema::{checksum, text};
 use super::super::sqlite::Sqlite;
 use super::*;
@@ -215,7 +215,7 @@ fn newer_database_format_is_refused() {
 fn a_corrupt_database_is_migrated_only_by_force_and_stays_corrupt() {
     let force = |dir: &Path| {
         assert_matches!(Sqlite::open(dir, id(8000)), Err(StoreError::Migration { found: 4, .. }));
-        Sqlite::open_migrating(dir, id(8000), None, IfCorrupt::Migrate).unwrap().load().unwrap()
+        Sqlite::open_migrating(dir, id(8000), None, Migrate::EvenIfCorrupt).unwrap().load().unwrap()
     };
     for (change, part) in [
         ("UPDATE accepted SET value = '<int>6</int>'", Part::Single),
