@@ -12,6 +12,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::quorum::{Configuration, Members};
+use super::service::restore::MIN_SKIP;
 use super::types::{Malformed, NodeId, digits};
 
 /// The random ID of a cluster. Formatted as 16 hexadecimal digits, followed by `.GENERATION` unless that is 1.
@@ -74,6 +75,18 @@ impl Issued {
     #[must_use]
     pub fn highest(self) -> u64 {
         self.token.max(self.item)
+    }
+
+    /// Whether counting can continue after these numbers.
+    #[must_use]
+    pub fn is_in_range(self) -> bool {
+        self.highest() <= MAX_ISSUED
+    }
+
+    /// Bounds for a log that was at these numbers when it was last seen, and may have gone on since.
+    #[must_use]
+    pub fn with_margin(self) -> Self {
+        Self { token: self.token + MIN_SKIP, item: self.item + MIN_SKIP }
     }
 }
 
@@ -217,7 +230,7 @@ impl FromStr for Cluster {
             let (text, issued) = text.split_once(" issued:").unwrap_or((text, "0,0"));
             let (token, item) = issued.split_once(',')?;
             let issued = Some(Issued { token: digits(token)?, item: digits(item)? });
-            let issued = issued.filter(|issued| issued.highest() <= MAX_ISSUED)?;
+            let issued = issued.filter(|issued| issued.is_in_range())?;
             let mut words = text.split(' ');
             let id = match words.next()? {
                 "-" => None,

@@ -9,10 +9,11 @@ use synod::protocol::faults::FENCED;
 
 use crate::support::nodes::{Nodes, SYNOD, fault, retry_unavailable};
 use crate::support::process::Ran;
+use crate::support::until;
 
 /// Takes the lock `job` and adds an item. Returns the token and the item's ID.
-fn issue(nodes: &Nodes, owner: &str) -> (u64, u64) {
-    let (client, request) = (nodes.client(0), |number: u32| json!({"request": format!("{owner}/{number}")}));
+fn issue(nodes: &Nodes, node: usize, owner: &str) -> (u64, u64) {
+    let (client, request) = (nodes.client(node), |number: u32| json!({"request": format!("{owner}/{number}")}));
     let acquire = json!(["job", owner, 600_000, 0, request(1)]);
     let grant: LockAnswer = retry_unavailable(|| client.call("lock.acquire", &acquire)).unwrap();
     let put: Wrote = retry_unavailable(|| client.call("queue.put", &json!(["jobs", owner, request(2)]))).unwrap();
@@ -29,20 +30,38 @@ fn assert_fenced_off(nodes: &Nodes, token: u64) {
 #[test]
 fn a_lab_continues_counting_after_a_restart_of_everything() {
     let mut nodes = Nodes::lab(3);
-    let former = issue(&nodes, "former");
+    let former = issue(&nodes, 0, "former");
     nodes.restart_all();
     nodes.kill_all();
     nodes.start_stopped_nodes();
-    let present = issue(&nodes, "present");
+    let present = issue(&nodes, 0, "present");
     assert_eq!((former.0, present.0), (1, 2));
     assert!(present.1 > former.1, "{former:?} {present:?}");
+    assert_fenced_off(&nodes, former.0);
+}
+
+/// The members that have issued the numbers stay down, and the initial members elect a leader without them.
+#[test]
+fn a_lab_skips_the_numbers_of_members_that_its_restart_does_not_reach() {
+    let mut nodes = Nodes::lab(5);
+    for removed in [3, 4] {
+        let id = nodes.ports.at(removed);
+        until("the removal", || nodes.client(1).call::<_, Json>("cluster.remove", &(id,)).ok());
+    }
+    [0, 3, 4].into_iter().for_each(|node| nodes.kill(node));
+    let former = issue(&nodes, 1, "former");
+    nodes.kill_all();
+    [0, 3, 4].into_iter().for_each(|node| nodes.start(node));
+    nodes.restart_all();
+    let present = issue(&nodes, 0, "present");
+    assert!(present.0 > former.0 && present.1 > former.1, "{former:?} {present:?}");
     assert_fenced_off(&nodes, former.0);
 }
 
 #[test]
 fn a_forced_recovery_skips_the_numbers_of_lost_writes() {
     let mut nodes = Nodes::production(1);
-    let mut former = issue(&nodes, "first");
+    let mut former = issue(&nodes, 0, "first");
     // The second recovery also loses the numbers that the first has skipped to.
     for owner in ["second", "third"] {
         nodes.kill_all();
@@ -52,7 +71,7 @@ fn a_forced_recovery_skips_the_numbers_of_lost_writes() {
         }
         Ran::run(Command::new(SYNOD).arg("recover").arg(&data).arg("--yes"), "").assert_exit(0);
         nodes.start(0);
-        let present = issue(&nodes, owner);
+        let present = issue(&nodes, 0, owner);
         assert!(present.0 > former.0 && present.1 > former.1, "{former:?} {present:?}");
         assert_fenced_off(&nodes, former.0);
         former = present;

@@ -163,7 +163,7 @@ impl Host {
     }
 
     /// Saves that these numbers may have been issued, so that the log skips them.
-    pub(super) fn save_issued(&mut self, issued: Issued, out: &mut Out) {
+    pub fn save_issued(&mut self, issued: Issued, out: &mut Out) {
         if let Some(merged) = self.cluster().merged(&Cluster { issued, ..Cluster::default() }) {
             self.save_cluster(merged, out);
         }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::readmission::transitions::is_forced;
 use super::{Host, MAX_GENERATION_LEAP, Screening, Sender, fork_rng};
 use crate::ask::ClientResult;
+use crate::cluster::Issued;
 use crate::durable::Durable;
 use crate::log::state::DurableState;
 use crate::paxos::{Outcome, Paxos, retirement::Prefixes};
@@ -122,6 +123,12 @@ impl Host {
     pub fn later_generation(&self) -> Option<u64> {
         let has_log = self.log().is_some_and(|log| log.durable().length() > 0);
         self.restarts.later_generation.filter(|_| self.paxos.instance_count() == 0 && !has_log)
+    }
+
+    /// The fencing tokens and item IDs that this node knows to have been issued, in any generation.
+    #[must_use]
+    pub fn issued(&self) -> Issued {
+        self.cluster().issued.merged(self.strong.as_ref().map(Replica::issued).unwrap_or_default())
     }
 
     /// Discards all state, and moves to a new generation. The lab's `restart --all`.
@@ -345,7 +352,7 @@ impl Host {
     /// A node saves the numbers that its log may have issued before it discards that log.
     fn keep_issued(&mut self, out: &mut Out) {
         mutant!(RestartReusesNumbers => return);
-        self.save_issued(self.strong.as_ref().map(Replica::issued).unwrap_or_default(), out);
+        self.save_issued(self.issued(), out);
     }
 
     /// A node discards its state before it handles a message of a later generation.

@@ -6,10 +6,15 @@
 //! saves a number that the lost log cannot have reached. A new leader has heard from a majority, and so from a node that
 //! had the last committed entry. Before any other command, it appends an [`Action::Skip`] past those numbers.
 //!
+//! A lab's new generation begins with the initial members, who need not be those that issued the last numbers. So the
+//! node that restarts the lab collects the numbers from a majority of the present members, and passes them on. If it
+//! reaches no majority, it adds a [margin](Issued::with_margin).
+//!
 //! # Caveats
 //!
-//! A lab's new generation begins with the initial members. If other members have issued the numbers, and all of these
-//! are down during the restart, the log skips the numbers only once one of them is back.
+//! A forced recovery keeps the entries that a member has but does not know to be committed, with the numbers that they
+//! issue. Those entries may be acknowledged writes, whose clients hold the numbers. They may also be a deposed leader's,
+//! whose successor gave the same numbers to lost writes. No remaining directory tells the two cases apart.
 //!
 //! [`Action::Skip`]: super::command::Action::Skip
 

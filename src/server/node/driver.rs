@@ -544,7 +544,7 @@ impl Driver {
             }
             Input::Look(look) => self.actions.push(Action::Look(look)),
             Input::Watch { topic, watch, deadline_ticks } => self.watch(topic, watch, deadline_ticks),
-            Input::Restart { era, extent, reply } => {
+            Input::Restart { era, extent, issued, reply } => {
                 // A restart begins a new experiment, so clear the injected faults and drop the held and delayed
                 // messages, unless a peer's message has told this node of the restart before this call arrived. The
                 // faults that this node has now may then be newer than the restart, and must stay.
@@ -552,6 +552,7 @@ impl Driver {
                     self.peers.clear_faults();
                     self.tracer.record_restart(&mut self.clocks, extent == Extent::All);
                 }
+                self.host.save_issued(issued, &mut self.out);
                 self.host.join_restart(era, extent, &mut self.out);
                 self.collect(None);
                 self.actions.push(Action::Restarted(reply));

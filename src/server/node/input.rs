@@ -7,6 +7,7 @@ use synod_lab::links::FaultAction;
 use synod_lab::trace;
 use synod_protocol::ask::{ClientRequest, ClientResult, Run};
 use synod_protocol::clock::Stamp;
+use synod_protocol::cluster::Issued;
 use synod_protocol::delivery::{Arrival, Outgoing};
 use synod_protocol::host::{Era, Extent, Host, Sender};
 use synod_protocol::recovery::Identity;
@@ -55,7 +56,7 @@ pub(crate) enum Input {
     /// Wakes the driver, because a batch queue holds a call that the driver is ready to process.
     Waiting,
     /// This node's part of a lab's restart. `reply` gets whether it was persisted.
-    Restart { era: Era, extent: Extent, reply: Responder<bool> },
+    Restart { era: Era, extent: Extent, issued: Issued, reply: Responder<bool> },
     /// Requests the node's status, with at most `limit` instances, starting at `from`.
     Status { from: Option<Instance>, limit: usize, reply: SyncSender<Snapshot> },
     /// The last input: the driver flushes pending writes and stops.

@@ -10,6 +10,7 @@ use synod_lab::parent::Parent;
 use synod_lab::trace::ring::Ring;
 use synod_protocol::Out;
 use synod_protocol::ask::{ClientRequest, Run};
+use synod_protocol::cluster::Issued;
 use synod_protocol::delivery::Arrival;
 use synod_protocol::host::{Era, Extent, Host, Problem};
 use synod_protocol::types::Instance;
@@ -182,9 +183,14 @@ impl Handle {
     }
 
     /// Performs this node's part of a restart. The receiver gets `false` if the disk is full.
-    pub(crate) fn restart(&self, era: Era, extent: Extent) -> Receiver<bool> {
+    pub(crate) fn restart(&self, era: Era, extent: Extent, issued: Issued) -> Receiver<bool> {
         let (reply, is_saved) = sync_channel(1);
-        _ = self.inputs.send(Input::Restart { era, extent, reply: Box::new(move |saved| _ = reply.send(saved)) });
+        _ = self.inputs.send(Input::Restart {
+            era,
+            extent,
+            issued,
+            reply: Box::new(move |saved| _ = reply.send(saved)),
+        });
         is_saved
     }
 

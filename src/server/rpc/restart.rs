@@ -3,7 +3,8 @@
 //! Every restart is a barrier: when it returns, each reachable node has discarded the old state, and the restart discards
 //! nothing that is done afterwards. The called node
 //!
-//! 1. asks all nodes for their [`Era`], and picks the one that follows the latest;
+//! 1. asks all nodes for their [`Era`], and picks the one that follows the latest. If the log is discarded, it also asks
+//!    for the [numbers that were issued](synod_protocol::service::issued);
 //! 2. enters that era, and then has the others enter it. A node that is there already keeps its state, so concurrent
 //!    restarts and late calls delete nothing twice;
 //! 3. waits for the election, if the restart has started one, because a change of leader can fail a write.
@@ -20,8 +21,10 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 use synod_api::method::{Definition as _, Options, method, methods, typed};
 use synod_lab::links::{Links, file_of};
+use synod_protocol::cluster::Issued;
 use synod_protocol::faults::BAD_OPTION;
 use synod_protocol::host::{Era, Extent};
+use synod_protocol::quorum::Members;
 use synod_protocol::strong::Replica;
 use synod_protocol::strong::status::StrongStatus;
 use synod_protocol::types::NodeId;
@@ -127,7 +130,7 @@ impl Method for Reset {
 
 method! {
     /// For nodes: performs this node's part of a restart, if one is given. Returns era (its generation, restarts and
-    /// resets) and log (as from bully.status).
+    /// resets), log (as from bully.status), issued (the highest fencing token and item ID) and members.
     lab peer "lab.restart_local" as RestartLocal(restart: Option<Order>) -> Report
 }
 
@@ -136,6 +139,9 @@ method! {
 pub(crate) struct Order {
     era: Era,
     extent: Extent,
+    /// The numbers that the new log must skip.
+    #[serde(default)]
+    issued: Issued,
 }
 
 typed! { "struct" => Order; }
@@ -147,6 +153,11 @@ pub struct Report {
     era: Era,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     log: Option<StrongStatus>,
+    #[serde(default)]
+    issued: Issued,
+    /// The members in the node's log.
+    #[serde(default)]
+    members: Vec<NodeId>,
 }
 
 impl Method for RestartLocal {
@@ -166,16 +177,30 @@ fn restart_lab(handle: &Handle, extent: Extent) -> Result<(Era, Restarted), Faul
         |(&node, address): (_, &String)| (node, Client::expecting(address, &calling, &cluster).only(Some(node)));
     let mut peers: BTreeMap<NodeId, Client> = addresses.iter().map(connect).collect();
 
-    let reports = call_peers(&mut peers, None);
-    let own = restart_local(handle, None)?.era;
+    let mut reports = call_peers(&mut peers, None);
+    reports.insert(me, restart_local(handle, None)?);
+    let own = reports[&me].era;
     let later = reports.values().map(|report| report.era).filter(|era| era.after(extent).is_ahead_of(own));
-    let order = Order { era: later.fold(own, Era::max).after(extent), extent };
+    let era = later.fold(own, Era::max).after(extent);
+    let issued = match extent {
+        Extent::All if is_majority(&reports) => highest_issued(&reports),
+        Extent::All => highest_issued(&reports).with_margin(),
+        Extent::Instances | Extent::DefaultInstance => Issued::default(),
+    };
+    let order = Order { era, extent, issued };
 
     // This node restarts first. If that fails, no node has restarted, so the fault is definite.
-    restart_local(handle, Some(order))?;
+    let own = restart_local(handle, Some(order))?;
     let mut reports = call_peers(&mut peers, Some(order));
+    reports.insert(me, own);
+    if extent == Extent::All && !issued.covers(highest_issued(&reports)) {
+        // The old log has issued more numbers meanwhile. This order starts no election, and clears no link faults.
+        let order = Order { era, extent: Extent::DefaultInstance, issued: highest_issued(&reports) };
+        _ = restart_local(handle, Some(order));
+        call_peers(&mut peers, Some(order));
+    }
     reports.retain(|_, report| report.era >= order.era);
-    let restarted: BTreeSet<NodeId> = reports.keys().copied().chain([me]).collect();
+    let restarted: BTreeSet<NodeId> = reports.keys().copied().collect();
     let unreached: Vec<NodeId> = addresses.into_keys().filter(|node| !restarted.contains(node)).collect();
     if extent != Extent::DefaultInstance && handle.parent.is_some() {
         unreached.iter().for_each(|&node| heal_stored_links(handle, node));
@@ -194,15 +219,34 @@ fn restart_lab(handle: &Handle, extent: Extent) -> Result<(Era, Restarted), Faul
     Ok((order.era, Restarted { generation, message: confirmation(me), restarted, unreached }))
 }
 
+/// Whether the reporting nodes are a majority of the members that each of them knows. One of them then has the last
+/// committed entry.
+fn is_majority(reports: &BTreeMap<NodeId, Report>) -> bool {
+    let mut memberships = reports.values().filter_map(|report| Members::new(report.members.iter().copied()));
+    memberships.all(|members| members.iter().filter(|node| reports.contains_key(node)).count() >= members.majority())
+}
+
+fn highest_issued(reports: &BTreeMap<NodeId, Report>) -> Issued {
+    reports
+        .values()
+        .map(|report| report.issued)
+        .filter(|issued| issued.is_in_range())
+        .fold(Issued::default(), Issued::merged)
+}
+
 fn restart_local(handle: &Handle, order: Option<Order>) -> Result<Report, Fault> {
-    if let Some(Order { era, extent }) = order
-        && !handle.restart(era, extent).recv().map_err(|_| stopped())?
-    {
-        return Err(disk_full(handle.node_info.id, "nothing was reset"));
+    if let Some(Order { era, extent, issued }) = order {
+        if !issued.is_in_range() {
+            return Err(BAD_OPTION.fault("issued is too high for counting to continue; nothing was reset"));
+        }
+        if !handle.restart(era, extent, issued).recv().map_err(|_| stopped())? {
+            return Err(disk_full(handle.node_info.id, "nothing was reset"));
+        }
     }
     let (reply, report) = sync_channel(1);
     handle.look(Box::new(move |host| {
-        _ = reply.send(Report { era: host.era(), log: host.strong().map(Replica::status) });
+        let (log, members) = (host.strong().map(Replica::status), host.current_members().iter().collect());
+        _ = reply.send(Report { era: host.era(), log, issued: host.issued(), members });
     }));
     report.recv().map_err(|_| stopped())
 }
