@@ -12,7 +12,6 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::quorum::{Configuration, Members};
-use super::service::restore::MIN_SKIP;
 use super::types::{Malformed, NodeId, digits};
 
 /// The random ID of a cluster. Formatted as 16 hexadecimal digits, followed by `.GENERATION` unless that is 1.
@@ -81,12 +80,6 @@ impl Issued {
     #[must_use]
     pub fn is_in_range(self) -> bool {
         self.highest() <= MAX_ISSUED
-    }
-
-    /// Bounds for a log that was at these numbers when it was last seen, and may have gone on since.
-    #[must_use]
-    pub fn with_margin(self) -> Self {
-        Self { token: self.token + MIN_SKIP, item: self.item + MIN_SKIP }
     }
 }
 

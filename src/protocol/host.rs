@@ -489,8 +489,7 @@ impl Host {
     }
 
     /// The members in the log, or the initial members in a node without a log.
-    #[must_use]
-    pub fn current_members(&self) -> &Members {
+    fn current_members(&self) -> &Members {
         self.log().map_or_else(|| self.members(), Log::members)
     }
 

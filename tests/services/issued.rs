@@ -9,7 +9,7 @@ use synod::protocol::faults::FENCED;
 
 use crate::support::nodes::{Nodes, SYNOD, fault, retry_unavailable};
 use crate::support::process::Ran;
-use crate::support::until;
+use crate::support::{until, wait_for};
 
 /// Takes the lock `job` and adds an item. Returns the token and the item's ID.
 fn issue(nodes: &Nodes, node: usize, owner: &str) -> (u64, u64) {
@@ -40,22 +40,44 @@ fn a_lab_continues_counting_after_a_restart_of_everything() {
     assert_fenced_off(&nodes, former.0);
 }
 
-/// The members that have issued the numbers stay down, and the initial members elect a leader without them.
-#[test]
-fn a_lab_skips_the_numbers_of_members_that_its_restart_does_not_reach() {
+/// A stopped lab of the initial members 0 to 4. Nodes 3 and 4 were removed and node 0 was down, so only nodes 1 and 2
+/// know the numbers that this returns.
+fn lab_with_numbers_at_a_minority() -> (Nodes, (u64, u64)) {
     let mut nodes = Nodes::lab(5);
     for removed in [3, 4] {
         let id = nodes.ports.at(removed);
         until("the removal", || nodes.client(1).call::<_, Json>("cluster.remove", &(id,)).ok());
     }
+    wait_for("node 0 to know the members", || {
+        nodes.call::<Json>(0, "lab.restart_local", &())["intact_log"]["members"]
+            .as_array()
+            .is_some_and(|all| all.len() == 3)
+    });
     [0, 3, 4].into_iter().for_each(|node| nodes.kill(node));
     let former = issue(&nodes, 1, "former");
     nodes.kill_all();
-    [0, 3, 4].into_iter().for_each(|node| nodes.start(node));
+    (nodes, former)
+}
+
+#[test]
+fn a_lab_skips_the_numbers_of_members_that_its_restart_does_not_reach() {
+    let (mut nodes, former) = lab_with_numbers_at_a_minority();
+    // A wiped member does not complete the majority.
+    fs::remove_dir_all(nodes.data_of(1)).unwrap();
+    [0, 1, 3, 4].into_iter().for_each(|node| nodes.start(node));
     nodes.restart_all();
     let present = issue(&nodes, 0, "present");
     assert!(present.0 > former.0 && present.1 > former.1, "{former:?} {present:?}");
     assert_fenced_off(&nodes, former.0);
+}
+
+#[test]
+fn a_lab_continues_counting_if_its_restart_reaches_a_majority_of_the_present_members() {
+    let (mut nodes, former) = lab_with_numbers_at_a_minority();
+    [0, 1, 3, 4].into_iter().for_each(|node| nodes.start(node));
+    nodes.call::<Json>(3, "restart", &json!([{"all": true}]));
+    nodes.kill(1);
+    assert_eq!((former.0, issue(&nodes, 0, "present").0), (1, 2));
 }
 
 #[test]

@@ -21,7 +21,16 @@
 use super::Services;
 use super::command::V12;
 use super::locks::{EndedWait, Now};
+use super::restore::MIN_SKIP;
 use crate::cluster::Issued;
+
+impl Issued {
+    /// Bounds for a log that was at these numbers when it was last seen, and may have gone on since.
+    #[must_use]
+    pub const fn with_margin(self) -> Self {
+        Self { token: self.token + MIN_SKIP, item: self.item + MIN_SKIP }
+    }
+}
 
 impl Services {
     /// The numbers that this state has issued or skipped.

@@ -18,7 +18,7 @@ use super::locks::Now;
 const NUMBERS_PER_MS: u64 = 250;
 /// The minimum distance that a restore skips. It suffices even if this machine's clock is an hour behind the clock that
 /// dated the backup.
-pub(crate) const MIN_SKIP: u64 = 1_000_000_000;
+pub(super) const MIN_SKIP: u64 = 1_000_000_000;
 /// The highest starting number, because session IDs must fit into 48 bits. At [`NUMBERS_PER_MS`] it is reached after 33
 /// years.
 const HIGHEST: u64 = (1 << 48) - (1 << 44);

@@ -23,11 +23,11 @@ use synod_api::method::{Definition as _, Options, method, methods, typed};
 use synod_lab::links::{Links, file_of};
 use synod_protocol::cluster::Issued;
 use synod_protocol::faults::BAD_OPTION;
-use synod_protocol::host::{Era, Extent};
+use synod_protocol::host::{Era, Extent, Host};
 use synod_protocol::quorum::Members;
 use synod_protocol::strong::Replica;
 use synod_protocol::strong::status::StrongStatus;
-use synod_protocol::types::NodeId;
+use synod_protocol::types::{Ballot, NodeId};
 use synod_xmlrpc::Fault;
 
 use super::client::{Calling, Client};
@@ -130,7 +130,8 @@ impl Method for Reset {
 
 method! {
     /// For nodes: performs this node's part of a restart, if one is given. Returns era (its generation, restarts and
-    /// resets), log (as from bully.status), issued (the highest fencing token and item ID) and members.
+    /// resets), log (as from bully.status), issued (the highest fencing token and item ID) and, if it has lost no
+    /// entries, intact_log.
     lab peer "lab.restart_local" as RestartLocal(restart: Option<Order>) -> Report
 }
 
@@ -155,9 +156,27 @@ pub struct Report {
     log: Option<StrongStatus>,
     #[serde(default)]
     issued: Issued,
-    /// The members in the node's log.
-    #[serde(default)]
-    members: Vec<NodeId>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    intact_log: Option<IntactLog>,
+}
+
+/// The log of a node that has lost no entries.
+#[derive(Debug, Serialize, Deserialize)]
+struct IntactLog {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    accepted: Option<Ballot>,
+    length: u64,
+    /// The members, with their addresses.
+    members: Vec<(NodeId, String)>,
+}
+
+impl IntactLog {
+    fn of(host: &Host) -> Option<Self> {
+        let log = host.strong().map(Replica::log).filter(|log| log.votes())?;
+        let (accepted, length) = log.durable().rank();
+        let members = log.membership().addresses().iter().map(|(node, address)| (*node, address.to_string())).collect();
+        Some(Self { accepted, length, members })
+    }
 }
 
 impl Method for RestartLocal {
@@ -170,20 +189,30 @@ impl Method for RestartLocal {
 }
 
 fn restart_lab(handle: &Handle, extent: Extent) -> Result<(Era, Restarted), Fault> {
-    let (me, addresses) = (handle.node_info.id, handle.peers.addresses());
+    let (me, mut addresses) = (handle.node_info.id, handle.peers.addresses());
     let calling = Calling { timeout: TIMEOUT, ..handle.peers.calling().clone() };
     let cluster = Arc::new(ExpectedCluster::of(handle.cluster_id().as_deref()));
     let connect =
-        |(&node, address): (_, &String)| (node, Client::expecting(address, &calling, &cluster).only(Some(node)));
+        |(&node, address): (&NodeId, &String)| (node, Client::expecting(address, &calling, &cluster).only(Some(node)));
     let mut peers: BTreeMap<NodeId, Client> = addresses.iter().map(connect).collect();
 
     let mut reports = call_peers(&mut peers, None);
     reports.insert(me, restart_local(handle, None)?);
+    // A node that was removed, or that lags behind, does not know the newer members.
+    let is_unknown =
+        |(node, address): &&(NodeId, String)| *node != me && !address.is_empty() && !addresses.contains_key(node);
+    let mut unknown: BTreeMap<NodeId, String> = present_members(&reports).iter().filter(is_unknown).cloned().collect();
+    let mut newer_peers: BTreeMap<NodeId, Client> = unknown.iter().map(connect).collect();
+    reports.append(&mut call_peers(&mut newer_peers, None));
+    peers.append(&mut newer_peers);
+    addresses.append(&mut unknown);
+
     let own = reports[&me].era;
     let later = reports.values().map(|report| report.era).filter(|era| era.after(extent).is_ahead_of(own));
     let era = later.fold(own, Era::max).after(extent);
+    let has_reached_all = addresses.keys().all(|node| reports.contains_key(node));
     let issued = match extent {
-        Extent::All if is_majority(&reports) => highest_issued(&reports),
+        Extent::All if has_reached_all || is_majority(&reports) => highest_issued(&reports),
         Extent::All => highest_issued(&reports).with_margin(),
         Extent::Instances | Extent::DefaultInstance => Issued::default(),
     };
@@ -219,11 +248,18 @@ fn restart_lab(handle: &Handle, extent: Extent) -> Result<(Era, Restarted), Faul
     Ok((order.era, Restarted { generation, message: confirmation(me), restarted, unreached }))
 }
 
-/// Whether the reporting nodes are a majority of the members that each of them knows. One of them then has the last
-/// committed entry.
+/// The members in the most up-to-date log that was reported.
+fn present_members(reports: &BTreeMap<NodeId, Report>) -> &[(NodeId, String)] {
+    let logs = reports.values().filter_map(|report| Some((report.era.generation, report.intact_log.as_ref()?)));
+    let newest = logs.max_by_key(|(generation, log)| (*generation, log.accepted, log.length));
+    newest.map_or(&[], |(_, log)| &log.members)
+}
+
+/// Whether a majority of the members has reported an intact log. One of them then has the last committed entry.
 fn is_majority(reports: &BTreeMap<NodeId, Report>) -> bool {
-    let mut memberships = reports.values().filter_map(|report| Members::new(report.members.iter().copied()));
-    memberships.all(|members| members.iter().filter(|node| reports.contains_key(node)).count() >= members.majority())
+    let is_intact = |node: &NodeId| reports.get(node).is_some_and(|report| report.intact_log.is_some());
+    Members::new(present_members(reports).iter().map(|(node, _)| *node))
+        .is_some_and(|members| members.iter().filter(is_intact).count() >= members.majority())
 }
 
 fn highest_issued(reports: &BTreeMap<NodeId, Report>) -> Issued {
@@ -245,8 +281,8 @@ fn restart_local(handle: &Handle, order: Option<Order>) -> Result<Report, Fault>
     }
     let (reply, report) = sync_channel(1);
     handle.look(Box::new(move |host| {
-        let (log, members) = (host.strong().map(Replica::status), host.current_members().iter().collect());
-        _ = reply.send(Report { era: host.era(), log, issued: host.issued(), members });
+        let log = host.strong().map(Replica::status);
+        _ = reply.send(Report { era: host.era(), log, issued: host.issued(), intact_log: IntactLog::of(host) });
     }));
     report.recv().map_err(|_| stopped())
 }
