@@ -114,7 +114,7 @@ pub struct RecoveryStatus {
     /// The corrupt records that have not been repaired, and the data that a forced recovery has discarded.
     pub damage: Vec<DamageRow>,
     /// Whether the node's directory is empty, and the node has found no sign of a cluster.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default)]
     pub empty: bool,
     /// The contacts of such a node that have not reported that they are empty too, and have the same contacts.
     pub blank_until: Vec<NodeId>,
