@@ -178,6 +178,10 @@ impl Host {
     }
 
     fn on_inquiry_response(&mut self, from: NodeId, boot_id: Option<BootId>, response: InquiryResponse, out: &mut Out) {
+        let has_restarted = matches!(self.directory.status(), directory::Status::Restarted | directory::Status::Copied);
+        if has_restarted && response.is_directory_check && self.recovery.detect_repeated_start(from, &response, out) {
+            return self.on_state_loss(out);
+        }
         self.on_accepted(from, out);
         let learned = response.learned.as_deref();
         if response.is_directory_check && self.directory.status() != directory::Status::Lost

@@ -36,6 +36,17 @@ impl Recovery {
         !rolled_back.contains(&from)
     }
 
+    /// Examines a response to the directory check of a restarted node. Returns whether it reveals a rollback.
+    ///
+    /// No peer saves a boot ID during its directory check. So a responder that has this node's boot ID already has it
+    /// from another directory, whose start happened to draw the same random bits.
+    pub(crate) fn detect_repeated_start(&mut self, from: NodeId, response: &InquiryResponse, out: &mut Out) -> bool {
+        let own = self.durable.life;
+        let is_repeated = response.seen.iter().any(|seen| (seen.node, seen.life) == (self.id, own));
+        self.recover_if_behind(is_repeated, own, from, out);
+        is_repeated
+    }
+
     /// Discards a peer's responses. The next inquiry to that peer requests the first page again.
     pub(crate) fn discard_responses_of(&mut self, peer: NodeId) {
         for PendingInquiry { done, pending, logs, salvaged } in self.inquiries.values_mut() {

@@ -123,6 +123,26 @@ pub(crate) fn old_copies_wait_for_a_slow_witness() {
     assert_all_have_the_key(&mut cluster);
 }
 
+#[test]
+fn an_old_copy_is_detected_although_it_repeats_the_boot_id_of_a_lost_start() {
+    let (mut cluster, copies) = cluster_with_old_copies();
+    let real = [1, 2].map(|id| cluster.disks[&node(id)].clone());
+    cluster.stop(&[3]);
+    for (id, copy) in [1, 2].into_iter().zip(&copies) {
+        boot_on(&mut cluster, id, copy);
+        let life = cluster.host(id).identity().life;
+        cluster.disk_mut(node(3)).recovery.heard.insert(node(id), PeerState { life, progress: life.progress });
+    }
+    cluster.boot(3, &THREE);
+    let request = cluster.ask(1, proposal(Instance::default(), "lost"));
+    cluster.run(400);
+    assert!(!cluster.adapter.results.contains_key(&request));
+    for (id, real) in [1, 2].into_iter().zip(&real) {
+        assert_eq!(cluster.host(id).identity().life.start, real.recovery.life.start);
+        assert_eq!(cluster.host(id).recovery().durable().damages, [Corruption::rollback(node(3), String::new())]);
+    }
+}
+
 /// Node 1 returns to a copy from before a write that only nodes 1 and 2 have. Node 2 is down.
 #[test]
 pub(crate) fn a_copy_votes_only_after_every_member_has_accepted_it() {
