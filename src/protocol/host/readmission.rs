@@ -17,6 +17,7 @@ use crate::eventual::Eventual;
 use crate::recovery::message::{InquiryResponse, Page, Referral, Verdict};
 use crate::recovery::state::{BootId, Part};
 use crate::recovery::{DirectoryCheck, Disposition, Message as Recovery, Status};
+use crate::service::command::V11;
 use crate::service::restore::unreached_number;
 use crate::types::{Instance, NodeId};
 
@@ -178,8 +179,7 @@ impl Host {
     }
 
     fn on_inquiry_response(&mut self, from: NodeId, boot_id: Option<BootId>, response: InquiryResponse, out: &mut Out) {
-        let has_restarted = matches!(self.directory.status(), directory::Status::Restarted | directory::Status::Copied);
-        if has_restarted && response.is_directory_check && self.recovery.detect_repeated_start(from, &response, out) {
+        if self.is_boot_id_unsaved(&response) && self.recovery.detect_repeated_start(from, &response, out) {
             return self.on_state_loss(out);
         }
         self.on_accepted(from, out);
@@ -221,6 +221,14 @@ impl Host {
             self.strong.iter_mut().for_each(|strong| strong.on_log_lost(out));
         }
         self.recover(out);
+    }
+
+    /// Whether the sender of this response cannot have saved the boot ID of this process. Only a release without the
+    /// directory check would have, and none of those supports command version 11.
+    fn is_boot_id_unsaved(&self, response: &InquiryResponse) -> bool {
+        matches!(self.directory.status(), directory::Status::Restarted | directory::Status::Copied)
+            && response.is_directory_check
+            && self.strong.as_ref().is_some_and(|strong| strong.services().version() >= V11)
     }
 
     fn is_repair_stuck(&self) -> bool {
