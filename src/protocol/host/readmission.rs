@@ -228,7 +228,7 @@ impl Host {
     fn is_boot_id_unsaved(&self, response: &InquiryResponse) -> bool {
         matches!(self.directory.status(), directory::Status::Restarted | directory::Status::Copied)
             && response.is_directory_check
-            && self.strong.as_ref().is_some_and(|strong| strong.services().version() >= V11)
+            && self.strong.as_ref().is_some_and(|strong| strong.has_reached_version(V11))
     }
 
     fn is_repair_stuck(&self) -> bool {

@@ -42,7 +42,9 @@ impl Recovery {
     /// from another directory, whose start happened to draw the same random bits.
     pub(crate) fn detect_repeated_start(&mut self, from: NodeId, response: &InquiryResponse, out: &mut Out) -> bool {
         let own = self.durable.life;
-        let is_repeated = response.seen.iter().any(|seen| (seen.node, seen.life) == (self.id, own));
+        // A repair at the start may have changed the incarnation and the progress.
+        let is_own_start = |life: BootId| (life.start, life.nonce) == (own.start, own.nonce);
+        let is_repeated = response.seen.iter().any(|seen| seen.node == self.id && is_own_start(seen.life));
         self.recover_if_behind(is_repeated, own, from, out);
         is_repeated
     }

@@ -5,7 +5,7 @@ use super::lifecycle::has_one_key;
 use super::*;
 use crate::log::members::Change;
 use crate::recovery::Message::{Remember, Told};
-use crate::recovery::state::{Corruption, Part, PeerState};
+use crate::recovery::state::{BootId, Corruption, Part, PeerState};
 
 const THREE: [u32; 3] = [1, 2, 3];
 const FIVE: [u32; 5] = [1, 2, 3, 4, 5];
@@ -125,12 +125,15 @@ pub(crate) fn old_copies_wait_for_a_slow_witness() {
 
 #[test]
 fn an_old_copy_is_detected_although_it_repeats_the_boot_id_of_a_lost_start() {
-    let (mut cluster, copies) = cluster_with_old_copies();
+    let (mut cluster, mut copies) = cluster_with_old_copies();
     let real = [1, 2].map(|id| cluster.disks[&node(id)].clone());
+    // Node 1 has not saved its commit index, and node 2 has taken a new incarnation.
+    copies[0].log.committed = 0;
+    copies[1].recovery.life.incarnation = BootId::renewed(0, 7, false);
     cluster.stop(&[3]);
     for (id, copy) in [1, 2].into_iter().zip(&copies) {
         boot_on(&mut cluster, id, copy);
-        let life = cluster.host(id).identity().life;
+        let life = BootId { incarnation: 0, ..cluster.host(id).identity().life };
         cluster.disk_mut(node(3)).recovery.heard.insert(node(id), PeerState { life, progress: life.progress });
     }
     cluster.boot(3, &THREE);
