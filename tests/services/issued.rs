@@ -72,6 +72,22 @@ fn a_lab_skips_the_numbers_of_members_that_its_restart_does_not_reach() {
 }
 
 #[test]
+fn a_lab_skips_the_numbers_of_a_wiped_majority() {
+    let mut nodes = Nodes::lab(3);
+    issue(&nodes, 0, "former");
+    wait_for("node 0 to have entries", || nodes.call::<Json>(0, "lab.restart_local", &())["issued"]["token"] == 1);
+    for node in [1, 2] {
+        nodes.kill(node);
+    }
+    for node in [1, 2] {
+        fs::remove_dir_all(nodes.data_of(node)).unwrap();
+        nodes.start(node);
+    }
+    nodes.restart_all();
+    assert_eq!(nodes.call::<Json>(0, "lab.restart_local", &())["issued"]["token"], 1_000_000_001);
+}
+
+#[test]
 fn a_lab_continues_counting_if_its_restart_reaches_a_majority_of_the_present_members() {
     let (mut nodes, former) = lab_with_numbers_at_a_minority();
     [0, 1, 3, 4].into_iter().for_each(|node| nodes.start(node));

@@ -199,20 +199,28 @@ fn restart_lab(handle: &Handle, extent: Extent) -> Result<(Era, Restarted), Faul
     let mut reports = call_peers(&mut peers, None);
     reports.insert(me, restart_local(handle, None)?);
     // A node that was removed, or that lags behind, does not know the newer members.
-    let is_unknown =
-        |(node, address): &&(NodeId, String)| *node != me && !address.is_empty() && !addresses.contains_key(node);
-    let mut unknown: BTreeMap<NodeId, String> = present_members(&reports).iter().filter(is_unknown).cloned().collect();
-    let mut newer_peers: BTreeMap<NodeId, Client> = unknown.iter().map(connect).collect();
-    reports.append(&mut call_peers(&mut newer_peers, None));
-    peers.append(&mut newer_peers);
-    addresses.append(&mut unknown);
+    loop {
+        let is_unknown =
+            |(node, address): &&(NodeId, String)| *node != me && !address.is_empty() && !addresses.contains_key(node);
+        let mut unknown: BTreeMap<NodeId, String> =
+            present_members(&reports).iter().filter(is_unknown).cloned().collect();
+        if unknown.is_empty() {
+            break;
+        }
+        let mut newer_peers: BTreeMap<NodeId, Client> = unknown.iter().map(connect).collect();
+        reports.append(&mut call_peers(&mut newer_peers, None));
+        peers.append(&mut newer_peers);
+        addresses.append(&mut unknown);
+    }
 
     let own = reports[&me].era;
     let later = reports.values().map(|report| report.era).filter(|era| era.after(extent).is_ahead_of(own));
     let era = later.fold(own, Era::max).after(extent);
-    let has_reached_all = addresses.keys().all(|node| reports.contains_key(node));
+    // In a lab that has just been created, a majority may not know yet that its empty logs are intact.
+    let is_unused = addresses.keys().all(|node| reports.contains_key(node))
+        && reports.values().filter_map(|report| report.intact_log.as_ref()).all(|log| log.length == 0);
     let issued = match extent {
-        Extent::All if has_reached_all || is_majority(&reports) => highest_issued(&reports),
+        Extent::All if is_unused || is_majority(&reports) => highest_issued(&reports),
         Extent::All => highest_issued(&reports).with_margin(),
         Extent::Instances | Extent::DefaultInstance => Issued::default(),
     };
