@@ -176,6 +176,18 @@ fn a_removed_member_hands_over_its_keys() {
 }
 
 #[test]
+fn the_shell_confirms_a_removal_whose_response_is_lost() {
+    let nodes = Nodes::lab(3);
+    wait_until_settled(&nodes.ports.all());
+    until("node 2 to lead", || nodes.client(0).call::<_, IgnoredAny>("cluster.transfer", &(nodes.ports.at(2),)).ok());
+    nodes.hold(2, "log.answer", [0]);
+    let ran = remove(&nodes, 2, "--discard");
+    assert!(ran.success().iter().any(|line| line.contains("was removed from the cluster")), "{}", ran.stdout);
+    nodes.wait_held(2, "log.answer", [0]);
+    assert_eq!(member_count(&nodes), 2);
+}
+
+#[test]
 fn a_running_member_with_accounts_is_removed_only_with_discard() {
     let nodes = filled_cluster();
     let ran = remove(&nodes, 2, "");

@@ -155,8 +155,8 @@ fn join(lab: &mut Lab, (node, address): &(Port, Option<String>), options: AddOpt
 }
 
 fn remove(lab: &mut Lab, (node, discards): &(Port, bool)) -> Ended {
-    let mut is_down = false;
-    if !discards && lab.cluster.ports().contains(node) {
+    let (mut is_down, is_member) = (false, lab.cluster.ports().contains(node));
+    if !discards && is_member {
         is_down = !hand_over(lab, *node).map_err(|why| {
             Failed::refused(format!(
                 "{why}; the membership was not changed; 'members remove {node} --discard' gives up what only that \
@@ -164,7 +164,13 @@ fn remove(lab: &mut Lab, (node, discards): &(Port, bool)) -> Ended {
             ))
         })?;
     }
-    let status = change(lab, "cluster.remove", &(node.number(),))?;
+    let wrote = match lab.ask_one_with(|member| &member.client, None, "cluster.remove", &(node.number(),)) {
+        Ok(removed) => removed.answer,
+        // A leader that removes itself may be replaced before its response arrives.
+        Err(failed) if failed.status == Status::Unknown && is_member => confirm_removal(lab, *node).ok_or(failed)?,
+        Err(failed) => return Err(failed),
+    };
+    let status = report(lab, wrote)?;
     if status == Status::Done && is_down {
         lab.console.tell("The node did not respond, so its accounts and its 'flood' and 'index' keys were not moved.");
     }
@@ -176,6 +182,17 @@ fn remove(lab: &mut Lab, (node, discards): &(Port, bool)) -> Ended {
         lab.console.tell("The node was not stopped: it is an initial member, and 'restart --all' restores it.");
     }
     Ok(status)
+}
+
+/// Checks by a linearizable read that a former member is gone. The result has a revision from after its removal.
+fn confirm_removal(lab: &Lab, node: Port) -> Option<Wrote> {
+    let read = lab.ask_one::<_, MembersAnswer>(None, "cluster.members", &()).ok()?;
+    if read.answer.changing || read.answer.members.iter().any(|member| member.node == node.node()) {
+        return None;
+    }
+    let log: StrongStatus = lab.ask_one(Some(read.node), "bully.status", &()).ok()?.answer;
+    let message = Some(format!("{node} was removed from the cluster."));
+    Some(Wrote { epoch: log.epoch?.round, counter: log.applied, message, ..Wrote::default() })
 }
 
 /// Moves the data that only this member has to another one. Returns `false` if the member is down.
