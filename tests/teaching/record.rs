@@ -78,9 +78,24 @@ fn rows(output: &Json) -> Vec<String> {
     lines.map(|line| line.trim_start_matches(|c: char| !c.is_ascii_alphanumeric()).to_owned()).collect()
 }
 
-#[test]
-fn new_shells_and_pages_agree_with_a_stock_clients_own_record() {
-    for seed in 0..sample_or_full(2, 20) {
+/// Runs a long check as four tests, so that each of them ends well within the time limit on a slow machine.
+macro_rules! in_quarters {
+    ($check:ident) => {
+        in_quarters!($check: first 0, second 1, third 2, fourth 3);
+    };
+    ($check:ident: $($name:ident $quarter:literal),*) => {
+        mod $check {
+            $(#[test]
+            fn $name() {
+                super::$check($quarter);
+            })*
+        }
+    };
+}
+
+in_quarters!(new_shells_and_pages_agree_with_a_stock_clients_own_record);
+fn new_shells_and_pages_agree_with_a_stock_clients_own_record(quarter: u16) {
+    for seed in (quarter..sample_or_full(4, 20)).step_by(4) {
         let lab = Lab::new();
         let ports = lab.sandbox.ports.all();
         let ran =
@@ -211,12 +226,12 @@ fn a_node_that_was_started_by_hand_returns_its_events_after_a_crash() {
     assert!(ran.stdout.contains("crashes") && ran.stdout.contains("Promise 1.0 ✓ 2 of 3"), "{}", ran.stdout);
 }
 
-#[test]
-fn an_ordinary_proposal_takes_one_row_for_each_broadcast() {
+in_quarters!(an_ordinary_proposal_takes_one_row_for_each_broadcast);
+fn an_ordinary_proposal_takes_one_row_for_each_broadcast(quarter: u16) {
     let mut lab = Lab::new();
     let expected = "client proposes 5; starts ballot 1.@0; Prepare 1.@0; Promise 1.@0 ✓ 3 of 5; Accept 1.@0 5; \
                     Accepted 1.@0 ✓ 3 of 5; learns 5 is chosen; responds to client: 5";
-    for _ in 0..sample_or_full(15, 200) {
+    for _ in (quarter..sample_or_full(16, 200)).step_by(4) {
         // A node whose regular poll falls into the proposal could learn the value first, which takes another row.
         lab.own("restart; hold learn all -> all; set value 5 on @0");
         wait_for("all messages to arrive", || !lab.own("diagram --all")["diagram"].to_string().contains("sent"));
