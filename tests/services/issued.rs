@@ -3,6 +3,7 @@
 use std::fs;
 use std::process::Command;
 
+use rusqlite::Connection;
 use serde_json::{Value as Json, json};
 use synod::api::{LockAnswer, Wrote};
 use synod::protocol::faults::FENCED;
@@ -85,6 +86,24 @@ fn a_lab_skips_the_numbers_of_a_wiped_majority() {
     }
     nodes.restart_all();
     assert_eq!(nodes.call::<Json>(0, "lab.restart_local", &())["issued"]["token"], 1_000_000_001);
+}
+
+#[test]
+fn a_lab_skips_the_numbers_of_a_wiped_majority_if_the_remaining_log_is_corrupt() {
+    let mut nodes = Nodes::lab(3);
+    issue(&nodes, 0, "former");
+    wait_for("node 0 to have entries", || nodes.call::<Json>(0, "lab.restart_local", &())["issued"]["token"] == 1);
+    nodes.kill_all();
+    let corrupt = "UPDATE log SET entries = zeroblob(length(entries)) WHERE instr(entries, CAST('former' AS BLOB))";
+    assert!(Connection::open(nodes.data_of(0).join("node.db")).unwrap().execute(corrupt, []).unwrap() > 0);
+    for node in [1, 2] {
+        fs::remove_dir_all(nodes.data_of(node)).unwrap();
+    }
+    nodes.start_stopped_nodes();
+    assert_eq!(nodes.call::<Json>(0, "lab.restart_local", &())["intact_log"], Json::Null);
+    nodes.restart_all();
+    let token = nodes.call::<Json>(0, "lab.restart_local", &())["issued"]["token"].as_u64().unwrap();
+    assert!(token >= 1_000_000_000, "{token}");
 }
 
 #[test]

@@ -130,8 +130,8 @@ impl Method for Reset {
 
 method! {
     /// For nodes: performs this node's part of a restart, if one is given. Returns era (its generation, restarts and
-    /// resets), log (as from bully.status), issued (the highest fencing token and item ID) and, if it has lost no
-    /// entries, intact_log.
+    /// resets), log (as from bully.status), issued (the highest fencing token and item ID), has_entries and, if it has
+    /// lost no entries, intact_log.
     lab peer "lab.restart_local" as RestartLocal(restart: Option<Order>) -> Report
 }
 
@@ -156,6 +156,9 @@ pub struct Report {
     log: Option<StrongStatus>,
     #[serde(default)]
     issued: Issued,
+    /// Whether the log has entries, intact or not.
+    #[serde(default)]
+    has_entries: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     intact_log: Option<IntactLog>,
 }
@@ -217,8 +220,8 @@ fn restart_lab(handle: &Handle, extent: Extent) -> Result<(Era, Restarted), Faul
     let later = reports.values().map(|report| report.era).filter(|era| era.after(extent).is_ahead_of(own));
     let era = later.fold(own, Era::max).after(extent);
     // In a lab that has just been created, a majority may not know yet that its empty logs are intact.
-    let is_unused = addresses.keys().all(|node| reports.contains_key(node))
-        && reports.values().filter_map(|report| report.intact_log.as_ref()).all(|log| log.length == 0);
+    let is_unused =
+        addresses.keys().all(|node| reports.contains_key(node)) && !reports.values().any(|report| report.has_entries);
     let issued = match extent {
         Extent::All if is_unused || is_majority(&reports) => highest_issued(&reports),
         Extent::All => highest_issued(&reports).with_margin(),
@@ -290,7 +293,9 @@ fn restart_local(handle: &Handle, order: Option<Order>) -> Result<Report, Fault>
     let (reply, report) = sync_channel(1);
     handle.look(Box::new(move |host| {
         let log = host.strong().map(Replica::status);
-        _ = reply.send(Report { era: host.era(), log, issued: host.issued(), intact_log: IntactLog::of(host) });
+        let has_entries = host.strong().is_some_and(|replica| replica.log().durable().end().0 > 0);
+        let intact_log = IntactLog::of(host);
+        _ = reply.send(Report { era: host.era(), log, issued: host.issued(), has_entries, intact_log });
     }));
     report.recv().map_err(|_| stopped())
 }

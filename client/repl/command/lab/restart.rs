@@ -28,8 +28,9 @@ acceptor loses a promise, two different values can be chosen.
 
 Each race begins with the method lab.reset. In a terminal, --all prompts for
 confirmation, unless you add --yes. Fencing tokens and the IDs of queue items
-keep counting, so that a former holder's token stays invalid. If no majority
-responds, the last numbers are unknown, so counting skips a billion.
+keep counting, so that a former holder's token stays invalid. Unless a majority
+responds with an intact log, the last numbers are unknown, so counting skips
+a billion.
 
 A call that is waiting to change something deleted fails with fault 103, so it
 cannot act on the next run. Other calls continue. A node that is down is reset
