@@ -143,7 +143,8 @@ impl Ring {
     /// Records an event of a message between this node and a peer. `stamp` is the clock of the event; for a message in
     /// transit, that of its send.
     pub fn message(&self, kind: Kind, stamp: &Stamp, id: Option<MessageId>, peer: NodeId, message: &Message) {
-        if !self.is_on() || message.is_upkeep() {
+        // `Elsewhere` never travels. A node derives it from a response's envelope, so it may have no send.
+        if !self.is_on() || message.is_upkeep() || matches!(message, Message::Elsewhere) {
             return;
         }
         let mut inner = self.inner.lock();
@@ -358,6 +359,16 @@ mod tests {
                 "log.accepted(1.1, up to 5)",
             ]
         );
+    }
+
+    #[test]
+    fn news_from_an_envelope_is_not_recorded_as_a_message() {
+        let ring = Ring::new(true);
+        let stamp = Clocks::new(node(2)).tick();
+        for kind in [Kind::Send, Kind::Receive] {
+            ring.message(kind, &stamp, Some(MessageId::of(node(2), &stamp)), node(2), &Message::Elsewhere);
+        }
+        assert_eq!(ring.next(), 0);
     }
 
     #[test]
