@@ -224,6 +224,7 @@ impl Durable {
                 self.registered.forget(parts);
             }
             Record::Start { .. }
+            | Record::Check { .. }
             | Record::Renew { .. }
             | Record::Recover { .. }
             | Record::Mark { .. }

@@ -363,6 +363,11 @@ impl Out {
         self.effects.push(Effect::Save(record));
     }
 
+    /// Emits an [`Effect::Save`] on which the earlier effects of this step depend too.
+    pub(crate) fn save_first(&mut self, record: Record) {
+        self.effects.insert(0, Effect::Save(record));
+    }
+
     /// Emits an [`Effect::Note`].
     pub(crate) fn note(&mut self, record: Record) {
         self.effects.push(Effect::Note(record));

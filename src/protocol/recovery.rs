@@ -131,7 +131,8 @@ impl DurableState {
     /// The records that a starting process saves before it sends any message; see [`super::durable::Durable::begin`].
     pub(super) fn begin(&self, context: StartContext, has_lost_log: bool) -> Vec<AnyRecord> {
         let StartContext { is_new, joins, progress, random } = context;
-        let boot_id = self.life.next(random, progress);
+        let boot_id =
+            if self.repeats_start() { self.life.repeated(random, progress) } else { self.life.next(random, progress) };
         let mut records = vec![Record::Start { life: boot_id }];
         let bootstraps = self.is_empty() && is_new;
         // An empty disk may belong to a member that lost its state. So a node that stops being empty because it joins,
@@ -268,6 +269,19 @@ impl Recovery {
     /// Whether this node is empty, or has lost every part of its state.
     pub(super) fn has_lost_all(&self) -> bool {
         self.is_blank() || self.durable.forgotten.len() == Part::ALL.len()
+    }
+
+    /// Records that no peer has saved this start. Only a later sync makes that matter, so the record waits for one.
+    pub(super) fn note_unchecked(&mut self, out: &mut Out) {
+        let record = Record::Check { unchecked: Some(self.durable.life) };
+        self.durable.apply(&record);
+        out.note(AnyRecord::Recovery(record));
+    }
+
+    /// Records that peers may save this start. Even the earlier messages of this step lack the mark, so they wait too.
+    pub(super) fn save_checked(&mut self, out: &mut Out) {
+        self.durable.unchecked = None;
+        out.save_first(AnyRecord::Recovery(Record::Check { unchecked: None }));
     }
 
     /// Sets or removes the mark of the directory check on this node's messages.
@@ -426,9 +440,7 @@ impl Recovery {
     /// Handles a `Remember` message. Returns whether it shows that this node has lost all its state.
     pub(crate) fn on_remember(&mut self, from: NodeId, seen: BootId, progress: u64, out: &mut Out) -> bool {
         let mine = self.durable.life;
-        let has_lost_batches =
-            seen.incarnation == mine.incarnation && seen.start < mine.start && progress > mine.progress_after(seen);
-        let is_behind = !mine.accounts_for(seen) || has_lost_batches;
+        let is_behind = !mine.accounts_for(seen) || lacks_batches(mine, seen, progress);
         self.recover_if_behind(is_behind, seen, from, out);
         is_behind
     }
@@ -697,10 +709,10 @@ pub(crate) fn set_contains(set: &mut BTreeSet<NodeId>, node: NodeId, contains: b
 
 /// Whether `boot_id` is a valid successor of `newest`, the peer's last known boot ID. `progress` is the number of
 /// batches that the peer had synced in boot `newest`.
-const fn is_newer(boot_id: BootId, newest: BootId, progress: u64) -> bool {
+fn is_newer(boot_id: BootId, newest: BootId, progress: u64) -> bool {
     boot_id.accounts_for(newest)
-        && (boot_id.incarnation > newest.incarnation
-            || (boot_id.start > newest.start && boot_id.progress_after(newest) >= progress))
+        && (boot_id.incarnation > newest.incarnation || boot_id.start > newest.start)
+        && !lacks_batches(boot_id, newest, progress)
 }
 
 /// Omits timing and randomness, for the model checker.
@@ -751,6 +763,24 @@ impl Recovery {
             self.on_rollback(seen.incarnation, from, out);
         }
     }
+}
+
+impl DurableState {
+    /// A start counts only once it has passed its directory check. Otherwise an old copy could catch up with the starts
+    /// and batches that it lacks while it waits for its witness.
+    fn repeats_start(&self) -> bool {
+        mutant!(UncheckedStartCounts => return false);
+        self.is_unchecked()
+    }
+}
+
+/// Whether the start `later` has found fewer than the `progress` batches that the start `earlier` had synced. Only the loss
+/// of all state accounts for that: a node that has lost one part still votes with the others.
+fn lacks_batches(later: BootId, earlier: BootId, progress: u64) -> bool {
+    mutant!(PartialLossHidesRollback if later.incarnation > earlier.incarnation => return false);
+    later.start > earlier.start
+        && later.progress_after(earlier) < progress
+        && !BootId::has_lost_all_between(earlier.incarnation, later.incarnation)
 }
 
 /// Whether a message must be ignored, because its boot ID is neither the newest known one nor a valid successor.

@@ -216,7 +216,7 @@ impl Inspection {
                     snapshot.as_ref().map(|_| ())
                 }
                 Table::Life => recovery_tables::read_boot_id(row, &mut durable.recovery),
-                Table::Heard => recovery_tables::read_peer_state(row, &mut durable.recovery),
+                Table::Heard => recovery_tables::read_heard(row, id, &mut durable.recovery),
                 Table::Forgotten => recovery_tables::read_lost_part(row, &mut durable.recovery),
                 Table::ProtocolRows if restarts::is_row(row) => restarts::read(row).map(|read| durable.restarts = read),
                 Table::ProtocolRows if retirements::is_row(row) => {

@@ -1,6 +1,7 @@
 //! The recovery state in SQLite: the node's incarnation (`life`), the parts of its state that may be lost
 //! (`forgotten`), its peers' incarnations (`heard`), and detected corruption (`damage`). Incarnations are stored as
-//! decimal strings, because they use all 64 bits.
+//! decimal strings, because they use all 64 bits. `heard` has a row for the node itself while its latest start has not
+//! passed the directory check.
 
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, params};
@@ -10,11 +11,13 @@ use synod_protocol::types::NodeId;
 use super::digest::Writer;
 use super::schema::{self, Table, as_flag, as_int, as_text, int, text};
 
-/// Writes one record, inside the transaction of its batch.
-pub(super) fn write(writer: &mut Writer<'_>, record: &Record) -> rusqlite::Result<()> {
+/// Writes one record of the node `id`, inside the transaction of its batch.
+pub(super) fn write(writer: &mut Writer<'_>, id: NodeId, record: &Record) -> rusqlite::Result<()> {
     let own = read_own_boot_id(writer)?;
     match record {
         Record::Start { life } => write_boot_id(writer, *life, own.1),
+        &Record::Check { unchecked: Some(life) } => write_heard(writer, id, PeerState { life, progress: 0 }),
+        Record::Check { unchecked: None } => writer.remove(Table::Heard, &[int(i64::from(id.number()))]),
         // This record is stored in the file `cluster`, not in the database.
         Record::Cluster(_) => Ok(()),
         Record::Found => write_boot_id(writer, own.0, true),
@@ -32,11 +35,13 @@ pub(super) fn write(writer: &mut Writer<'_>, record: &Record) -> rusqlite::Resul
         Record::RolledBack { witness } => {
             add_report(writer.connection, &Corruption::rollback(*witness, crate::local_time()))
         }
-        Record::Hear { node, heard: PeerState { life, progress } } => {
-            let (life, progress) = (life.to_string(), progress.to_string());
-            writer.put(Table::Heard, &[int(i64::from(node.number())), text(&life), text(&progress)])
-        }
+        Record::Hear { node, heard } => write_heard(writer, *node, *heard),
     }
+}
+
+fn write_heard(writer: &mut Writer<'_>, node: NodeId, heard: PeerState) -> rusqlite::Result<()> {
+    let (life, progress) = (heard.life.to_string(), heard.progress.to_string());
+    writer.put(Table::Heard, &[int(i64::from(node.number())), text(&life), text(&progress)])
 }
 
 /// Marks these parts as lost.
@@ -103,12 +108,16 @@ pub(super) fn read_lost_part(row: &[ValueRef<'_>], state: &mut DurableState) -> 
     Some(())
 }
 
-/// Loads a row of another node's incarnation; `None` if it is not valid.
-pub(super) fn read_peer_state(row: &[ValueRef<'_>], state: &mut DurableState) -> Option<()> {
+/// Loads a row of `heard` in the database of the node `id`; `None` if it is not valid.
+pub(super) fn read_heard(row: &[ValueRef<'_>], id: NodeId, state: &mut DurableState) -> Option<()> {
     let &[node, life, progress] = row else { return None };
     let node = NodeId::new(u32::try_from(as_int(node)?).ok()?)?;
     let heard = PeerState { life: as_text(life)?.parse().ok()?, progress: as_text(progress)?.parse().ok()? };
-    state.heard.insert(node, heard);
+    if node == id {
+        state.unchecked = Some(heard.life);
+    } else {
+        state.heard.insert(node, heard);
+    }
     Some(())
 }
 

@@ -411,7 +411,7 @@ impl Sqlite {
                 Record::Log(record) => end = log_tables::write(&mut writer, record, log, state)?.unwrap_or(end),
                 Record::Registered(record) => record.write(&mut writer)?,
                 Record::Recovery(record) => {
-                    recovery_tables::write(&mut writer, record)?;
+                    recovery_tables::write(&mut writer, self.id, record)?;
                     apply_recovery(&mut writer, record, log)?;
                 }
                 Record::Inherit { instance, ballot, value } => {

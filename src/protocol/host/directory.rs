@@ -29,6 +29,7 @@ use super::{Host, Message, Out, Screening};
 use crate::recovery::message::Inquiry;
 use crate::recovery::state::Part;
 use crate::recovery::{DirectoryCheck, Identity, Message as Recovery};
+use crate::service::command::V12;
 use crate::types::NodeId;
 
 /// How often a node that has its state repeats its inquiry, in ticks.
@@ -140,6 +141,19 @@ impl Directory {
 }
 
 impl Host {
+    /// Records whether this start has passed its directory check; if it has not, the next process repeats it. Called
+    /// before the first input of a process, and when a full disk has room again.
+    ///
+    /// From command version 12 on, no peer has a release that saves the boot ID of a marked message.
+    pub fn save_directory_status(&mut self, out: &mut Out) {
+        let is_supported = || self.strong.as_ref().is_some_and(|strong| strong.has_reached_version(V12));
+        match (self.directory.status, self.recovery.durable().is_unchecked()) {
+            (Status::Restarted | Status::Copied, false) if is_supported() => self.recovery.note_unchecked(out),
+            (Status::Accepted, true) => self.recovery.save_checked(out),
+            _ => {}
+        }
+    }
+
     /// Notifies a host that has just started that the files of its directory are copies.
     pub fn on_copied_directory(&mut self) {
         self.directory.is_copy = true;
@@ -199,15 +213,21 @@ impl Host {
         let is_copy = self.directory.is_copy && status != Status::Accepted;
         self.directory = Directory { status, is_copy, ..Directory::default() };
         self.recovery.set_directory_check(status.mark());
+        // A check begins while the host is created, and that can save nothing.
+        if cause != Cause::Begin {
+            self.save_directory_status(out);
+        }
         // The responders have not saved this node's incarnation, so their responses cannot readmit it.
         self.recovery.discard_responses();
     }
 
     /// Continues the check of the process that this host replaces after a failed save.
     pub(super) fn resume_directory_check(&mut self, before: &Directory) {
+        // The failed save may have been the end of the check.
+        let has_passed = before.status == Status::Accepted && !self.recovery.durable().is_unchecked();
         if before.is_copy {
             self.on_copied_directory();
-        } else if before.status == Status::Accepted && !self.recovery.has_lost_all() {
+        } else if has_passed && !self.recovery.has_lost_all() {
             self.update_directory(Cause::Waiver, &mut Out::default());
         }
     }

@@ -10,8 +10,8 @@ use crate::types::{Malformed, NodeId, digits};
 
 /// One start of a node's process with one history of its disk. Formatted as `incarnation.start.nonce.progress`.
 ///
-/// A node that continues from its disk keeps its incarnation and increments its start. A node that has lost state takes
-/// a new incarnation, above all that any node knows.
+/// A node that continues from its disk keeps its incarnation and increments its start, unless that start has not passed
+/// its directory check. A node that has lost state takes a new incarnation, above all that any node knows.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BootId {
     /// Identifies the persistent state: 0 for the state since the bootstrap. The upper half counts the losses
@@ -43,7 +43,7 @@ impl BootId {
 
     /// Whether the node lost all its state after incarnation `earlier`, and no later than incarnation `later`.
     #[must_use]
-    pub(crate) const fn has_lost_all_between(earlier: u64, later: u64) -> bool {
+    pub const fn has_lost_all_between(earlier: u64, later: u64) -> bool {
         let ago = (later >> 24) & MAX_AGE;
         ago < MAX_AGE && (later >> 32).saturating_sub(ago) > earlier >> 32
     }
@@ -55,6 +55,13 @@ impl BootId {
         let earlier = if self.start == 0 { random >> NONCE_BITS } else { self.nonce };
         let nonce = (earlier << NONCE_BITS) | (random & ((1 << NONCE_BITS) - 1));
         Self { incarnation: self.incarnation, start: self.start + 1, nonce, progress }
+    }
+
+    /// The boot ID of a process that repeats this start. It has other random bits, and no more progress.
+    #[must_use]
+    pub(super) fn repeated(self, random: u64, progress: u64) -> Self {
+        let nonce = self.nonce ^ (1 + random % ((1 << NONCE_BITS) - 1));
+        Self { nonce, progress: self.progress.min(progress), ..self }
     }
 
     /// Whether both boot IDs belong to the same process. Their incarnations may differ, because a running process can
@@ -258,6 +265,11 @@ pub enum Record {
         /// The boot ID of the process.
         life: BootId,
     },
+    /// The directory check of a restarted node has begun or ended.
+    Check {
+        /// The boot ID of the process; `None` once the check has ended.
+        unchecked: Option<BootId>,
+    },
     /// The node has bootstrapped a new cluster, so its empty disk does not mean that it lost state.
     Found,
     /// These parts may have lost data: the node takes no part in their protocols until they are recovered.
@@ -303,6 +315,8 @@ pub enum Record {
 pub struct DurableState {
     /// This node's boot ID.
     pub life: BootId,
+    /// A start that has not passed its directory check, so that no peer has saved it.
+    pub unchecked: Option<BootId>,
     /// Whether the node has bootstrapped or was readmitted. If not, and no part is lost, its cluster may be new.
     pub is_founded: bool,
     /// The parts that may have lost data.
@@ -318,7 +332,8 @@ pub struct DurableState {
 impl Default for DurableState {
     fn default() -> Self {
         let (forgotten, heard, damages) = (BTreeSet::new(), BTreeMap::new(), Vec::new());
-        Self { life: BootId::default(), is_founded: true, forgotten, heard, damages, cluster: Stored::default() }
+        let (life, unchecked) = (BootId::default(), None);
+        Self { life, unchecked, is_founded: true, forgotten, heard, damages, cluster: Stored::default() }
     }
 }
 
@@ -335,6 +350,11 @@ impl DurableState {
         !self.is_founded && self.forgotten.is_empty()
     }
 
+    /// Whether the latest start has not passed its directory check.
+    pub(crate) fn is_unchecked(&self) -> bool {
+        self.unchecked.is_some_and(|unchecked| unchecked.start == self.life.start)
+    }
+
     /// Whether the node has lost neither Paxos instances nor registers.
     pub(crate) fn has_acceptor_state(&self) -> bool {
         !self.is_empty() && !self.forgotten.iter().any(|part| part.is_founders())
@@ -344,6 +364,7 @@ impl DurableState {
     pub(crate) fn apply(&mut self, record: &Record) {
         match record {
             Record::Start { life } => self.life = *life,
+            Record::Check { unchecked } => self.unchecked = *unchecked,
             Record::Found => self.is_founded = true,
             Record::Forget { parts } => self.forgotten.extend(parts),
             Record::Renew { incarnation } => self.life.incarnation = *incarnation,

@@ -40,6 +40,8 @@ impl Record {
     pub(crate) fn about(&self) -> Description {
         match self {
             Self::Start { life } => Description::named("recovery.start", format!("boot ID {life}")),
+            Self::Check { unchecked: Some(_) } => Description::named("recovery.check", "the directory check has begun"),
+            Self::Check { unchecked: None } => Description::named("recovery.check", "the directory check has ended"),
             Self::Found => Description::named("recovery.found", "the cluster is new"),
             Self::Forget { parts } => {
                 let parts: Vec<&str> = parts.iter().map(|part| Part::name(*part)).collect();

@@ -253,7 +253,13 @@ impl Driver {
         driver.host.addresses().into_iter().for_each(|addresses| driver.peers.set_peers(addresses));
         driver.publish_cluster_id();
         *driver.batch_queues.era.lock() = Era::of(&driver.host);
+        driver.save_directory_status();
         driver
+    }
+
+    fn save_directory_status(&mut self) {
+        self.host.save_directory_status(&mut self.out);
+        self.collect(None);
     }
 
     /// Makes the node wait until every member has accepted its directory, and then runs `on_accepted`.
@@ -1114,6 +1120,7 @@ impl Driver {
                 if self.store.find_room()? {
                     warn!("disk space is available again; accepting writes");
                     self.host.set_disk_low(false);
+                    self.save_directory_status();
                     self.storage = StorageState::Healthy;
                 } else if let StorageState::Reserve { next_try } | StorageState::Exhausted { next_try } =
                     &mut self.storage

@@ -89,7 +89,7 @@ pub const EMPTY_ADVICE: &str = "if the cluster has run before, check that the di
 pub struct RecoveryStatus {
     /// How often the node has lost some or all of its persistent state.
     pub incarnation: u64,
-    /// How often the node has booted in this incarnation.
+    /// The number of the node's start. A start that ends before the members have accepted its directory does not count.
     pub start: u64,
     /// Whether the node has its log, Paxos instances and registers.
     #[serde(default)]

@@ -60,7 +60,8 @@ fn next_record(durable: &Durable, kind: u8, size: u8) -> Option<Record> {
             let life = BootId { incarnation, start: number, nonce: 7, progress: 9 };
             let record = match size % 6 {
                 0 => Recovery::Start { life },
-                1 => Recovery::Found,
+                1 if size < 128 => Recovery::Found,
+                1 => Recovery::Check { unchecked: (size < 192).then_some(life) },
                 2 => Recovery::Forget { parts: [Part::ALL[usize::from(size / 6 % 5)]].into() },
                 3 => Recovery::Renew { incarnation: u64::MAX },
                 4 => Recovery::Recover { part: Part::ALL[usize::from(size / 6 % 5)] },

@@ -154,6 +154,29 @@ fn a_copy_waits_for_every_member_even_after_a_restart() {
     assert_eq!(cluster.get(1, "k").as_deref(), Some("new"));
 }
 
+/// The copy was made while node 1 ran, so it lacks only some batches. It syncs more than those while it waits.
+#[test]
+fn a_waiting_copy_cannot_catch_up_with_its_witness() {
+    let mut cluster = Cluster::with_data(3, &[]);
+    cluster.kill(&[3]);
+    cluster.put(1, "k", "old");
+    cluster.signal(&[1], "STOP");
+    cluster.run("cp -a 1 copy");
+    cluster.signal(&[1], "CONT");
+    cluster.put(1, "k", "new");
+    cluster.put(2, "k", "new");
+    cluster.kill(&[1, 2]);
+    cluster.run("rm -r 1 && cp -a copy 1");
+    cluster.start(&[1], &THREE, &[]);
+    wait_for_problem(&cluster, 1, "copied_directory", false);
+    (0..100).for_each(|_| _ = cluster.retry::<Json>(1, "board.eventual.post", &("post",)));
+    cluster.kill(&[1]);
+    cluster.start(&THREE, &THREE, &[]);
+    cluster.wait_until_ready(&THREE);
+    assert_eq!(cluster.get(1, "k").as_deref(), Some("new"));
+    assert_ne!(cluster.incarnation(1), 0, "the witness has accepted the copy");
+}
+
 #[test]
 fn the_doctor_gives_a_copy_the_way_out_if_a_member_is_gone() {
     let mut cluster = cluster_with_a_copy_and_no_witness();
@@ -334,7 +357,7 @@ fn run_seed(seed: u64) {
     let (&witness, others) = members.split_last().unwrap();
     let (mut cluster, mut rng) = (Cluster::new(witness as u16 + 1), Pcg64Mcg::seed_from_u64(seed));
     eprintln!("seed {seed}");
-    if seed % 4 == 2 {
+    if matches!(seed % 8, 2 | 5 | 6) {
         cluster.proxies.insert(witness, relay(cluster.address(witness), Duration::from_millis(100)));
     }
     cluster.start(&members, &members, &[&flags[..], &["--new"]].concat());

@@ -23,7 +23,7 @@ pub(super) struct HostAdapter {
     /// A filter: the network drops every message for which it returns `true`.
     pub(super) is_lost: Option<fn(&Message) -> bool>,
     pub(super) eventual: Option<eventual::Options>,
-    is_lab: bool,
+    pub(super) is_lab: bool,
 }
 
 impl HostAdapter {
@@ -49,6 +49,7 @@ impl Adapter for HostAdapter {
         let (paxos, strong) = (paxos::Options::default().for_service(), Some(strong::Options::default().for_service()));
         let options = Options { lab: cluster.adapter.is_lab, paxos, strong, registry, started_ms: 0 };
         cluster.nodes.insert(id, Host::new(id, contacts, options, disk.clone(), cluster.rng.random()));
+        cluster.step(id, Host::save_directory_status);
     }
 
     fn send(cluster: &mut HostCluster, mut envelope: Envelope) {

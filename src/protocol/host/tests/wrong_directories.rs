@@ -163,6 +163,66 @@ pub(crate) fn a_copy_votes_only_after_every_member_has_accepted_it() {
     assert!(!cluster.host(1).is_on_copy());
 }
 
+/// Node 3 is the only witness, and is down while the copy starts more often than a boot ID can record.
+#[test]
+pub(crate) fn a_copy_cannot_outrun_its_witness_by_restarting() {
+    let (mut cluster, copies) = cluster_with_old_copies();
+    cluster.stop(&[3]);
+    cluster.replace_disk(node(1), copies[0].clone());
+    for _ in 0..8 {
+        cluster.stop(&[1]);
+        cluster.boot(1, &THREE);
+        cluster.run(20);
+    }
+    cluster.boot(3, &THREE);
+    cluster.run(100);
+    assert_eq!(cluster.host(1).recovery().durable().damages, [Corruption::rollback(node(3), String::new())]);
+}
+
+/// Node 1 lacks a batch that its peers have seen, and takes a new incarnation because it has lost its log.
+#[test]
+pub(crate) fn the_loss_of_one_part_does_not_hide_a_rollback() {
+    let mut cluster = cluster_with_data(&THREE);
+    cluster.stop(&THREE);
+    cluster.disk_mut(node(1)).recovery.forgotten.insert(Part::Log);
+    cluster.disk_mut(node(3)).recovery.heard.get_mut(&node(1)).unwrap().progress = 1;
+    [3, 1].into_iter().for_each(|id| cluster.boot(id, &THREE));
+    cluster.run(100);
+    assert_eq!(cluster.host(1).recovery().durable().damages, [Corruption::rollback(node(3), String::new())]);
+}
+
+/// A lab node has no directory check, so its peers save its start at once.
+#[test]
+fn a_start_without_a_directory_check_is_not_repeated() {
+    let mut cluster = cluster_with_data(&THREE);
+    cluster.stop(&THREE);
+    cluster.boot(1, &THREE);
+    let start = cluster.host(1).identity().life.start;
+    cluster.adapter.is_lab = true;
+    for expected in [start, start + 1] {
+        cluster.stop(&[1]);
+        cluster.boot(1, &THREE);
+        assert_eq!(cluster.host(1).identity().life.start, expected);
+    }
+}
+
+/// A peer that gets an unmarked message saves the start, so the next process must not repeat that start.
+#[test]
+fn the_end_of_the_directory_check_is_saved_before_any_unmarked_message() {
+    let mut cluster = cluster_with_data(&THREE);
+    cluster.stop(&THREE);
+    cluster.boot(1, &THREE);
+    cluster.step(node(1), |host, out| {
+        out.send(node(2), crate::recovery::Message::Blank);
+        host.update_directory(directory::Cause::Waiver, out);
+        assert!(matches!(out.effects[0], Effect::Save(_)));
+    });
+    let start = cluster.host(1).identity().life.start;
+    cluster.stop(&[1]);
+    cluster.boot(1, &THREE);
+    assert_eq!(cluster.host(1).identity().life.start, start + 1);
+}
+
 #[test]
 fn a_sole_member_and_a_cluster_that_was_copied_as_a_whole_start() {
     for members in [&[1][..], &THREE] {

@@ -82,7 +82,7 @@ impl World {
 /// Whether a node was rolled back: its boot `own` lacks state that a peer saw in boot `seen` at `progress`.
 const fn is_behind(own: BootId, seen: BootId, progress: u64) -> bool {
     !own.accounts_for(seen)
-        || own.incarnation == seen.incarnation
+        || !BootId::has_lost_all_between(seen.incarnation, own.incarnation)
             && progress > own.progress.saturating_sub(own.start.saturating_sub(seen.start + 1))
             && own.start != seen.start
 }
