@@ -415,6 +415,7 @@ mutants! {
     RestartSkipsCheck: "votes after a restart without asking the members whether it was rolled back", Scripts;
     TimerOutvotesWitness: "waits only 300 ms for a member that may know of a rollback", Scripts;
     CopyTrusted: "votes on a copied directory although a member has not accepted it", Scripts;
+    RepeatedBootIdAccepted: "votes on an old copy that has drawn the boot ID of a lost start", Scripts;
     UncheckedStartCounts: "counts a start that has not passed its directory check", Scripts;
     PartialLossHidesRollback: "accepts an old copy that has also lost a part of its state", Scripts;
     BootstrapsUnasked: "creates a cluster as soon as all its contacts are empty", Scripts;

@@ -74,6 +74,7 @@ const TABLES: &[(&str, fn())] = &[
     ("forced_tokens", issued::a_forced_recovery_skips_the_numbers_of_lost_writes),
     ("old_copies", wrong_directories::old_copies_wait_for_a_slow_witness),
     ("copied_files", wrong_directories::a_copy_votes_only_after_every_member_has_accepted_it),
+    ("repeated_boot_id", wrong_directories::an_old_copy_is_detected_although_it_repeats_the_boot_id_of_a_lost_start),
     ("restarted_copy", wrong_directories::a_copy_cannot_outrun_its_witness_by_restarting),
     ("damaged_copy", wrong_directories::the_loss_of_one_part_does_not_hide_a_rollback),
     ("unmounted_disks", host::init::members_whose_disks_are_not_mounted_wait),

@@ -36,19 +36,6 @@ impl Recovery {
         !rolled_back.contains(&from)
     }
 
-    /// Examines a response to the directory check of a restarted node. Returns whether it reveals a rollback.
-    ///
-    /// No peer saves a boot ID during its directory check. So a responder that has this node's boot ID already has it
-    /// from another directory, whose start happened to draw the same random bits.
-    pub(crate) fn detect_repeated_start(&mut self, from: NodeId, response: &InquiryResponse, out: &mut Out) -> bool {
-        let own = self.durable.life;
-        // A repair at the start may have changed the incarnation and the progress.
-        let is_own_start = |life: BootId| (life.start, life.nonce) == (own.start, own.nonce);
-        let is_repeated = response.seen.iter().any(|seen| seen.node == self.id && is_own_start(seen.life));
-        self.recover_if_behind(is_repeated, own, from, out);
-        is_repeated
-    }
-
     /// Discards a peer's responses. The next inquiry to that peer requests the first page again.
     pub(crate) fn discard_responses_of(&mut self, peer: NodeId) {
         for PendingInquiry { done, pending, logs, salvaged } in self.inquiries.values_mut() {
@@ -63,6 +50,20 @@ impl Recovery {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; a real node skips it.
 
 impl Recovery {
+    /// Examines a response to the directory check of a restarted node. Returns whether it reveals a rollback.
+    ///
+    /// No peer saves a boot ID during its directory check. So a responder that has this node's boot ID already has it
+    /// from another directory, whose start happened to draw the same random bits.
+    pub(crate) fn detect_repeated_start(&mut self, from: NodeId, response: &InquiryResponse, out: &mut Out) -> bool {
+        mutant!(RepeatedBootIdAccepted => return false);
+        let own = self.durable.life;
+        // A repair at the start may have changed the incarnation and the progress.
+        let is_own_start = |life: BootId| (life.start, life.nonce) == (own.start, own.nonce);
+        let is_repeated = response.seen.iter().any(|seen| seen.node == self.id && is_own_start(seen.life));
+        self.recover_if_behind(is_repeated, own, from, out);
+        is_repeated
+    }
+
     /// Whether some responder has seen a state of this responder that its present directory lacks.
     fn is_rolled_back(&self, responder: NodeId) -> bool {
         mutant!(RecoversFromOldCopy => return false);

@@ -124,7 +124,7 @@ pub(crate) fn old_copies_wait_for_a_slow_witness() {
 }
 
 #[test]
-fn an_old_copy_is_detected_although_it_repeats_the_boot_id_of_a_lost_start() {
+pub(crate) fn an_old_copy_is_detected_although_it_repeats_the_boot_id_of_a_lost_start() {
     let (mut cluster, mut copies) = cluster_with_old_copies();
     let real = [1, 2].map(|id| cluster.disks[&node(id)].clone());
     // Node 1 has not saved its commit index, and node 2 has taken a new incarnation.
