@@ -13,7 +13,7 @@
 //!    A message also carries the batches synced by now, its sender's *progress*. The receiver stores that with the records
 //!    that the message causes, and before it responds to a client.
 //! 2. **Detection.** A node that has lost a part of its state takes a new incarnation, higher than any known. Either
-//!    the store reports corruption at startup, or a peer knows a boot ID of the node that is newer, or that the node's
+//!    the store reports corruption at startup, or a peer knows more progress, a newer boot ID, or one that the node's
 //!    disk does not descend from (the disk was rolled back or wiped). A boot ID contains random bits from the last few
 //!    starts to prove descent. Peers save a new boot ID or incarnation only after the node's directory check, which
 //!    `synod::guide::state` describes.
@@ -407,7 +407,7 @@ impl Recovery {
         if boot_id == newest || !is_stale(boot_id, newest, progress) {
             return false;
         }
-        let is_rollback = boot_id.incarnation == newest.incarnation && boot_id.start >= newest.start;
+        let is_rollback = boot_id.incarnation >= newest.incarnation && boot_id.start >= newest.start;
         // Logged once per boot, because the node may send many messages before it learns of the rollback.
         if is_rollback && self.rolled_back.insert(from, boot_id) != Some(boot_id) {
             warn!("{from} was rolled back: it reports boot ID {boot_id}, but was last seen with {newest}");

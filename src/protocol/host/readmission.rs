@@ -117,9 +117,10 @@ impl Host {
         if identity.directory_check == Some(DirectoryCheck::StateLoss) && !is_checked(identity) {
             self.on_peer_without_state(from);
         }
-        // A notice gets no notice in return, or two nodes that distrust each other would exchange them forever.
+        // A notice gets no notice in return, or two nodes that distrust each other would exchange them forever. In a
+        // forced recovery, which needs every member, this node gives way.
         if is_notice && !self.recovery.is_current(from, identity.life) {
-            return Err(STALE_SENDER);
+            return self.recovery.durable().is_forced().then_some(()).ok_or(STALE_SENDER);
         }
         if !is_checked(identity) {
             let is_stale = self.recovery.rejects(from, identity.life, out);

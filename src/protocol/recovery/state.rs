@@ -48,6 +48,12 @@ impl BootId {
         ago < MAX_AGE && (later >> 32).saturating_sub(ago) > earlier >> 32
     }
 
+    /// The count of the incarnation in which the node last lost all its state, or an upper bound. It never decreases in
+    /// the history of one directory.
+    const fn last_total_loss(self) -> u64 {
+        self.count().saturating_sub((self.incarnation >> 24) & MAX_AGE)
+    }
+
     /// The boot ID of the next start.
     #[must_use]
     pub const fn next(self, random: u64, progress: u64) -> Self {
@@ -86,15 +92,20 @@ impl BootId {
         if earlier.start == 0 || starts > MAX_COMPARED_STARTS {
             return true;
         }
+        if starts == 0 {
+            return self.is_same_process(earlier);
+        }
         let later = starts as u32 * NONCE_BITS;
         self.nonce >> later == earlier.nonce & (u64::MAX >> later)
     }
 
     /// Whether this boot is consistent with all messages that boot `earlier` sent. Either this boot descends from
-    /// `earlier`, or it records that the node has lost all state since.
+    /// `earlier`, or it records that the node has lost all state since. A directory that another one has replaced does
+    /// neither, although partial losses may give it the higher incarnation.
     #[must_use]
     pub const fn accounts_for(self, earlier: Self) -> bool {
         self.incarnation >= earlier.incarnation
+            && self.last_total_loss() >= earlier.last_total_loss()
             && (self.goes_on_from(earlier) || Self::has_lost_all_between(earlier.incarnation, self.incarnation))
     }
 }
@@ -417,6 +428,12 @@ mod tests {
                 assert!(!rolled_back.accounts_for(heard), "{lost} {again}");
             }
         }
+    }
+
+    #[test]
+    fn a_start_with_the_same_random_bits_and_less_progress_is_another_start() {
+        let before = BootId::default().next(1, 0);
+        assert!(!before.next(2, 40).accounts_for(before.next(2, 50)));
     }
 
     #[test]

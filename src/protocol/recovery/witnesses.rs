@@ -57,9 +57,7 @@ impl Recovery {
     pub(crate) fn detect_repeated_start(&mut self, from: NodeId, response: &InquiryResponse, out: &mut Out) -> bool {
         mutant!(RepeatedBootIdAccepted => return false);
         let own = self.durable.life;
-        // A repair at the start may have changed the incarnation and the progress.
-        let is_own_start = |life: BootId| (life.start, life.nonce) == (own.start, own.nonce);
-        let is_repeated = response.seen.iter().any(|seen| seen.node == self.id && is_own_start(seen.life));
+        let is_repeated = response.seen.iter().any(|seen| seen.node == self.id && own.is_same_process(seen.life));
         self.recover_if_behind(is_repeated, own, from, out);
         is_repeated
     }

@@ -191,6 +191,40 @@ pub(crate) fn the_loss_of_one_part_does_not_hide_a_rollback() {
     assert_eq!(cluster.host(1).recovery().durable().damages, [Corruption::rollback(node(3), String::new())]);
 }
 
+/// Node 1 was readmitted on an empty directory. Its former one has more starts and, without its log, a higher incarnation.
+#[test]
+fn the_loss_of_one_part_does_not_revive_a_replaced_directory() {
+    let mut cluster = cluster_with_data(&THREE);
+    for _ in 0..8 {
+        cluster.stop(&[1]);
+        cluster.boot(1, &THREE);
+        cluster.run(30);
+    }
+    let mut former = cluster.disks[&node(1)].clone();
+    former.recovery.forgotten.insert(Part::Log);
+    boot_on(&mut cluster, 1, &Durable::empty());
+    assert_all_have_the_key(&mut cluster);
+    cluster.stop(&[2]);
+    boot_on(&mut cluster, 1, &former);
+    cluster.run(100);
+    assert_eq!(cluster.host(1).recovery().durable().damages, [Corruption::rollback(node(3), String::new())]);
+}
+
+/// Each of two members has lost its log, and lacks a batch that the other has seen.
+#[test]
+fn a_forced_recovery_reconciles_members_that_reject_each_other() {
+    let mut cluster = cluster_with_data(&[1, 2]);
+    cluster.stop(&[1, 2]);
+    for (id, peer) in [(1, 2), (2, 1)] {
+        let disk = cluster.disk_mut(node(id));
+        disk.recovery.forgotten.insert(Part::Log);
+        disk.recovery.heard.get_mut(&node(peer)).unwrap().progress = 1;
+        disk.give_up("now", id.into()).records.iter().for_each(|record| disk.apply(record));
+        cluster.boot(id, &[1, 2]);
+    }
+    cluster.until("the key", |cluster| [1, 2].into_iter().all(|id| cluster.votes(id) && has_one_key(cluster, id)));
+}
+
 /// A lab node has no directory check, so its peers save its start at once.
 #[test]
 fn a_start_without_a_directory_check_is_not_repeated() {
