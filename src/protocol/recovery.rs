@@ -134,6 +134,8 @@ impl DurableState {
         let boot_id =
             if self.repeats_start() { self.life.repeated(random, progress) } else { self.life.next(random, progress) };
         let mut records = vec![Record::Start { life: boot_id }];
+        // After a downgrade, 0.6.0 takes this record for a boot ID that a peer has saved, so it must name this process.
+        records.extend(self.repeats_start().then_some(Record::Check { unchecked: Some(boot_id) }));
         let bootstraps = self.is_empty() && is_new;
         // An empty disk may belong to a member that lost its state. So a node that stops being empty because it joins,
         // or because of corruption, must recover all its state.

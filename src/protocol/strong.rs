@@ -644,13 +644,6 @@ impl Replica {
         self.services.issued().covers(self.issued_before) || self.log.durable().commands_after(self.applied).any(skips)
     }
 
-    /// Whether the log has a command of at least this version, which shows that all members have supported it. The
-    /// unapplied entries count too, because a node saves its commit index only now and then.
-    pub(crate) fn has_reached_version(&self, oldest: u8) -> bool {
-        self.services.version() >= oldest
-            || self.log.durable().commands_after(self.applied).any(|command| version(command) >= oldest)
-    }
-
     /// Appends a command that the leader itself issues.
     fn propose(&mut self, action: Action<'_>) -> Option<(Ballot, u64)> {
         let (author, time_ms) = (self.id.number(), self.time_ms());

@@ -29,7 +29,6 @@ use super::{Host, Message, Out, Screening};
 use crate::recovery::message::Inquiry;
 use crate::recovery::state::Part;
 use crate::recovery::{DirectoryCheck, Identity, Message as Recovery};
-use crate::service::command::V12;
 use crate::types::NodeId;
 
 /// How often a node that has its state repeats its inquiry, in ticks.
@@ -143,14 +142,19 @@ impl Directory {
 impl Host {
     /// Records whether this start has passed its directory check; if it has not, the next process repeats it. Called
     /// before the first input of a process, and when a full disk has room again.
-    ///
-    /// From command version 12 on, no peer has a release that saves the boot ID of a marked message.
     pub fn save_directory_status(&mut self, out: &mut Out) {
-        let is_supported = || self.strong.as_ref().is_some_and(|strong| strong.has_reached_version(V12));
         match (self.directory.status, self.recovery.durable().is_unchecked()) {
-            (Status::Restarted | Status::Copied, false) if is_supported() => self.recovery.note_unchecked(out),
+            (Status::Restarted | Status::Copied, false) => self.recovery.note_unchecked(out),
             (Status::Accepted, true) => self.recovery.save_checked(out),
             _ => {}
+        }
+    }
+
+    /// Notifies the host that a peer runs a release without the directory check. That peer has saved this start before
+    /// it was refused, so the next process must not repeat the start.
+    pub fn on_unsupported_peer(&mut self, out: &mut Out) {
+        if self.recovery.durable().is_unchecked() {
+            self.recovery.save_checked(out);
         }
     }
 

@@ -17,7 +17,6 @@ use crate::eventual::Eventual;
 use crate::recovery::message::{InquiryResponse, Page, Referral, Verdict};
 use crate::recovery::state::{BootId, Part};
 use crate::recovery::{DirectoryCheck, Disposition, Message as Recovery, Status};
-use crate::service::command::V11;
 use crate::service::restore::unreached_number;
 use crate::types::{Instance, NodeId};
 
@@ -224,12 +223,11 @@ impl Host {
         self.recover(out);
     }
 
-    /// Whether the sender of this response cannot have saved the boot ID of this process. Only a release without the
-    /// directory check would have, and none of those supports command version 11.
+    /// Whether the sender of this response cannot have saved the boot ID of this process.
     fn is_boot_id_unsaved(&self, response: &InquiryResponse) -> bool {
         matches!(self.directory.status(), directory::Status::Restarted | directory::Status::Copied)
             && response.is_directory_check
-            && self.strong.as_ref().is_some_and(|strong| strong.has_reached_version(V11))
+            && self.recovery.durable().is_unchecked()
     }
 
     fn is_repair_stuck(&self) -> bool {

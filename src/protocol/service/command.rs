@@ -36,7 +36,7 @@ use crate::values::MAX_VALUE_BYTES;
 /// The newest version of this format that this program knows. It also knows all earlier ones.
 pub const VERSION: u8 = 12;
 /// The version that adds [`Action::Skip`], and records the ID of the last item.
-pub(crate) const V12: u8 = 12;
+pub(super) const V12: u8 = 12;
 /// The version from which every view of the acceptors has a fast ballot, however high the log index is. It adds no action.
 pub(crate) const V11: u8 = 11;
 /// The version from which nodes use the fixed fast quorum and the vote file. It adds no action.

@@ -465,6 +465,9 @@ impl Driver {
         self.host.set_peer_latencies(|peer| round_trips.get(&peer).copied().map(latency));
         self.host.set_unanswered(|peer| unanswered.get(&peer).copied().map(in_ticks));
         self.host.set_unreachable(|peer| self.peers.has_given_up(peer));
+        if self.peers.has_unsupported_peer() {
+            self.host.on_unsupported_peer(&mut self.out);
+        }
         self.window = self.host.set_windows(|peer| round_trips.contains_key(&peer).then(|| self.peers.window(peer)));
         let transfers = self.peers.transfers();
         let of_overlays = Vec::from_iter(transfers.iter().filter(|it| it.is_of_overlay).map(|it| it.peer));

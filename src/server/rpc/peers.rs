@@ -135,6 +135,11 @@ impl Peers {
         }
     }
 
+    /// Whether this node refuses a peer because of its release.
+    pub(crate) fn has_unsupported_peer(&self) -> bool {
+        self.connections.read().values().any(|both| both.peer.release_gate().is_closed())
+    }
+
     /// A problem for each peer that this node refuses because of its release.
     pub(super) fn problems(&self) -> Vec<Problem> {
         self.connections.read().values().filter_map(|both| both.peer.release_gate().problem()).collect()

@@ -20,7 +20,8 @@ use super::mistakes::wait_for_problem;
 use super::writes::{JOURNAL, Kind};
 use crate::support::cluster::{Cluster, THREE};
 use crate::support::load::StopOnDrop;
-use crate::support::nodes::fault;
+use crate::support::nodes::{SYNOD, fault};
+use crate::support::releases::earlier_binary;
 use crate::support::{until, wait_for};
 
 const SEAL: [&str; 2] = ["--seal", "seals"];
@@ -175,6 +176,32 @@ fn a_waiting_copy_cannot_catch_up_with_its_witness() {
     cluster.wait_until_ready(&THREE);
     assert_eq!(cluster.get(1, "k").as_deref(), Some("new"));
     assert_ne!(cluster.incarnation(1), 0, "the witness has accepted the copy");
+}
+
+/// The copy was made under 0.6.0. It starts more often than a boot ID can record while its witnesses are down.
+#[test]
+fn a_copy_from_before_the_upgrade_cannot_outrun_its_witnesses() {
+    let mut cluster = Cluster::new(3);
+    cluster.program = earlier_binary();
+    cluster.start(&THREE, &THREE, &["--new"]);
+    cluster.put(1, "key", "old");
+    cluster.kill(&THREE);
+    cluster.run("cp -a 1 copy");
+    cluster.program = SYNOD.into();
+    cluster.start(&THREE, &THREE, &[]);
+    cluster.wait_until_ready(&THREE);
+    cluster.put(1, "key", "new");
+    cluster.kill(&THREE);
+    cluster.run("rm -r 1 && cp -a copy 1");
+    for _ in 0..7 {
+        cluster.start(&[1], &THREE, &[]);
+        (0..20).for_each(|_| _ = cluster.retry::<Json>(1, "board.eventual.post", &("synced",)));
+        cluster.kill(&[1]);
+    }
+    cluster.start(&THREE, &THREE, &[]);
+    cluster.wait_until_ready(&THREE);
+    assert_eq!(cluster.get(1, "key").as_deref(), Some("new"));
+    assert_ne!(cluster.incarnation(1), 0, "the witnesses have accepted the copy");
 }
 
 #[test]

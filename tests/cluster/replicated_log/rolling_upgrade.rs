@@ -14,6 +14,7 @@ use crate::support::releases::{binary_of, earlier_binary};
 use crate::support::wait_for;
 
 const CLIENTS: usize = 3;
+const FIVE: [u32; 5] = [1, 2, 3, 4, 5];
 
 #[test]
 fn a_rolling_upgrade_loses_and_duplicates_nothing() {
@@ -77,6 +78,54 @@ fn a_node_of_0_5_0_is_refused_until_it_is_upgraded() {
     cluster.assert_intact(&THREE);
     assert_eq!(cluster.get(1, "mixed").as_deref(), Some("acknowledged"));
     assert_eq!(cluster.status(2)["problems"], serde_json::json!([]));
+}
+
+/// The nodes of 0.5.0 save the boot ID of the upgraded node, although that never passes its directory check.
+#[test]
+fn a_rolling_upgrade_from_0_5_0_can_be_finished_without_a_recovery() {
+    let mut cluster = Cluster::new(5);
+    cluster.program = binary_of("57fec12");
+    cluster.start(&FIVE, &FIVE, &["--new"]);
+    cluster.put(1, "key", "before");
+    cluster.kill(&[1, 3, 4, 5]);
+    cluster.program = SYNOD.into();
+    cluster.start(&[1], &FIVE, &[]);
+    wait_for("the start of node 1 to count", || {
+        cluster.status(1)["problems"][0]["name"] == "unsupported_release" && !is_unchecked(&cluster, 1)
+    });
+    [1, 2].into_iter().for_each(|node| cluster.terminate(node));
+    cluster.start(&FIVE, &FIVE, &[]);
+    cluster.wait_until_ready(&FIVE);
+    assert_eq!(cluster.get(1, "key").as_deref(), Some("before"));
+    assert_eq!(cluster.status(1)["memory"]["incarnation"], 0);
+}
+
+fn is_unchecked(cluster: &Cluster, node: u32) -> bool {
+    let query = "SELECT count(*) > 0 FROM heard WHERE node = ?1";
+    cluster.database(node).query_row(query, [node], |row| row.get(0)).unwrap()
+}
+
+/// Node 1 is downgraded after two starts that have reached no peer. Node 2 can recover only with its response.
+#[test]
+fn a_downgrade_during_the_directory_check_keeps_the_directory_valid() {
+    let mut cluster = Cluster::new(3);
+    cluster.program = earlier_binary();
+    cluster.start(&THREE, &THREE, &["--new"]);
+    cluster.put(1, "key", "before");
+    cluster.kill(&THREE);
+    cluster.program = SYNOD.into();
+    for _ in 0..2 {
+        cluster.start(&[1], &THREE, &[]);
+        cluster.retry::<Value>(1, "board.eventual.post", &("synced",));
+        cluster.terminate(1);
+        assert!(is_unchecked(&cluster, 1));
+    }
+    cluster.program = earlier_binary();
+    cluster.wipe(&[2]);
+    cluster.start(&THREE, &THREE, &[]);
+    cluster.wait_until_ready(&THREE);
+    assert_eq!(cluster.get(2, "key").as_deref(), Some("before"));
+    assert_eq!(cluster.status(1)["memory"]["incarnation"], 0);
 }
 
 /// A node that is not a member sends no heartbeats.

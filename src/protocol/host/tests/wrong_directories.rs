@@ -166,17 +166,23 @@ pub(crate) fn a_copy_votes_only_after_every_member_has_accepted_it() {
 /// Node 3 is the only witness, and is down while the copy starts more often than a boot ID can record.
 #[test]
 pub(crate) fn a_copy_cannot_outrun_its_witness_by_restarting() {
-    let (mut cluster, copies) = cluster_with_old_copies();
-    cluster.stop(&[3]);
-    cluster.replace_disk(node(1), copies[0].clone());
-    for _ in 0..8 {
-        cluster.stop(&[1]);
-        cluster.boot(1, &THREE);
-        cluster.run(20);
+    for has_log in [true, false] {
+        let (mut cluster, mut copies) = cluster_with_old_copies();
+        if !has_log {
+            copies[0].log = Default::default();
+            copies[0].recovery.forgotten.insert(Part::Log);
+        }
+        cluster.stop(&[3]);
+        cluster.replace_disk(node(1), copies[0].clone());
+        for _ in 0..8 {
+            cluster.stop(&[1]);
+            cluster.boot(1, &THREE);
+            cluster.run(20);
+        }
+        cluster.boot(3, &THREE);
+        cluster.run(100);
+        assert_eq!(cluster.host(1).recovery().durable().damages, [Corruption::rollback(node(3), String::new())]);
     }
-    cluster.boot(3, &THREE);
-    cluster.run(100);
-    assert_eq!(cluster.host(1).recovery().durable().damages, [Corruption::rollback(node(3), String::new())]);
 }
 
 /// Node 1 lacks a batch that its peers have seen, and takes a new incarnation because it has lost its log.
