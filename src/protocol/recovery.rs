@@ -769,10 +769,11 @@ impl Recovery {
 
 impl DurableState {
     /// A start counts only once it has passed its directory check. Otherwise an old copy could catch up with the starts
-    /// and batches that it lacks while it waits for its witness.
+    /// and batches that it lacks while it waits for its witness. The first start always counts, because a node relies on
+    /// it to tell a rollback from another cluster's notice.
     fn repeats_start(&self) -> bool {
         mutant!(UncheckedStartCounts => return false);
-        self.is_unchecked()
+        self.is_unchecked() && self.life.start > 1
     }
 }
 

@@ -77,6 +77,8 @@ pub(super) struct Directory {
     status: Status,
     /// Whether the directory's files were copied since the members last accepted it.
     is_copy: bool,
+    /// Whether a peer without the directory check may have saved this start.
+    has_met_unsupported_peer: bool,
     /// The members that have accepted this node's boot ID, each with the tick of its last response.
     accepted: BTreeMap<NodeId, u64>,
     /// The members that cannot reveal a rollback.
@@ -143,18 +145,21 @@ impl Host {
     /// Records whether this start has passed its directory check; if it has not, the next process repeats it. Called
     /// before the first input of a process, and when a full disk has room again.
     pub fn save_directory_status(&mut self, out: &mut Out) {
+        let counts = self.directory.has_met_unsupported_peer;
         match (self.directory.status, self.recovery.durable().is_unchecked()) {
-            (Status::Restarted | Status::Copied, false) => self.recovery.note_unchecked(out),
-            (Status::Accepted, true) => self.recovery.save_checked(out),
+            (Status::Restarted | Status::Copied, false) if !counts => self.recovery.note_unchecked(out),
+            (status, true) if counts || status == Status::Accepted => self.recovery.save_checked(out),
             _ => {}
         }
     }
 
     /// Notifies the host that a peer runs a release without the directory check. That peer has saved this start before
-    /// it was refused, so the next process must not repeat the start.
+    /// it was refused, so the next process must not repeat the start. The start of a copy still does not count, because
+    /// an unnecessary recovery is better than an undetected rollback.
     pub fn on_unsupported_peer(&mut self, out: &mut Out) {
-        if self.recovery.durable().is_unchecked() {
-            self.recovery.save_checked(out);
+        if self.directory.status == Status::Restarted {
+            self.directory.has_met_unsupported_peer = true;
+            self.save_directory_status(out);
         }
     }
 
@@ -234,6 +239,7 @@ impl Host {
         } else if has_passed && !self.recovery.has_lost_all() {
             self.update_directory(Cause::Waiver, &mut Out::default());
         }
+        self.directory.has_met_unsupported_peer = before.has_met_unsupported_peer;
     }
 
     /// Repeats the inquiries of a node that has its state. A node that has lost its state sends inquiries anyway.

@@ -231,6 +231,41 @@ fn a_forced_recovery_reconciles_members_that_reject_each_other() {
     cluster.until("the key", |cluster| [1, 2].into_iter().all(|id| cluster.votes(id) && has_one_key(cluster, id)));
 }
 
+/// The copy was made before the cluster had an ID.
+#[test]
+fn a_copy_from_the_first_start_recovers() {
+    let mut cluster = HostCluster::empty(1);
+    cluster.boot_as(true, 1, &THREE);
+    let copy = cluster.disks[&node(1)].clone();
+    [2, 3].into_iter().for_each(|id| cluster.boot_as(true, id, &THREE));
+    assert!(cluster.put(1, "acknowledged"));
+    cluster.stop(&[1]);
+    cluster.boot(1, &THREE);
+    cluster.run(100);
+    cluster.stop(&[1]);
+    boot_on(&mut cluster, 1, &copy);
+    assert_all_have_the_key(&mut cluster);
+}
+
+#[test]
+fn a_start_beside_an_unsupported_peer_counts_unless_the_directory_is_a_copy() {
+    for is_copy in [false, true] {
+        let mut cluster = cluster_with_data(&THREE);
+        cluster.stop(&THREE);
+        cluster.boot(1, &THREE);
+        if is_copy {
+            cluster.step(node(1), |host, _| host.on_copied_directory());
+        }
+        cluster.step(node(1), Host::on_unsupported_peer);
+        // A full disk has room again.
+        cluster.step(node(1), Host::save_directory_status);
+        let start = cluster.host(1).identity().life.start;
+        cluster.stop(&[1]);
+        cluster.boot(1, &THREE);
+        assert_eq!(cluster.host(1).identity().life.start, start + u64::from(!is_copy));
+    }
+}
+
 /// A lab node has no directory check, so its peers save its start at once.
 #[test]
 fn a_start_without_a_directory_check_is_not_repeated() {
