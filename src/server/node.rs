@@ -93,6 +93,9 @@ pub(crate) trait Transport: Send + Sync {
     /// Whether calls to a peer have failed, or been turned away, for as long as a single call may take.
     fn has_given_up(&self, peer: NodeId) -> bool;
 
+    /// Whether this node refuses a peer because of its release.
+    fn has_unsupported_peer(&self) -> bool;
+
     fn transfers(&self) -> Vec<Transfer>;
 
     /// The injected link fault, if any, for a response to `to`.

@@ -135,11 +135,6 @@ impl Peers {
         }
     }
 
-    /// Whether this node refuses a peer because of its release.
-    pub(crate) fn has_unsupported_peer(&self) -> bool {
-        self.connections.read().values().any(|both| both.peer.release_gate().is_closed())
-    }
-
     /// A problem for each peer that this node refuses because of its release.
     pub(super) fn problems(&self) -> Vec<Problem> {
         self.connections.read().values().filter_map(|both| both.peer.release_gate().problem()).collect()
@@ -337,6 +332,10 @@ impl Transport for Peers {
 
     fn has_given_up(&self, peer: NodeId) -> bool {
         self.connections.read().get(&peer).is_none_or(|both| both.peer.has_given_up())
+    }
+
+    fn has_unsupported_peer(&self) -> bool {
+        self.connections.read().values().any(|both| both.peer.release_gate().is_closed())
     }
 
     fn transfers(&self) -> Vec<Transfer> {

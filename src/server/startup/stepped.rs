@@ -221,6 +221,10 @@ impl Transport for TimedTransport {
         self.peers.has_given_up(peer)
     }
 
+    fn has_unsupported_peer(&self) -> bool {
+        self.peers.has_unsupported_peer()
+    }
+
     fn transfers(&self) -> Vec<Transfer> {
         self.peers.transfers()
     }
