@@ -67,6 +67,7 @@ mod shell {
 mod api {
     mod call_costs;
     mod clients;
+    mod declarations;
     mod fuzz;
     #[cfg(target_os = "linux")]
     mod http_server;

@@ -45,6 +45,7 @@ method! {
     /// leader or the deadline has passed. Options: deadline_ms (int, default 10000). Faults: 143 (a node knows of a
     /// cluster), 100 (a node has not responded, or has another list); in both cases nothing was created.
     admin "cluster.init" as Init(; options: ChangeOptions) -> StrongStatus
+    where uses(Members), batch(Alone), runs(Bounded), result(Whole)
 }
 
 method! {
@@ -55,12 +56,14 @@ method! {
     /// reads, but does not vote until cluster.promote). Faults: 124, 126, 127, 128 (not changed), 102 (unknown). The
     /// result has a warning (string) while a member's start options name no other node.
     admin(Node node) "cluster.add" as Add(node: NodeId, address: String; options: AddOptions) -> Wrote
+    where uses(Members), batch(Alone), runs(Bounded), result(Whole)
 }
 
 method! {
     /// Promotes a learner to a voting member, once it is up to date. Result and faults are as for cluster.add; fault
     /// 125 if the node is not a learner. Options: deadline_ms (int, default 30000).
     admin(Node node) "cluster.promote" as Promote(node: NodeId; options: ChangeOptions) -> Wrote
+    where uses(Members), batch(Alone), runs(Bounded), result(Whole)
 }
 
 method! {
@@ -69,6 +72,7 @@ method! {
     /// Returns epoch, `counter` and message. Options: deadline_ms (int, default 30000). Faults: 125, 126, 127 (not
     /// changed), 102 (unknown).
     admin(Node node) "cluster.remove" as Remove(node: NodeId; options: ChangeOptions) -> Wrote
+    where uses(Members), batch(Alone), runs(Bounded), result(Whole)
 }
 
 method! {
@@ -76,6 +80,7 @@ method! {
     /// Returns epoch, `counter` and message. Options: deadline_ms (int, default 30000). Faults: 124, 125, 126, 127 (not
     /// changed), 102 (unknown).
     admin(Node node) "cluster.update" as Update(node: NodeId, address: String; options: ChangeOptions) -> Wrote
+    where uses(Members), batch(Alone), runs(Bounded), result(Whole)
 }
 
 method! {
@@ -83,6 +88,7 @@ method! {
     /// the same as bully.status, once this node has learned of the new leader. Options: deadline_ms (int, default
     /// 5000). Faults: 125 (not a member), 100 (the transfer timed out).
     admin(Node node) "cluster.transfer" as Transfer(node: NodeId; options: ChangeOptions) -> StrongStatus
+    where uses(Members), batch(Alone), runs(Bounded), result(Whole)
 }
 
 method! {
@@ -90,6 +96,7 @@ method! {
     /// address), learners (the same for non-voting members) and changing (boolean: the last membership change is not
     /// committed yet).
     public "cluster.members" as Members(; options: ReadOptions) -> MembersAnswer
+    where uses(Members), batch(Shared), runs(Bounded), result(Whole)
 }
 
 flattened! {
@@ -120,12 +127,14 @@ method! {
     /// kv.limits). In textbook mode (see bully.mode) also textbook (true), coordinator (absent during an election) and
     /// messages (election, ok and won: how many this node sent in the last election).
     public "bully.status" as Leader() -> StrongStatus
+    where uses(Process), batch(Shared), runs(Bounded), result(Whole)
 }
 
 method! {
     /// Starts an election at this node, even if a coordinator is alive. With timeout true, fires the node's pending
     /// election timeout instead (see bully.mode). Returns the same as bully.status.
     lab admin "bully.elect" as Elect(timeout: Option<bool>) -> StrongStatus
+    where uses(Lab), batch(Alone), runs(Bounded), result(Whole)
 }
 
 method! {
@@ -134,6 +143,7 @@ method! {
     /// node's election timeouts wait for bully.elect, and it detects only the failures of the nodes in suspects.
     /// Returns the same as bully.status.
     lab admin "bully.mode" as Mode(mode: String, hold_ms: Option<u32>, suspects: Option<Vec<NodeId>>) -> StrongStatus
+    where uses(Lab), batch(Alone), runs(Bounded), result(Whole)
 }
 
 method! {
@@ -143,6 +153,7 @@ method! {
     /// acknowledged write. For the next chunk, pass next as from to the same node. A node keeps the state of one
     /// backup, for a minute after each call and at most an hour.
     admin "cluster.backup" as Backup(from: Option<Bytes>) -> BackupChunk
+    where uses(Log, Backup), batch(Alone), runs(Bounded), result(Cursor)
 }
 
 /// The status of a node's election, log and services.

@@ -22,6 +22,7 @@ method! {
     writes(Lock name) "election.campaign" as Campaign(
         name: String, candidate: String, ttl_ms: u64, wait_ms: Option<u64>; options: WriteOptions
     ) -> LockAnswer
+    where uses(Log), batch(ByName), runs(Waits), result(Whole)
 }
 
 method! {
@@ -30,12 +31,14 @@ method! {
     writes(Lock name) "election.resign" as Resign(
         name: String, candidate: String, token: Option<u64>; options: LockOptions
     ) -> Wrote
+    where uses(Log), batch(Append), runs(Waits), result(Whole)
 }
 
 method! {
     /// Returns the leader of an election: leader (string), token (int) and led_for_ms (int, absent if the start time is
     /// not known). All are absent if there is no leader.
     reads(Lock name) "election.leader" as Leader(name: String; options: ReadOptions) -> LeaderAnswer
+    where uses(Log), batch(Shared), runs(Bounded), result(Whole)
 }
 
 /// The result of `election.leader` and `election.observe`.
@@ -54,4 +57,5 @@ method! {
     /// Waits until the leader's token differs from the given one; 0 means no leader. Returns the same as
     /// election.leader, also if nothing changed within timeout_ms.
     reads(Lock name) "election.observe" as Observe(name: String, token: u64, timeout_ms: u32) -> LeaderAnswer
+    where uses(Log), batch(Alone), runs(Polls), result(Whole)
 }

@@ -54,6 +54,7 @@ method! {
     writes(Kv name + id) "service.register" as Register(
         name: ServiceName, id: String, address: Value; options: WriteOptions
     ) -> Wrote
+    where uses(Log), batch(Append), runs(Bounded), result(Whole)
 }
 
 method! {
@@ -61,6 +62,7 @@ method! {
     /// (boolean). Options: limit (int, default and at most 1000), after (string: start after this ID), at (int: see
     /// queue.names).
     lists(Kv name) "service.list" as List(name: ServiceName; options: ReadOptions) -> ListedEndpoints
+    where uses(Log), batch(Shared), runs(Bounded), result(Page)
 }
 
 flattened! {
@@ -88,4 +90,5 @@ method! {
     /// Waits for changes to the instances of a service after the revision since. Returns and resumes like kv.watch on
     /// the keys service/NAME/ID.
     lists(Kv name) "service.watch" as Follow(name: ServiceName, since: WatchCursor, timeout_ms: u32) -> Watched
+    where uses(Log), batch(Alone), runs(Polls), result(Cursor)
 }

@@ -32,31 +32,39 @@ pub struct EntryRow {
     pub clock: u64,
     /// The node that accepted the entry's last operation from a client.
     pub server: u32,
+    /// In the last row of a list: whether entries were left out.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub more: bool,
 }
 
 method! {
     /// Posts to this node's eventual board without waiting for other nodes, even during a partition; the post
     /// propagates once they are reachable. Returns id (string, 'clock.server'), text, author, clock and server.
     writes(Board "eventual") "board.eventual.post" as Post(text: String) -> EntryRow
+    where uses(Leaderless), batch(Shared), runs(Bounded), result(Whole)
 }
 
 method! {
     /// Replaces the text of an entry without waiting for other nodes. Of concurrent modifications, the one with the
     /// higher (clock, server) eventually wins on all nodes. Returns id, text, author, clock and server.
     writes(Board "eventual") "board.eventual.modify" as Modify(id: String, text: String) -> EntryRow
+    where uses(Leaderless), batch(Shared), runs(Bounded), result(Whole)
 }
 
 method! {
     /// Deletes an entry from the eventual board permanently: no concurrent modification restores it. Does not wait for
     /// other nodes, even during a partition. Returns id, author, clock and server (node) of the delete.
     writes(Board "eventual") "board.eventual.delete" as Delete(id: String) -> EntryRow
+    where uses(Leaderless), batch(Shared), runs(Bounded), result(Whole)
 }
 
 method! {
     /// Returns this node's entries, ordered by id: an array of structs of id (string, 'clock.server'), text, author
-    /// (node), clock and server (of the last change). A page has at most 2 MiB; continue after its last id. Options:
-    /// limit (int), after (string, an id), newest (boolean: the last entries instead of the first).
+    /// (node), clock and server (of the last change). A page has at most 2 MiB. If entries were left out, the last
+    /// one has more (true): continue after its id. Options: limit (int), after (string, an id), newest (boolean: the
+    /// last entries instead of the first; more then stands for earlier entries).
     reads(Board "eventual") "board.eventual.list" as List(; options: ListOptions) -> [EntryRow]
+    where uses(Leaderless), batch(Shared), runs(Bounded), result(Page)
 }
 
 /// The last argument of `board.eventual.list`.
@@ -87,6 +95,7 @@ method! {
     /// resume from on this node; and position, if since is a string (a position, a number or ''). Another node, or this
     /// one after a restart, rejects that position with fault 132.
     reads(Board "eventual") "board.eventual.watch" as Watch(since: WatchCursor, timeout_ms: u32) -> Changes
+    where uses(Leaderless), batch(Alone), runs(Polls), result(Cursor)
 }
 
 /// The result of `board.eventual.watch`.
@@ -119,6 +128,7 @@ method! {
     /// to which all its operations are known), digest (equal on nodes with equal boards), posts, tombstones, pending
     /// (operations not yet known to be on every member), changes, astray (boolean: needs a full state transfer).
     reads(Board "eventual") "board.eventual.status" as Status() -> BoardStatus
+    where uses(Leaderless), batch(Shared), runs(Bounded), result(Whole)
 }
 
 /// The result of `board.eventual.status`.

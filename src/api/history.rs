@@ -143,6 +143,7 @@ method! {
     /// at has been compacted, or if key history is disabled. By default a cluster retains up to 32 MiB of changes, for
     /// an hour but at least the last 4096: see kv.set_limits.
     reads(Kv key) "kv.history" as Look(key: String; options: KeyOptions) -> KeyHistory
+    where uses(Log), batch(Shared), runs(Bounded), result(Page)
 }
 
 /// The result of `kv.history`.
@@ -157,6 +158,7 @@ pub struct KeyHistory {
 method! {
     /// Compacts the key history on all nodes, discarding states before a revision. Returns epoch and `counter`.
     admin "kv.compact" as Compact(revision: u64; options: WriteOptions) -> Wrote
+    where uses(Log), batch(Alone), runs(Bounded), result(Whole)
 }
 
 /// The key history's part of the result of `kv.limits`.

@@ -23,17 +23,20 @@ method! {
     /// session the key is deleted when that session ends, and with ttl_ms when the TTL expires; a later put without
     /// either makes it permanent. With keep_ttl (boolean) it keeps its TTL or session; fault 117 if it does not exist.
     writes(Kv key) "kv.put" as Put(key: String, value: Value; options: WriteOptions) -> Wrote
+    where uses(Log), batch(Append), runs(Quick), result(Whole)
 }
 
 method! {
     /// Deletes a key. Returns epoch, `counter` and, if the key existed, the deleted version.
     writes(Kv key) "kv.delete" as Delete(key: String; options: WriteOptions) -> Wrote
+    where uses(Log), batch(Append), runs(Quick), result(Whole)
 }
 
 method! {
     /// Atomically deletes the keys with a non-empty prefix. Returns epoch, `counter` and deleted (int: the number of
     /// keys). Fails without deleting any if there are more than 1000.
     clears(Kv prefix) "kv.delete_prefix" as DeletePrefix(prefix: String; options: WriteOptions) -> Wrote
+    where uses(Log), batch(Append), runs(Bounded), result(Whole)
 }
 
 method! {
@@ -41,12 +44,14 @@ method! {
     /// `counter` and version. On a mismatch, fault 116 reports the current version. The options session, ttl_ms and
     /// keep_ttl are as for kv.put.
     writes(Kv key) "kv.cas" as Cas(key: String, version: u64, value: Value; options: WriteOptions) -> Wrote
+    where uses(Log), batch(Append), runs(Quick), result(Whole)
 }
 
 method! {
     /// Atomically adds an integer (default 1) to a key; a missing key counts as 0. Returns epoch, `counter`, version
     /// and the sum as value. Fault 114 if the key does not hold an integer, or if the sum overflows 64 bits.
     writes(Kv key) "kv.incr" as Incr(key: String, by: Option<i64>; options: WriteOptions) -> Wrote
+    where uses(Log), batch(Append), runs(Quick), result(Whole)
 }
 
 method! {
@@ -55,6 +60,7 @@ method! {
     /// this revision, without session and expires_in_ms; fault 123 reports the oldest retained revision, see
     /// kv.history).
     reads(Kv key) "kv.get" as Get(key: String; options: KeyOptions) -> Got
+    where uses(Log), batch(Shared), runs(Quick), result(Whole)
 }
 
 flattened! {
@@ -92,6 +98,7 @@ method! {
     /// expires_in_ms as in kv.get, unless they come from the key history. With snapshot (boolean) they never do, and the
     /// node keeps the state of every page, so that other lists and files can be read at that revision; fault 123 if it has not kept the state of at.
     lists(Kv prefix) "kv.list" as List(prefix: String; options: KeyOptions) -> Listed
+    where uses(Log), batch(Shared), runs(Bounded), result(Page)
 }
 
 flattened! {
@@ -136,6 +143,7 @@ method! {
     /// `counter` and value; the value is omitted if a transaction replaced more than fits in a response), also (an
     /// array of up to 256 further prefixes).
     lists(Kv prefix) "kv.watch" as Watch(prefix: String, since: WatchCursor, timeout_ms: u32; options: WatchOptions) -> Watched
+    where uses(Log), batch(Alone), runs(Polls), result(Cursor)
 }
 
 /// The result of `kv.watch`.
@@ -209,6 +217,7 @@ method! {
     /// struct of keys and bytes); and, if key history is enabled, history (a struct of history_ms, history_bytes, used
     /// and oldest, the oldest retained revision). instance_limit is the maximum number of Paxos instances.
     public "kv.limits" as AskLimits(; options: ReadOptions) -> LimitsAnswer
+    where uses(Log), batch(Shared), runs(Bounded), result(Whole)
 }
 
 flattened! {
@@ -258,4 +267,5 @@ method! {
     /// proposals can exceed them.
     /// Returns epoch and `counter`.
     admin "kv.set_limits" as SetLimits(limits: LimitsChange; options: WriteOptions) -> Wrote
+    where uses(Log), batch(Alone), runs(Bounded), result(Whole)
 }

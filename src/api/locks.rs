@@ -28,6 +28,7 @@ method! {
     writes(Lock name) "lock.acquire" as Acquire(
         name: String, owner: String, ttl_ms: u64, wait_ms: Option<u64>; options: LockOptions
     ) -> LockAnswer
+    where uses(Log), batch(ByName), runs(Waits), result(Whole)
 }
 
 /// The options of `lock.acquire` and `lock.release`.
@@ -71,6 +72,10 @@ impl Options for LockOptions {
         checker.strings(&[("request", &self.request), ("lock", &self.lock)])
     }
 
+    fn asks_to_wait(&self) -> bool {
+        self.wait_ms.is_some()
+    }
+
     fn objects(&self) -> Vec<Object<'_>> {
         self.lock.iter().flat_map(|lock| lock.objects(Space::Lock, Use::Read)).collect()
     }
@@ -102,6 +107,7 @@ method! {
     writes(Lock name) "lock.renew" as Renew(
         name: String, owner: String, token: Option<u64>, ttl_ms: Option<u64>; options: WriteOptions
     ) -> LockAnswer
+    where uses(Log), batch(Append), runs(Bounded), result(Whole)
 }
 
 method! {
@@ -110,20 +116,14 @@ method! {
     /// wait_ms it returns once all concurrent holders have released the lock; released is false if they have not by
     /// then, and a retry with the same request ID waits again.
     writes(Lock name) "lock.release" as Release(name: String, owner: String, token: Option<u64>; options: LockOptions) -> Wrote
-}
-
-impl Release {
-    /// Whether the call waits for the other holders.
-    #[must_use]
-    pub const fn waits(&self) -> bool {
-        self.options.wait_ms.is_some()
-    }
+    where uses(Log), batch(Append), runs(Waits), result(Whole)
 }
 
 method! {
     /// Takes a lock from its holders for ttl_ms, ahead of all waiters. Their fencing tokens become invalid, so writes
     /// with them are rejected. Returns granted and token.
     admin(Lock name) "lock.steal" as Steal(name: String, owner: String, ttl_ms: u64; options: WriteOptions) -> LockAnswer
+    where uses(Log), batch(Append), runs(Bounded), result(Whole)
 }
 
 method! {
@@ -133,6 +133,7 @@ method! {
     /// struct per holder, with shared, holders or together as requested, and the queue in the first; if it has only
     /// waiters, owner is '' and token is 0. The holder of a queue item has item, the item's ID.
     lists(Lock "") "lock.list" as List(; options: ReadOptions) -> [LockRow]
+    where uses(Log), batch(Shared), runs(Bounded), result(Whole)
 }
 
 /// A lock that is held.

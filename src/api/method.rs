@@ -7,6 +7,7 @@
 //! method! {
 //!     /// Sets a key to a value of any type but nil. Returns epoch, `counter` and version.
 //!     writes(Kv key) "kv.put" as Put(key: String, value: Value; options: WriteOptions) -> Wrote
+//!     where uses(Log), batch(Append), runs(Quick), result(Whole)
 //! }
 //! ```
 //!
@@ -25,12 +26,13 @@
 //! `admin` may be followed only by `reads`. Without `reads`, each call is recorded in the audit log, together with the
 //! object named in `admin(Node PARAMETER)`.
 //!
-//! A call whose parameter `wait_ms` is above 0 waits in a queue, and is cancelled if its caller disconnects.
+//! The clause `where` is the method's [`Behavior`].
 //!
 //! Before a method starts, its parameters are checked against their [`limits`].
 //!
 //! `methods!` lists the methods of a service, and the server's `rpc::methods` lists the services.
 
+mod behavior;
 pub mod limits;
 
 use std::collections::BTreeMap;
@@ -40,6 +42,7 @@ use serde::de::{DeserializeOwned, Deserializer};
 use serde::{Deserialize, Serialize};
 use synod_xmlrpc::{Bytes, Fault, Shape};
 
+pub use self::behavior::{Batch, Behavior, Extent, Runs, State};
 use self::limits::{Checker, Unit};
 use super::acl::Object;
 use super::types::{Ballot, Instance, NodeId, Value};
@@ -81,6 +84,8 @@ pub trait Definition: Sized + Send + 'static {
     const LAB: bool;
     /// Whether each call is recorded in the audit log, as for all administrative methods that are not read-only.
     const IS_AUDITED: bool;
+    /// How the method is executed.
+    const BEHAVIOR: Behavior;
     /// The method's parameters, in order. Only the last ones may be optional.
     const PARAMETERS: &'static [Parameter];
     /// The XML-RPC type of the result.
@@ -101,11 +106,8 @@ pub trait Definition: Sized + Send + 'static {
         Ok(())
     }
 
-    /// Whether the call must be cancelled if the caller disconnects while the call waits. If so, a thread monitors the
-    /// connection.
-    fn is_given_up(&self) -> bool {
-        false
-    }
+    /// Whether the caller has allowed time for a wait, with `wait_ms` or `timeout_ms`.
+    fn asks_to_wait(&self) -> bool;
 
     /// The caller's option `i8`: whether the response may contain `<i8>`.
     fn i8(&self) -> Option<bool> {
@@ -229,6 +231,11 @@ pub trait Options: Default {
         None
     }
 
+    /// Whether the option `wait_ms` is set.
+    fn asks_to_wait(&self) -> bool {
+        false
+    }
+
     /// The names that the call accesses because of these options, for access control.
     fn objects(&self) -> Vec<Object<'_>> {
         Vec::new()
@@ -254,27 +261,33 @@ impl Options for AnswerOptions {
 #[macro_export]
 macro_rules! __method {
     ($(#[doc = $help:literal])+ $($flag:ident $(($($of:tt)*))?)* $name:literal as $Type:ident
-        ($($field:ident: $kind:ty),* $(; $options:ident: $Options:ty)?) -> [$Answer:ty]
+        ($($field:ident: $kind:ty),* $(; $options:ident: $Options:ty)?) -> [$Answer:ty] where $($behavior:tt)+
     ) => {
         $crate::method::method! {
-            @define [$($help)+] [$($flag $(($($of)*))?)*] $name $Type ($($field: $kind),* $(; $options: $Options)?) "array" Vec<$Answer>
+            @define [$($help)+] [$($flag $(($($of)*))?)*] [$($behavior)+] $name $Type
+            ($($field: $kind),* $(; $options: $Options)?) "array" Vec<$Answer>
         }
     };
     ($(#[doc = $help:literal])+ $($flag:ident $(($($of:tt)*))?)* $name:literal as $Type:ident
         ($($field:ident: $kind:ty),* $(; $options:ident: $Options:ty)?) -> $Answer:ty as $returns:literal
+        where $($behavior:tt)+
     ) => {
         $crate::method::method! {
-            @define [$($help)+] [$($flag $(($($of)*))?)*] $name $Type ($($field: $kind),* $(; $options: $Options)?) $returns $Answer
+            @define [$($help)+] [$($flag $(($($of)*))?)*] [$($behavior)+] $name $Type
+            ($($field: $kind),* $(; $options: $Options)?) $returns $Answer
         }
     };
     ($(#[doc = $help:literal])+ $($flag:ident $(($($of:tt)*))?)* $name:literal as $Type:ident
-        ($($field:ident: $kind:ty),* $(; $options:ident: $Options:ty)?) -> $Answer:ty
+        ($($field:ident: $kind:ty),* $(; $options:ident: $Options:ty)?) -> $Answer:ty where $($behavior:tt)+
     ) => {
         $crate::method::method! {
-            @define [$($help)+] [$($flag $(($($of)*))?)*] $name $Type ($($field: $kind),* $(; $options: $Options)?) "struct" $Answer
+            @define [$($help)+] [$($flag $(($($of)*))?)*] [$($behavior)+] $name $Type
+            ($($field: $kind),* $(; $options: $Options)?) "struct" $Answer
         }
     };
-    (@define [$($help:literal)+] [$($flag:tt)*] $name:literal $Type:ident
+    (@define [$($help:literal)+] [$($flag:tt)*]
+        [uses($($state:ident),+), batch($batch:ident), runs($runs:ident), result($result:ident)]
+        $name:literal $Type:ident
         ($($field:ident: $kind:ty),* $(; $options:ident: $Options:ty)?) $returns:literal $Answer:ty
     ) => {
         $(#[doc = $help])+
@@ -291,6 +304,12 @@ macro_rules! __method {
             const ROLE: $crate::method::Role = $crate::method::method!(@role $($flag)*);
             const LAB: bool = $crate::method::method!(@lab $($flag)*);
             const IS_AUDITED: bool = $crate::method::method!(@audited $($flag)*);
+            const BEHAVIOR: $crate::method::Behavior = $crate::method::Behavior {
+                uses: &[$($crate::method::State::$state),+],
+                batch: $crate::method::Batch::$batch,
+                runs: $crate::method::Runs::$runs,
+                result: $crate::method::Extent::$result,
+            };
             const PARAMETERS: &'static [$crate::method::Parameter] = &[
                 $($crate::method::Parameter::of::<$kind>(stringify!($field)),)*
                 $($crate::method::Parameter {
@@ -317,8 +336,9 @@ macro_rules! __method {
                 $crate::method::Options::check(&self.$options, $crate::method::limits::Checker(Self::NAME))
             })?
 
-            fn is_given_up(&self) -> bool {
+            fn asks_to_wait(&self) -> bool {
                 false $(|| $crate::method::method!(@waits $field self.$field))*
+                    $(|| $crate::method::Options::asks_to_wait(&self.$options))?
             }
 
             $(fn i8(&self) -> Option<bool> {
@@ -345,6 +365,7 @@ macro_rules! __method {
         Ok(Self { $($field,)* $($options: $options.unwrap_or_default(),)? })
     }};
     (@waits wait_ms $ms:expr) => { $ms.is_some_and(|ms| ms > 0) };
+    (@waits timeout_ms $ms:expr) => { $ms > 0 };
     (@waits $other:ident $value:expr) => { false };
     (@role admin $(($($of:tt)*))?) => { $crate::method::Role::Admin };
     (@role admin reads) => { $crate::method::Role::Admin };
@@ -400,6 +421,7 @@ pub struct Entry {
     pub role: Role,
     pub lab: bool,
     pub is_audited: bool,
+    pub behavior: Behavior,
     pub parameters: &'static [Parameter],
     pub returns: &'static str,
     pub shapes: fn() -> Shapes,
@@ -434,6 +456,7 @@ impl Entry {
             role: D::ROLE,
             lab: D::LAB,
             is_audited: D::IS_AUDITED,
+            behavior: D::BEHAVIOR,
             parameters: D::PARAMETERS,
             returns: D::RETURNS,
             shapes: Shapes::of::<D>,
@@ -455,8 +478,8 @@ pub trait Methods: Sized + Send + 'static {
     /// See [`Definition::objects`].
     fn objects(&self) -> Option<Vec<Object<'_>>>;
 
-    /// See [`Definition::is_given_up`].
-    fn is_given_up(&self) -> bool;
+    /// See [`Definition::asks_to_wait`].
+    fn asks_to_wait(&self) -> bool;
 }
 
 /// Passes a call to a handler that implements every method of the list.
@@ -512,9 +535,9 @@ macro_rules! __methods {
                 }
             }
 
-            fn is_given_up(&self) -> bool {
+            fn asks_to_wait(&self) -> bool {
                 match self {
-                    $(Self::$Method(method) => $crate::method::Definition::is_given_up(method),)+
+                    $(Self::$Method(method) => $crate::method::Definition::asks_to_wait(method),)+
                 }
             }
         }

@@ -16,6 +16,7 @@ method! {
     /// call's result), or fault_code and fault_string. Fault 102 if the cluster has no record any more. After restart
     /// --all or a restore, lost requests count as not applied: compare status().generation.
     public "synod.outcome" as Ask(request: String; options: ReadOptions) -> OutcomeAnswer
+    where uses(Log), batch(Shared), runs(Bounded), result(Whole)
 }
 
 /// The result of `synod.outcome`.

@@ -48,6 +48,7 @@ method! {
     /// Sets a key (any string of up to 512 bytes) in the distributed hash table to a value of any type but nil. The
     /// value is durable on all three owners when the call returns. Returns hops, copies (int) and messages.
     writes(Dht key) "dht.set" as DhtSet(key: String, value: Value; options: OverlayOptions) -> KeyAnswer
+    where uses(Leaderless), batch(ByName), runs(Bounded), result(Whole)
 }
 
 method! {
@@ -56,58 +57,68 @@ method! {
     /// messages (int). Options of all overlay calls: deadline_ms (int, default 5000), i8 (boolean: false for a response
     /// without i8).
     reads(Dht key) "dht.get" as DhtGet(key: String; options: OverlayOptions) -> KeyAnswer
+    where uses(Leaderless), batch(Shared), runs(Bounded), result(Whole)
 }
 
 method! {
     /// Removes a key from all its owners in the distributed hash table. Returns hops, copies and messages. Fault 140 if
     /// the key is not found.
     writes(Dht key) "dht.remove" as DhtRemove(key: String; options: OverlayOptions) -> KeyAnswer
+    where uses(Leaderless), batch(ByName), runs(Bounded), result(Whole)
 }
 
 method! {
     /// Sets a key on this node, to be found by flooding; reachable holders of older versions delete theirs. Returns
     /// hops (this node) and copies (1).
     writes(Flood key) "flood.set" as FloodSet(key: String, value: Value; options: OverlayOptions) -> KeyAnswer
+    where uses(Leaderless), batch(ByName), runs(Bounded), result(Whole)
 }
 
 method! {
     /// Looks up a key by flooding a query through the neighbours, up to seven hops. Returns found, value if found, hops
     /// (the route of the query to the holder) and copies. A key beyond the query's reach is reported as not found.
     reads(Flood key) "flood.get" as FloodGet(key: String; options: OverlayOptions) -> KeyAnswer
+    where uses(Leaderless), batch(Shared), runs(Bounded), result(Whole)
 }
 
 method! {
     /// Removes a key from all holders within the query's reach. Returns hops and copies (int: how many had it).
     writes(Flood key) "flood.remove" as FloodRemove(key: String; options: OverlayOptions) -> KeyAnswer
+    where uses(Leaderless), batch(ByName), runs(Bounded), result(Whole)
 }
 
 method! {
     /// Sets a key on this node, and registers this node as its holder in the central index. Returns hops and copies
     /// (1).
     writes(Index key) "index.set" as IndexSet(key: String, value: Value; options: OverlayOptions) -> KeyAnswer
+    where uses(Leaderless), batch(ByName), runs(Bounded), result(Whole)
 }
 
 method! {
     /// Looks up a key's holder in the central index (on the initial member with the lowest ID), then reads the key from
     /// the holder. Returns found, value if found, hops (this node, the index, the holder) and copies.
     reads(Index key) "index.get" as IndexGet(key: String; options: OverlayOptions) -> KeyAnswer
+    where uses(Leaderless), batch(Shared), runs(Bounded), result(Whole)
 }
 
 method! {
     /// Removes a key from the central index; its holder deletes its copy. Returns hops and copies.
     writes(Index key) "index.remove" as IndexRemove(key: String; options: OverlayOptions) -> KeyAnswer
+    where uses(Leaderless), batch(ByName), runs(Bounded), result(Whole)
 }
 
 method! {
     /// Rejoins the ring, and waits until the join completes. Returns hops and copies (0). A node joins automatically at
     /// startup, unless it left with dht.leave.
     admin "dht.join" as Join(; options: OverlayOptions) -> KeyAnswer
+    where uses(Leaderless), batch(Alone), runs(Bounded), result(Whole)
 }
 
 method! {
     /// Hands off this node's keys to their next owners, and leaves the ring until dht.join, even across restarts.
     /// Returns hops and copies (int: the keys handed off).
     admin "dht.leave" as Leave(; options: OverlayOptions) -> KeyAnswer
+    where uses(Leaderless), batch(Alone), runs(Bounded), result(Whole)
 }
 
 method! {
@@ -115,6 +126,7 @@ method! {
     /// here), points (all known virtual nodes in ring order: array of structs of position and node) and own (array of
     /// structs of position, predecessor if known, and successors, the next nodes).
     reads "dht.ring" as Ring() -> RingAnswer
+    where uses(Leaderless), batch(Shared), runs(Bounded), result(Whole)
 }
 
 /// The result of `dht.ring`.
@@ -150,6 +162,7 @@ method! {
     /// digits), exponent (int), start (position + 2^exponent), node (the first known node at or after start) and at
     /// (that node's position).
     reads "dht.fingers" as Fingers() -> [FingerRow]
+    where uses(Leaderless), batch(Shared), runs(Bounded), result(Whole)
 }
 
 /// A finger table entry.

@@ -20,6 +20,7 @@ method! {
     /// (outcome unknown: propose again until a call returns the chosen value), 135 (retired); see synod.faults(). The
     /// outcome is 'yours' for every caller that proposed an equal value, so to claim something, propose a unique value.
     writes(Instance instance) "propose" as Propose(value: Value, instance: Option<Instance>; options: ProposeOptions) -> Proposed
+    where uses(Instances), batch(ByName), runs(Quick), result(Whole)
 }
 
 /// The last argument of `propose`.
@@ -97,6 +98,7 @@ method! {
     /// (int, at most 60000: a linearizable read that waits this long for a value), deadline_ms (int), i8 (boolean: false
     /// for a response without i8). A proposal with an unknown outcome may still be chosen after a result of false.
     reads(Instance instance) "decided" as AskDecided(instance: Option<Instance>; options: DecidedOptions) -> Decided
+    where uses(Instances), batch(Alone), runs(Waits), result(Whole)
 }
 
 /// The last argument of `decided`.
@@ -119,6 +121,10 @@ pub struct DecidedOptions {
 }
 
 impl Options for DecidedOptions {
+    fn asks_to_wait(&self) -> bool {
+        self.wait_ms.is_some()
+    }
+
     fn i8(&self) -> Option<bool> {
         self.i8
     }
@@ -143,6 +149,7 @@ method! {
     /// page has at most 1000 entries and about 2 MiB. Options: after (string: start after this name), limit (int: the
     /// most entries), i8 (boolean: false for a response without i8, even in values).
     lists(Instance prefix) "decisions" as ListDecisions(prefix: String; options: DecisionOptions) -> ListedDecisions
+    where uses(Instances), batch(Shared), runs(Bounded), result(Page)
 }
 
 /// The last argument of `decisions`.
@@ -196,4 +203,5 @@ method! {
     /// retired. There are at most 4096 retired prefixes; a prefix replaces the longer ones that begin with it. Returns
     /// epoch and `counter`. It is safe to repeat. Options: request, deadline_ms.
     admin(Instance prefix) "retire" as Retire(prefix: String; options: WriteOptions) -> Wrote
+    where uses(Log, Instances), batch(Alone), runs(Bounded), result(Whole)
 }

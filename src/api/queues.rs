@@ -16,6 +16,7 @@ methods! {
 method! {
     /// Appends an item to a queue: a value of any type but nil. Returns id (int), epoch and `counter` (the revision).
     writes(Lock name) "queue.put" as Put(name: String, value: Value; options: WriteOptions) -> Wrote
+    where uses(Log), batch(Append), runs(Quick), result(Whole)
 }
 
 method! {
@@ -28,12 +29,14 @@ method! {
     writes(Lock name) "queue.take" as Take(
         name: String, owner: String, ttl_ms: u64, wait_ms: Option<u64>; options: WriteOptions
     ) -> LockAnswer
+    where uses(Log), batch(Alone), runs(Waits), result(Whole)
 }
 
 method! {
     /// Acknowledges and removes the queue item leased with this token. Returns released (boolean), epoch and `counter`.
     /// Fault 120 if the lease has ended; the item is then redelivered.
     writes(Lock name) "queue.ack" as Acknowledge(name: String, token: u64; options: WriteOptions) -> Wrote
+    where uses(Log), batch(Append), runs(Bounded), result(Whole)
 }
 
 method! {
@@ -41,6 +44,7 @@ method! {
     /// leased item, owner and token) and more (boolean). Options: limit (int, default and at most 1000), after (string:
     /// start after this ID), at (int: see queue.names). lock.list shows the waiting clients.
     reads(Lock name) "queue.list" as List(name: String; options: ReadOptions) -> ListedItems
+    where uses(Log), batch(Shared), runs(Bounded), result(Page)
 }
 
 flattened! {
@@ -75,6 +79,7 @@ method! {
     /// is true, the result also has revision: pass it as at (int) with the next page, so that all pages show one state.
     /// Fault 123 if the node has not kept that state. Requires read access to all locks.
     lists(Lock "") "queue.names" as Names(; options: ReadOptions) -> ListedQueues
+    where uses(Log), batch(Shared), runs(Bounded), result(Page)
 }
 
 flattened! {

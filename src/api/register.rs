@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::method::{Definition, Options, Parameter, Role, method, methods};
+use crate::method::{Batch, Behavior, Definition, Extent, Options, Parameter, Role, Runs, State, method, methods};
 use crate::types::encoding::as_numbered;
 use crate::types::{NodeId, Value};
 
@@ -34,6 +34,7 @@ method! {
     /// Options: deadline_ms (int, default 5000), i8 (boolean: false for a response without i8). Fault 100: no quorum
     /// responded.
     reads(Register name) "register.read" as Read(name: String; options: RegisterOptions) -> ReadAnswer
+    where uses(Registers), batch(ByName), runs(Bounded), result(Whole)
 }
 
 /// The result of `register.read`.
@@ -54,6 +55,7 @@ method! {
     /// ('counter.node'). Options: deadline_ms (int, default 5000). Faults: 100 (not written), 130 (outcome unknown:
     /// reads may return the value).
     writes(Register name) "register.write" as Write(name: String, value: Value; options: RegisterOptions) -> Written
+    where uses(Registers), batch(ByName), runs(Bounded), result(Whole)
 }
 
 /// The result of `register.write`.
@@ -82,6 +84,8 @@ impl Definition for SetQuorum {
     const ROLE: Role = Role::Admin;
     const LAB: bool = false;
     const IS_AUDITED: bool = true;
+    const BEHAVIOR: Behavior =
+        Behavior { uses: &[State::Registers], batch: Batch::Shared, runs: Runs::Bounded, result: Extent::Whole };
     const PARAMETERS: &'static [Parameter] =
         &[Parameter { name: "read, write", places: 2, types: &["int"], is_optional: true }];
     const RETURNS: &'static str = "struct";
@@ -93,6 +97,10 @@ impl Definition for SetQuorum {
             return Err(serde::de::Error::custom("expected both quorum sizes (read and write) or neither"));
         }
         Ok(Self { sizes: read.zip(write) })
+    }
+
+    fn asks_to_wait(&self) -> bool {
+        false
     }
 }
 

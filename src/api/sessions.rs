@@ -16,12 +16,14 @@ method! {
     /// (lock.acquire) bound to it with the option session end with it. The name is a display name; '' means none.
     /// Returns id (int), epoch and `counter` (the revision).
     writes(own) "session.open" as Open(ttl_ms: u64, name: Option<String>; options: WriteOptions) -> Wrote
+    where uses(Log), batch(Append), runs(Bounded), result(Whole)
 }
 
 method! {
     /// Restarts a session's TTL. Needs no log entry, except for the first renewal under a new leader. Returns ttl_ms;
     /// fault 133 if the session has ended. A change of leader can extend a session, but never shortens it.
     writes(own) "session.renew" as Renew(id: u64; options: RenewOptions) -> Renewed
+    where uses(Log), batch(Shared), runs(Quick), result(Whole)
 }
 
 /// The options of `session.renew` and `session.renew_all`.
@@ -46,6 +48,7 @@ method! {
     /// Renews up to 10000 sessions in one message to the leader; otherwise like session.renew. Returns ended: an array
     /// of the given IDs that are not open sessions.
     writes(own) "session.renew_all" as RenewAll(ids: Vec<u64>; options: RenewOptions) -> RenewedAll
+    where uses(Log), batch(Shared), runs(Bounded), result(Whole)
 }
 
 /// The result of `session.renew_all`.
@@ -59,6 +62,7 @@ method! {
     /// Closes a session, atomically deleting its keys and releasing its locks. Returns released (boolean), epoch and
     /// `counter`; fault 133 if it has already ended.
     writes(own) "session.close" as Close(id: u64; options: WriteOptions) -> Wrote
+    where uses(Log), batch(Append), runs(Bounded), result(Whole)
 }
 
 method! {
@@ -66,6 +70,7 @@ method! {
     /// numbers bound to the session) and, if set, name) and more (boolean). Options: limit (int, default and at most
     /// 1000), after (string: start after this ID), at (int: see queue.names). Requires read access to all locks.
     lists(Lock "") "session.list" as List(; options: ReadOptions) -> ListedSessions
+    where uses(Log), batch(Shared), runs(Bounded), result(Page)
 }
 
 flattened! {

@@ -17,6 +17,7 @@ methods! {
 method! {
     /// Opens an account on this node, with a balance from 0 to 1000000000000. Returns the balance.
     writes "tpc.open" as Open(account: String, balance: u64) -> u64 as "int"
+    where uses(Leaderless), batch(Shared), runs(Bounded), result(Whole)
 }
 
 method! {
@@ -25,6 +26,7 @@ method! {
     /// (int, default 5000). Fault 160: aborted, nothing was moved.
     writes "tpc.transfer" as Transfer(amount: u64, from: String, from_node: NodeId, to: String, to_node: NodeId;
         options: TransferOptions) -> Done
+    where uses(Leaderless), batch(Alone), runs(Bounded), result(Whole)
 }
 
 /// The last argument of `tpc.transfer`.
@@ -41,23 +43,27 @@ impl Options for TransferOptions {}
 method! {
     /// Returns the balance of an account on this node. Transfers that are still in doubt are not included.
     reads "tpc.balance" as Balance(account: String) -> i64 as "int"
+    where uses(Leaderless), batch(Shared), runs(Bounded), result(Whole)
 }
 
 method! {
     /// Returns all accounts on this node: a struct of balances by account name.
     reads "tpc.accounts" as Accounts() -> BTreeMap<Arc<str>, i64>
+    where uses(Leaderless), batch(Shared), runs(Bounded), result(Whole)
 }
 
 method! {
     /// Returns a transaction's outcome as known to this node: 'committed', 'aborted', 'undecided' or 'unknown'. The
     /// coordinator (the node at the end of the ID) is authoritative.
     reads "tpc.outcome" as Ended(id: String) -> Outcome as "string"
+    where uses(Leaderless), batch(Shared), runs(Bounded), result(Whole)
 }
 
 method! {
     /// Returns the transactions that are waiting for other nodes: structs of id, waits_for (a node), ms (time waited)
     /// and why.
     reads "tpc.status" as Status() -> [Pending]
+    where uses(Leaderless), batch(Shared), runs(Bounded), result(Whole)
 }
 
 method! {
@@ -65,6 +71,7 @@ method! {
     /// that it held then. accounts has the last known, possibly stale balances of those that were still on disk, until
     /// they are opened again.
     reads "tpc.lost" as LostAccounts() -> Lost
+    where uses(Leaderless), batch(Shared), runs(Bounded), result(Whole)
 }
 
 method! {
@@ -72,6 +79,7 @@ method! {
     /// changes if commit is true, and otherwise discards them. Make the same choice on every participant, or money is
     /// created or destroyed. Returns commit.
     writes "tpc.resolve" as Resolve(id: String, commit: bool) -> bool as "boolean"
+    where uses(Leaderless), batch(Alone), runs(Bounded), result(Whole)
 }
 
 /// A transaction's permanent ID: its coordinator and that node's sequence number. Formatted as `3.8000`.

@@ -27,6 +27,7 @@ method! {
     writes(Kv compare, then, otherwise) "kv.txn" as Transact(
         compare: Vec<CompareRow>, then: Vec<OperationRow>, otherwise: Option<Vec<OperationRow>>; options: WriteOptions
     ) -> TxnAnswer
+    where uses(Log), batch(Append), runs(Bounded), result(Whole)
 }
 
 /// Conditions on a key or a lock. Each member that is present is a separate comparison.

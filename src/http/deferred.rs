@@ -147,15 +147,17 @@ impl ReplySender {
     }
 
     /// Records that the client has disconnected. If the call has an `if_gone` callback, runs it and closes the
-    /// connection.
+    /// connection. Otherwise it requests an early reply, which a client that has only half-closed can still read.
     pub(super) fn client_is_gone(self: &Arc<Self>) {
         let mut state = self.state.lock();
         let ReplyState::Deferred(deferral) = &mut *state else { return };
         deferral.is_gone = true;
-        let if_gone = deferral.if_gone.take();
+        let (if_gone, hurry) = (deferral.if_gone.take(), deferral.hurry.take());
         drop(state);
         if let Some(if_gone) = if_gone {
             self.cancel_call(if_gone);
+        } else if let Some(hurry) = hurry {
+            self.poller.spawn_blocking(hurry);
         }
     }
 
@@ -318,12 +320,22 @@ impl DeferredReply {
         }
     }
 
-    /// Sets a callback that the server runs when it evicts the connection; the reply must then follow soon.
+    /// Sets a callback that the server runs when the client disconnects or is evicted; the reply must then follow soon.
     pub fn if_hurried(&self, hurry: Hurry) {
         let Some(reply_sender) = &self.reply_sender else { return };
-        if let ReplyState::Deferred(deferral) = &mut *reply_sender.state.lock() {
+        let mut state = reply_sender.state.lock();
+        let ReplyState::Deferred(deferral) = &mut *state else { return };
+        if deferral.is_gone {
+            drop(state);
+            reply_sender.poller.spawn_blocking(hurry);
+        } else {
             deferral.hurry = Some(hurry);
         }
+    }
+
+    /// Lets a full server evict the connection. Call [`Self::if_hurried`] first.
+    pub fn allow_eviction(&self) {
+        let Some(reply_sender) = &self.reply_sender else { return };
         reply_sender.can_hurry.store(true, Ordering::SeqCst);
         reply_sender.poller.update_rank(reply_sender.id);
     }

@@ -449,7 +449,7 @@ impl Services {
     pub(crate) fn has_data(&self) -> bool {
         self.keys() > 0
             || self.can_expire()
-            || !self.board_newest(1).is_empty()
+            || !self.board_newest(1).entries.is_empty()
             || !self.queue_names("", 1).entries.is_empty()
             || !self.files_list().is_empty()
     }
@@ -510,7 +510,7 @@ impl Services {
 
     /// The last posts with their IDs, in the leader's order: at most `limit`, and as many as one response may contain.
     #[must_use]
-    pub fn board_newest(&self, limit: usize) -> Vec<(u64, Post)> {
+    pub fn board_newest(&self, limit: usize) -> Page<(u64, Post)> {
         self.state.board.newest(limit)
     }
 

@@ -29,7 +29,7 @@ fn try_call(nodes: &Nodes, node: usize, method: &str, params: &Value) -> Result<
 
 /// Calls the first node, retrying until there is a leader.
 #[track_caller]
-fn call(nodes: &Nodes, method: &str, params: &Value) -> Value {
+pub(super) fn call(nodes: &Nodes, method: &str, params: &Value) -> Value {
     until(method, || match try_call(nodes, 0, method, params) {
         Err(CallError::Fault(fault)) if matches!(fault.code, 100 | 102) => None,
         answer => Some(answer.unwrap_or_else(|error| panic!("{method}: {error}\n{}", nodes.read_log(0)))),
@@ -47,7 +47,7 @@ fn multicall(nodes: &Nodes, method: &str, params: impl IntoIterator<Item = Value
 
 /// Makes `count` calls in multicalls of 1000. All must succeed.
 #[track_caller]
-fn fill(nodes: &Nodes, method: &str, count: usize, params: impl Fn(usize) -> Value) {
+pub(super) fn fill(nodes: &Nodes, method: &str, count: usize, params: impl Fn(usize) -> Value) {
     for first in (0..count).step_by(1000) {
         for result in multicall(nodes, method, (first..count.min(first + 1000)).map(&params)) {
             assert!(result.is_array(), "{method}: {result}");

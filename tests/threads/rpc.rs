@@ -103,6 +103,7 @@ fn answer(calls: impl Iterator<Item = Deferred>) -> usize {
         } else if number == LONG_POLL {
             let (hurries, is_hurried) = channel();
             deferred.if_hurried(Box::new(move || hurries.send(()).unwrap()));
+            deferred.allow_eviction();
             is_hurried.recv().expect("a notice of eviction");
         } else {
             answered += 1;

@@ -94,6 +94,7 @@ fn an_evicted_watch_gets_an_early_reply() {
     let (mut first, deferred) = fixture.connect_and_wait();
     let (hurry, is_hurried) = channel();
     deferred.if_hurried(Box::new(move || hurry.send(()).unwrap()));
+    deferred.allow_eviction();
     let (_second, _other) = fixture.connect_and_wait();
     let mut third = fixture.connect_and_evict();
     is_hurried.recv_timeout(TIMEOUT).expect("word that the place is needed");

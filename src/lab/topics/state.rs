@@ -231,7 +231,7 @@ impl NodeState {
     fn from_log_state(strong: &Replica) -> Self {
         let (bully, services) = (strong.bully(), strong.services());
         let status = bully.status();
-        let posts = services.board_newest(MAX_ITEMS).into_iter();
+        let posts = services.board_newest(MAX_ITEMS).entries.into_iter();
         let length = strong.log().durable().length();
         Self {
             role: match status.state {

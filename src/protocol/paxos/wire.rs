@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Batch, Message, learner};
 use crate::answer::{Answer, Refusal};
-use crate::method::{ANY, BALLOT, Entry, Parameter, Role, Shapes};
+use crate::method::{ANY, BALLOT, Behavior, Entry, Parameter, Role, Shapes};
 use crate::types::{Ballot, Instance, Value};
 
 /// The messages of single-decree Paxos. In a lab, guests may send them, too, without an envelope.
@@ -64,6 +64,7 @@ const CALL: Entry = Entry {
     role: Role::Peer,
     lab: false,
     is_audited: false,
+    behavior: Behavior::MESSAGE,
     parameters: &[],
     returns: "struct",
     shapes: Shapes::unknown,

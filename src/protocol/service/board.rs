@@ -134,11 +134,11 @@ impl Board {
     }
 
     /// The last posts, in order; their number is limited as in [`Board::list`].
-    pub(super) fn newest(&self, limit: usize) -> Vec<(u64, Post)> {
+    pub(super) fn newest(&self, limit: usize) -> Page<(u64, Post)> {
         let rows = self.posts.range::<u64>(..).rev();
-        let mut entries = page(rows.map(|(id, post)| (*id, post.clone())), |(_, post)| post.text.len(), limit).entries;
-        entries.reverse();
-        entries
+        let mut page = page(rows.map(|(id, post)| (*id, post.clone())), |(_, post)| post.text.len(), limit);
+        page.entries.reverse();
+        page
     }
 
     pub(super) const fn journal(&self) -> &Journal<BoardEvent> {

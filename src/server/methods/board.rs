@@ -52,16 +52,13 @@ impl Method for List {
         read_state(self.options, node_info, move |reading| {
             let (services, limit) =
                 (&reading.state.services, reading.options.limit.map_or(usize::MAX, |it| it as usize));
-            if is_newest {
-                let rows = services.board_newest(limit).into_iter().map(post_row).collect();
-                return Ok(reading.respond(false, rows));
-            }
-            let page = services.board_list(after, limit);
+            let page = if is_newest { services.board_newest(limit) } else { services.board_list(after, limit) };
+            let continues = page.more && !is_newest;
             let mut rows: Vec<PostRow> = page.entries.into_iter().map(post_row).collect();
-            if is_limited && let Some(last) = rows.last_mut() {
-                (last.more, last.revision) = (Some(page.more), reading.revision_if(page.more));
+            if let Some(last) = rows.last_mut().filter(|_| page.more || is_limited && !is_newest) {
+                (last.more, last.revision) = (Some(page.more), reading.revision_if(continues));
             }
-            Ok(reading.respond(is_limited && page.more, rows))
+            Ok(reading.respond(continues, rows))
         })
     }
 }

@@ -9,6 +9,7 @@ use synod_api::types::NodeId;
 use synod_protocol::eventual::board::{Board, Change, ChangeKind, ChangeList};
 use synod_protocol::eventual::{Eventual, Refusal};
 use synod_protocol::host::Host;
+use synod_protocol::service::kv::page;
 use synod_protocol::service::limits::Limits;
 use synod_xmlrpc::Fault;
 
@@ -21,7 +22,7 @@ use super::reads::respond_with;
 const ROW_BYTES: usize = 64;
 
 const fn entry_row(id: Stamp, by: Stamp, text: Option<String>) -> EntryRow {
-    EntryRow { id, text, author: id.server.number(), clock: by.clock, server: by.server.number() }
+    EntryRow { id, text, author: id.server.number(), clock: by.clock, server: by.server.number(), more: false }
 }
 
 impl Method for Post {
@@ -79,16 +80,13 @@ impl Method for List {
 fn list_rows(board: &Board, after: Option<Stamp>, limit: usize, newest: bool) -> Vec<EntryRow> {
     let posts: &mut dyn Iterator<Item = _> =
         if newest { &mut board.posts(after).rev() } else { &mut board.posts(after) };
-    let (mut rows, mut bytes) = (Vec::new(), 0);
-    for (id, by, text) in posts.take(limit) {
-        bytes += text.len() + ROW_BYTES;
-        if bytes > Limits::PAGE_BYTES && !rows.is_empty() {
-            break;
-        }
-        rows.push(entry_row(id, by, Some(text.to_string())));
-    }
+    let page = page(posts, |(_, _, text)| text.len() + ROW_BYTES, limit);
+    let mut rows = Vec::from_iter(page.entries.into_iter().map(|(id, by, text)| entry_row(id, by, Some(text.to_string()))));
     if newest {
         rows.reverse();
+    }
+    if let Some(last) = rows.last_mut() {
+        last.more = page.more;
     }
     rows
 }

@@ -95,14 +95,6 @@ pub enum Topic {
     Instance(Instance),
 }
 
-impl Topic {
-    /// Whether a watch on this topic may return early with no events, and only a position to resume from. A call that
-    /// waits on any other topic must wait for its result.
-    pub(crate) const fn is_followed(&self) -> bool {
-        matches!(self, Self::Keys(_) | Self::Board | Self::Registry)
-    }
-}
-
 /// Changes the node's state, and emits the records to save.
 pub(super) type MutateFn<A> = Box<dyn FnOnce(&mut Host, &mut Out) -> Result<A, Fault> + Send>;
 

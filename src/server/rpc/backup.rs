@@ -76,6 +76,7 @@ method! {
     /// majority of the nodes. Returns rows (base64) and next (base64, absent in the last chunk), to pass as from.
     /// A node whose database is missing returns what it can reach, even without a majority.
     admin "cluster.backup_leaderless" as Collect(from: Option<Bytes>) -> LeaderlessChunk
+    where uses(Log, Instances, Registers, Backup), batch(Immediate), runs(Bounded), result(Cursor)
 }
 
 impl Method for Collect {
@@ -90,6 +91,7 @@ impl Method for Collect {
 method! {
     /// For nodes: this node's contribution to a chunk of cluster.backup_leaderless. Returns rows (base64).
     peer "cluster.backup_local" as ReadLocal(from: Option<Bytes>) -> LeaderlessChunk
+    where uses(Log, Instances, Registers, Backup), batch(Immediate), runs(Bounded), result(Cursor)
 }
 
 impl Method for ReadLocal {
@@ -106,6 +108,7 @@ method! {
     /// Like cluster.backup, but from this node's log alone. It needs no majority, so it may lack acknowledged writes and
     /// include others. Returns rows, epoch, `counter`, generation and next; fails if the log changes between chunks.
     admin "cluster.backup_stale" as ReadStale(from: Option<Bytes>) -> BackupChunk
+    where uses(Log, Instances, Registers, Backup), batch(Immediate), runs(Bounded), result(Cursor)
 }
 
 impl Method for ReadStale {

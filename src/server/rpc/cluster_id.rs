@@ -7,7 +7,7 @@
 //! |---|---|
 //! | the same | the call is executed |
 //! | another | fault `OTHER_CLUSTER` |
-//! | not known yet | calls on the cluster's data wait briefly for it, and then get `UNAVAILABLE`; other calls are executed |
+//! | not known yet | calls wait briefly for it, and then get `UNAVAILABLE`, unless they only concern the process |
 //!
 //! A node also refuses calls on data about which it disagrees with its cluster, with or without the header. If its
 //! database is missing, it serves only diagnostics and backups.
@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use synod_api::method::{Behavior, State};
 pub use synod_client::cluster_id::{ExpectedCluster, HEADER};
 use synod_protocol::faults::{OTHER_CLUSTER, UNAVAILABLE};
 use synod_protocol::host::Problem;
@@ -30,37 +31,8 @@ const POLL: Duration = Duration::from_millis(10);
 /// The maximum number of characters of a client's header that a fault message quotes.
 const SHOWN_CHARS: usize = 64;
 
-/// The prefixes of the methods that use the replicated log.
-const LOG_METHODS: [&str; 11] = [
-    "kv.",
-    "lock.",
-    "files.",
-    "session.",
-    "queue.",
-    "election.",
-    "service.",
-    "board.strong.",
-    "cluster.",
-    "synod.outcome",
-    "system.multicall",
-];
-/// The prefixes of the methods that use the acceptors.
-const ACCEPTOR_METHODS: [&str; 2] = ["propose", "register."];
-/// The prefixes of the methods that a node serves although its database is missing.
-const RESCUE_METHODS: [&str; 9] = [
-    "status",
-    "cluster.backup",
-    "cluster.unreplicated",
-    "synod.version",
-    "synod.faults",
-    "system.",
-    "lab.node.",
-    "lab.state",
-    "lab.trace",
-];
-
 /// Refuses a call whose client expects another cluster than this node's.
-pub(super) fn check(handle: &Handle, method: &str, expected: Option<&str>) -> Result<(), Fault> {
+pub(super) fn check(handle: &Handle, method: &Behavior, expected: Option<&str>) -> Result<(), Fault> {
     let Some(expected) = expected else { return Ok(()) };
     let own = match handle.cluster_id() {
         Some(own) => own,
@@ -75,18 +47,14 @@ pub(super) fn check(handle: &Handle, method: &str, expected: Option<&str>) -> Re
 }
 
 /// Refuses a call on data that this node does not serve because of a [`Problem`].
-pub(super) fn check_agreement(handle: &Handle, method: &str) -> Result<(), Fault> {
-    let is_in = |prefixes: &[&str]| prefixes.iter().any(|prefix| method.starts_with(prefix));
-    // Membership changes stay allowed, because the operator may need them to fix the problem.
-    let uses_log = || is_in(&LOG_METHODS) && !is_in(&["cluster."]) || is_in(&["cluster.backup"]);
-    let uses_instances = || is_in(&["propose", "decided", "decisions", "retire", "cluster.backup_"]);
+pub(super) fn check_agreement(handle: &Handle, method: &Behavior) -> Result<(), Fault> {
     let affects = |problem: &&Problem| {
         problem.refuses
             && match &*problem.name {
-                Problem::LOG_DIVERGED => uses_log(),
-                Problem::INSTANCES_DIVERGED => uses_instances(),
-                Problem::DATABASE_MISSING => !is_in(&RESCUE_METHODS),
-                _ => uses_log() || uses_instances() || is_in(&ACCEPTOR_METHODS),
+                Problem::LOG_DIVERGED => method.uses_any(&[State::Log]),
+                Problem::INSTANCES_DIVERGED => method.uses_any(&[State::Instances]),
+                Problem::DATABASE_MISSING => !method.uses_any(&[State::Process, State::Backup]),
+                _ => method.uses_any(&[State::Log, State::Instances, State::Registers]),
             }
     };
     handle
@@ -107,11 +75,10 @@ pub(super) fn refusal(handle: &Handle, name: &str) -> Fault {
 }
 
 /// Whether a node must refuse this method while it does not know its cluster's ID. Otherwise the node might execute the
-/// call in a cluster that the client did not intend. A lab node is exempt for the acceptor methods, so that a node that
-/// was partitioned from the start can demonstrate how a minority behaves.
-fn needs_id(method: &str, is_lab: bool) -> bool {
-    let is_in = |prefixes: &[&str]| prefixes.iter().any(|prefix| method.starts_with(prefix));
-    is_in(&LOG_METHODS) || (!is_lab && is_in(&ACCEPTOR_METHODS))
+/// call in a cluster that the client did not intend. A lab node serves all that needs no leader, so that a node that was
+/// partitioned from the start can demonstrate how a minority behaves, and can be healed.
+fn needs_id(method: &Behavior, is_lab: bool) -> bool {
+    if is_lab { method.uses_any(&[State::Log, State::Members]) } else { !method.uses_any(&[State::Process]) }
 }
 
 fn wait_for_id(handle: &Handle) -> Result<Arc<str>, Fault> {

@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 
-/// Clients find the other nodes with these methods, so a stopping node still serves them.
-const DISCOVERY: [&str; 2] = ["status", "synod.version"];
+use synod_api::method::{Role, State};
+
+use super::methods::Method;
 
 #[derive(Default)]
 pub(crate) struct InFlight {
@@ -17,13 +18,15 @@ pub(crate) struct InFlight {
 pub(super) struct Admitted(Arc<InFlight>);
 
 impl InFlight {
-    /// Registers a call as in flight. Returns `None` if the node is shutting down and refuses the call.
-    pub(super) fn admit(self: &Arc<Self>, method: &str) -> Option<Admitted> {
+    /// Registers a call as in flight. Returns `None` if the node is shutting down and refuses the call. Clients
+    /// find the other nodes with public methods about the process, so a stopping node still serves those.
+    pub(super) fn admit(self: &Arc<Self>, method: &Method) -> Option<Admitted> {
         // Increment the count before reading the draining flag. Then either this call sees the flag, or the draining
         // thread sees this call.
         self.calls.fetch_add(1, SeqCst);
         let admitted = Admitted(Arc::clone(self));
-        (!self.is_draining() || DISCOVERY.contains(&method)).then_some(admitted)
+        let is_discovery = || method.role == Role::Reader && method.behavior.uses_any(&[State::Process]);
+        (!self.is_draining() || is_discovery()).then_some(admitted)
     }
 
     pub(crate) fn start_draining(&self) {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde::de::{Deserializer, Error as _};
 use serde::{Deserialize, Serialize};
@@ -24,7 +24,8 @@ use synod_protocol::values::check_size;
 use synod_xmlrpc::Fault;
 
 use super::handle::Handle;
-use super::run::stopped;
+use super::http::{caller_is_gone, while_blocked};
+use super::run::{DISCONNECT_POLL, stopped};
 use crate::methods::{Caller, Method, Plan};
 
 const MAX_GATE_TTL: Duration = Duration::from_secs(600);
@@ -63,6 +64,7 @@ method! {
     /// register.store; or all) to one node, possibly itself, until they are released or ttl_ms (default 30000) expires.
     /// Returns held (int).
     lab admin(Node to) "lab.gate.hold" as GateHold(method: GateKind, to: NodeId, ttl_ms: Option<u32>) -> Held
+    where uses(Lab), batch(Fault), runs(Bounded), result(Whole)
 }
 
 /// The result of `lab.gate.wait` and `lab.gate.hold`.
@@ -92,6 +94,7 @@ method! {
     /// Opens a gate and sends the messages that it holds; with count (int), sends only that many and leaves the gate
     /// closed. Returns released (int).
     lab admin(Node to) "lab.gate.release" as GateRelease(method: GateKind, to: NodeId, count: Option<u32>) -> Released
+    where uses(Lab), batch(Immediate), runs(Bounded), result(Whole)
 }
 
 /// The result of `lab.gate.release` and `lab.gate.clear`.
@@ -125,6 +128,7 @@ fn release(handle: &Handle, messages: Vec<Outgoing>) -> Result<Plan<Released>, F
 method! {
     /// Waits until a gate holds count messages. Returns held (int), which is less than count after a timeout.
     lab admin reads "lab.gate.wait" as GateWait(method: GateKind, to: NodeId, count: u32, timeout_ms: u32) -> Held
+    where uses(Lab), batch(Immediate), runs(Polls), result(Whole)
 }
 
 impl Method for GateWait {
@@ -137,8 +141,16 @@ impl Method for GateWait {
         }
         let handle = Arc::clone(handle);
         Ok(Plan::Wait(Box::new(move || {
-            let held = handle.peers.gates().wait_for(self.method.0, self.to, self.count as usize, timeout);
-            Ok(Held { held: held as u64 })
+            let (gates, end) = (handle.peers.gates(), Instant::now() + timeout);
+            loop {
+                let left = end.saturating_duration_since(Instant::now());
+                let wait = || gates.wait_for(self.method.0, self.to, self.count as usize, left.min(DISCONNECT_POLL));
+                let held = while_blocked(wait);
+                let is_closed = gates.standing().iter().any(|gate| (gate.kind, gate.to) == (self.method.0, self.to));
+                if held >= self.count as usize || !is_closed || left <= DISCONNECT_POLL || caller_is_gone() {
+                    return Ok(Held { held: held as u64 });
+                }
+            }
         })))
     }
 }
@@ -146,6 +158,7 @@ impl Method for GateWait {
 method! {
     /// Lists the closed gates: an array of structs of method, to and held (int).
     lab admin reads "lab.gate.list" as GateList() -> [GateRow]
+    where uses(Lab), batch(Immediate), runs(Bounded), result(Whole)
 }
 
 /// A row of `lab.gate.list`.
@@ -175,6 +188,7 @@ impl Method for GateList {
 method! {
     /// Opens all gates of this node and sends the held messages. Returns released (int).
     lab admin "lab.gate.clear" as GateClear() -> Released
+    where uses(Lab), batch(Immediate), runs(Bounded), result(Whole)
 }
 
 impl Method for GateClear {
@@ -189,6 +203,7 @@ method! {
     /// Returns the oldest message held by this node's gates: held (boolean) and, if there is one, method, to and
     /// waiting_ms (int). lab.gate.release(method, to, 1) sends it.
     lab admin reads "lab.gate.next" as GateNext() -> NextRow
+    where uses(Lab), batch(Immediate), runs(Bounded), result(Whole)
 }
 
 /// The result of `lab.gate.next`.
@@ -225,6 +240,7 @@ method! {
     /// Cuts the link to another node in one direction: this node's requests and responses are lost until the link is
     /// healed or ttl_ms (default 300000) expires. Returns the same as lab.link.list.
     lab admin(Node to) "lab.link.cut" as LinkCut(to: NodeId, ttl_ms: Option<u32>, from: Option<NodeId>) -> Vec<LinkRow>
+    where uses(Lab), batch(Fault), runs(Bounded), result(Whole)
 }
 
 impl Method for LinkCut {
@@ -258,6 +274,7 @@ method! {
     lab admin(Node to) "lab.link.delay" as LinkDelay(
         to: NodeId, delay_ms: u32, ttl_ms: Option<u32>, from: Option<NodeId>
     ) -> Vec<LinkRow>
+    where uses(Lab), batch(Fault), runs(Bounded), result(Whole)
 }
 
 impl Method for LinkDelay {
@@ -280,6 +297,7 @@ method! {
     lab admin(Node to) "lab.link.drop" as LinkDrop(
         to: NodeId, percent: u32, ttl_ms: Option<u32>, from: Option<NodeId>
     ) -> Vec<LinkRow>
+    where uses(Lab), batch(Fault), runs(Bounded), result(Whole)
 }
 
 impl Method for LinkDrop {
@@ -296,6 +314,7 @@ impl Method for LinkDrop {
 method! {
     /// Heals the link to one node, or all links of this node. Returns healed (int).
     lab admin "lab.link.heal" as LinkHeal(to: Option<NodeId>, from: Option<NodeId>) -> Healed
+    where uses(Lab), batch(Immediate), runs(Bounded), result(Whole)
 }
 
 /// The result of `lab.link.heal`.
@@ -318,6 +337,7 @@ method! {
     /// (int, if set) and ttl_ms (int). In a lab that a shell or 'synod up' has started, faults outlast a crash. There,
     /// every lab.link method takes from (int), a node that is down, and then concerns the links that it will start with.
     lab admin reads "lab.link.list" as LinkList(from: Option<NodeId>) -> [LinkRow]
+    where uses(Lab), batch(Immediate), runs(Bounded), result(Whole)
 }
 
 /// A row of `lab.link.list`.
@@ -450,6 +470,7 @@ method! {
     /// it waits for held messages until a restart, and retries immediately with a new ballot after each rejection.
     /// Returns true.
     lab admin "lab.propose" as StartProposal(value: Value) -> bool as "boolean"
+    where uses(Lab), batch(Immediate), runs(Bounded), result(Whole)
 }
 
 impl Method for StartProposal {
@@ -479,6 +500,7 @@ method! {
     /// us, clock ('8000:12,8001:4'), kind, text and, where they apply, message, peer, name, instance, ballot, value,
     /// accepted, promised, `counter` (a log index), entries, committed and note.
     admin reads "lab.trace" as Trace(since: u64, limit: u32) -> TracePage
+    where uses(Process), batch(Immediate), runs(Bounded), result(Cursor)
 }
 
 /// The result of `lab.trace`.
@@ -532,6 +554,7 @@ impl Method for Trace {
 method! {
     /// Adds a string of at most 200 bytes to this node's trace, as an event of kind note named Mark. Returns true.
     lab admin "lab.trace.mark" as TraceMark(text: String) -> bool as "boolean"
+    where uses(Lab), batch(Immediate), runs(Bounded), result(Whole)
 }
 
 impl Method for TraceMark {
@@ -546,6 +569,7 @@ impl Method for TraceMark {
 method! {
     /// Clears this node's trace, and the lab's record of this node and of the nodes that are down. Returns next (int).
     admin "lab.trace.clear" as TraceClear() -> Cleared
+    where uses(Lab), batch(Immediate), runs(Bounded), result(Whole)
 }
 
 /// The result of `lab.trace.clear`.
@@ -570,6 +594,7 @@ impl Method for TraceClear {
 method! {
     /// Turns tracing on or off; recorded events are kept. Returns on (boolean).
     admin "lab.trace.switch" as TraceSwitch(on: bool) -> Switched
+    where uses(Lab), batch(Immediate), runs(Bounded), result(Whole)
 }
 
 /// The result of `lab.trace.switch`.

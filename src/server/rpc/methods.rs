@@ -14,7 +14,7 @@ use synod_api::files::FileMethods;
 use synod_api::history::HistoryMethods;
 use synod_api::kv::KvMethods;
 use synod_api::locks::LockMethods;
-use synod_api::method::{ANY, BALLOT, Dispatch as _, Entry, Methods, Parameter, Role, Shapes, method, methods};
+use synod_api::method::{ANY, BALLOT, Batch, Behavior, Dispatch as _, Entry, Methods, Parameter, Role, Runs, Shapes, State, method, methods};
 use synod_api::outcome::CallMethods;
 use synod_api::overlay::OverlayMethods;
 use synod_api::paxos::DecisionMethods;
@@ -89,10 +89,9 @@ macro_rules! registry {
                 }
             }
 
-            /// Whether the call is cancelled when its client disconnects.
-            pub(super) fn is_given_up(&self) -> bool {
+            fn asks_to_wait(&self) -> bool {
                 match self {
-                    $(Self::$List(method) => method.is_given_up(),)+
+                    $(Self::$List(method) => method.asks_to_wait(),)+
                 }
             }
 
@@ -173,6 +172,8 @@ pub struct Method {
     pub role: Role,
     /// Whether each call is recorded in the audit log.
     pub(super) is_audited: bool,
+    /// How the method is executed.
+    pub behavior: Behavior,
     /// The parameters, in order.
     pub parameters: &'static [Parameter],
     /// The shapes of its parameters and result.
@@ -221,6 +222,8 @@ const MULTICALL: Entry = Entry {
     role: Role::Reader,
     lab: false,
     is_audited: false,
+    // The ID of the cluster is checked once for all calls, which may use any state.
+    behavior: Behavior { uses: &[State::Log], batch: Batch::Alone, ..Behavior::MESSAGE },
     parameters: &[parameter("calls", &["array"])],
     returns: "array",
     shapes: Shapes::unknown,
@@ -235,6 +238,7 @@ const PEER_MESSAGE: Entry = Entry {
     role: Role::Peer,
     lab: false,
     is_audited: false,
+    behavior: Behavior::MESSAGE,
     parameters: &[parameter("message", &["struct"]), parameter("envelope", &["struct"])],
     returns: "struct",
     shapes: Shapes::unknown,
@@ -276,7 +280,7 @@ impl Request {
 
 impl Method {
     fn new(entry: &Entry, decoder: Decoder) -> Self {
-        let &Entry { name, help, role, lab, is_audited, parameters, returns, shapes } = entry;
+        let &Entry { name, help, role, lab, is_audited, behavior, parameters, returns, shapes } = entry;
         let (usage, signatures) = (usage(parameters), signatures(returns, parameters));
         let help = help.trim_start();
         Self {
@@ -287,6 +291,7 @@ impl Method {
             lab,
             role,
             is_audited,
+            behavior,
             parameters,
             shapes,
             has_long_numbers: false,
@@ -312,6 +317,11 @@ impl Method {
     #[must_use]
     pub fn is_multicall(&self) -> bool {
         self.decoder == Decoder::Multicall
+    }
+
+    /// Whether this call of the method may wait for a change. It then ends if its caller disconnects.
+    pub(super) fn waits(&self, call: &Call) -> bool {
+        matches!(self.behavior.runs, Runs::Waits | Runs::Polls) && call.asks_to_wait()
     }
 
     /// The signatures in the form of `system.methodSignature`: one for each type that a parameter takes.
@@ -483,6 +493,7 @@ methods! {
 method! {
     /// Returns the names of all methods.
     public "system.listMethods" as ListMethods() -> [String]
+    where uses(Process), batch(Shared), runs(Bounded), result(Whole)
 }
 
 impl crate::methods::Method for ListMethods {
@@ -497,6 +508,7 @@ method! {
     /// Returns a method's signatures: an array of arrays, each with the result type followed by the parameter types. A
     /// parameter that accepts several types yields one signature per type.
     public "system.methodSignature" as MethodSignature(name: String) -> [Vec<String>]
+    where uses(Process), batch(Shared), runs(Bounded), result(Whole)
 }
 
 impl crate::methods::Method for MethodSignature {
@@ -511,6 +523,7 @@ impl crate::methods::Method for MethodSignature {
 method! {
     /// Returns a method's description, with a Python example.
     public "system.methodHelp" as MethodHelp(name: String) -> String as "string"
+    where uses(Process), batch(Shared), runs(Bounded), result(Whole)
 }
 
 impl crate::methods::Method for MethodHelp {
@@ -523,7 +536,42 @@ impl crate::methods::Method for MethodHelp {
 
 #[cfg(test)]
 mod tests {
+    use synod_api::method::Extent;
+    use synod_xmlrpc::Shape;
+
     use super::*;
+
+    /// The names of the members of a struct, or of the structs in an array.
+    fn members(shape: &Shape) -> Vec<&'static str> {
+        match shape {
+            Shape::Struct(members) => members.iter().map(|(name, _)| *name).collect(),
+            Shape::Array(inner) | Shape::Optional(inner) => members(inner),
+            Shape::Tuple(parts) => parts.iter().flat_map(members).collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    #[test]
+    fn each_declaration_agrees_with_the_parameters_and_the_result() {
+        for method in METHODS.iter().filter(|method| matches!(method.decoder, Decoder::Defined(..))) {
+            let (Behavior { runs, result, .. }, name) = (method.behavior, method.name);
+            let Shapes { parameters, answer } = (method.shapes)();
+            let mut inputs = members(&parameters);
+            inputs.extend(method.parameters.iter().map(|parameter| parameter.name));
+            assert_eq!(runs == Runs::Polls, inputs.contains(&"timeout_ms"), "{name}");
+            assert_eq!(runs == Runs::Waits, inputs.contains(&"wait_ms"), "{name}");
+            assert!(runs != Runs::Quick || !method.is_audited, "{name}: the audit log may block");
+            let outputs = members(&answer);
+            let extent = match () {
+                () if outputs.contains(&"more") => Extent::Page,
+                () if outputs.contains(&"next") || outputs.contains(&"last") => Extent::Cursor,
+                () => Extent::Whole,
+            };
+            // A post or a change has the type of a row of the list.
+            let is_row = name.starts_with("board.eventual.") && method.role == Role::Client;
+            assert!(result == extent || is_row, "{name}: {outputs:?}");
+        }
+    }
 
     #[test]
     fn methods_are_sorted_and_each_has_help_and_signatures() {

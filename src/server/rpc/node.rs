@@ -43,11 +43,13 @@ method! {
     /// certificate_expiry_s (only with TLS: seconds until the certificate expires), register_quorum (the larger of the
     /// read and write quorums, if it has registers), formats (for each stored format, reads_from and writes: the oldest
     /// version read and the version written), and the promised, accepted and learned state of the named instance, or of
-    /// the first 100 if the name is omitted or ''. A user with access rules sees only the instances that they allow.
+    /// the first 100 if the name is omitted or ''; more (true) says that there are others. A user with access rules
+    /// sees only the instances that they allow.
     /// It also has data_dir, seal_dir (only with --seal) and problems (what an operator must solve: structs of name,
     /// what, peers and refuses). instance_bytes has used and limit, for the learned values.
     /// Options: i8 (boolean: false for a response without i8, even in values).
     public "status" as AskStatus(instance: Option<InstanceName>; options: AnswerOptions) -> Status
+    where uses(Process), batch(Immediate), runs(Bounded), result(Page)
 }
 
 /// An instance name, where the empty string means no instance. A client that passes options must also pass this first
@@ -110,6 +112,9 @@ pub struct Status {
     pub certificate_expiry_s: Option<i64>,
     /// The state of the requested instance, or of the first hundred.
     pub instances: Vec<InstanceRow>,
+    /// Whether instances were left out of the list.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub more: bool,
     /// The size of the learned values, and its limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instance_bytes: Option<ByteUsage>,
@@ -189,11 +194,13 @@ impl Method for AskStatus {
 
     fn start(self, handle: &Arc<Handle>, caller: &Caller<'_>) -> Result<Plan<Status>, Fault> {
         let instance = self.instance.and_then(|name| name.0);
-        let limit = if instance.is_some() { 1 } else { STATUS_INSTANCES };
+        // One more row shows whether the list is cut.
+        let (is_list, limit) = if instance.is_some() { (false, 1) } else { (true, STATUS_INSTANCES + 1) };
         let (handle, snapshot) = (Arc::clone(handle), handle.status(instance, limit));
         let rules = caller.rules.cloned();
         Ok(Plan::Wait(Box::new(move || {
-            let status = status(&handle, snapshot.recv().map_err(|_| stopped())?);
+            let mut status = status(&handle, snapshot.recv().map_err(|_| stopped())?);
+            status.more &= is_list;
             Ok(match rules {
                 Some(rules) => status.redacted(&rules),
                 None => status,
@@ -260,6 +267,8 @@ fn status(handle: &Handle, snapshot: Snapshot) -> Status {
         bytes += row.accepted_value.iter().chain(&row.value).map(|value| value.as_str().len()).sum::<usize>();
         bytes <= STATUS_BYTES
     };
+    let known = snapshot.instances.len().max(snapshot.instances_total);
+    let instances: Vec<_> = snapshot.instances.into_iter().take(STATUS_INSTANCES).map(instance_row).take_while(fits).collect();
     Status {
         node: handle.node_info.id,
         address: handle.node_info.address.to_string(),
@@ -276,7 +285,8 @@ fn status(handle: &Handle, snapshot: Snapshot) -> Status {
         uptime_ms: Instant::now().saturating_duration_since(handle.since).as_millis() as u64,
         disk: snapshot.disk.map(str::to_owned),
         certificate_expiry_s: handle.tls.as_ref().map(ServerCertificate::expires_in),
-        instances: snapshot.instances.into_iter().map(instance_row).take_while(fits).collect(),
+        more: instances.len() < known,
+        instances,
         instance_bytes: Some(snapshot.instance_bytes),
         log: snapshot.strong,
         register_quorum: snapshot.register_quorum.map(|size| size as u64),
@@ -330,12 +340,14 @@ method! {
     /// Kills a node of this lab without warning. The shell or 'synod up' that started the nodes does this, and refuses
     /// to kill the last one. Call a different node, or there is no response. Returns up (boolean).
     lab admin(Node node) "lab.node.crash" as Crash(node: NodeId) -> ProcessState
+    where uses(Process), batch(Immediate), runs(Bounded), result(Whole)
 }
 
 method! {
     /// Starts a stopped node of this lab, and waits until it responds and has followed any restart or reset that it
     /// missed. The shell or 'synod up' that started the nodes does this. Returns up (boolean).
     lab admin(Node node) "lab.node.start" as Start(node: NodeId) -> ProcessState
+    where uses(Process), batch(Immediate), runs(Bounded), result(Whole)
 }
 
 /// The result of `lab.node.crash` and `lab.node.start`.

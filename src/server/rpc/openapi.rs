@@ -63,6 +63,9 @@ fn operation(method: &Method) -> Json {
         "tags": [method.name.split_once('.').map_or("synod", |(family, _)| family)],
         "description": method.about(),
         "x-role": method.role,
+        "x-uses": method.behavior.uses,
+        "x-runs": method.behavior.runs,
+        "x-result": method.behavior.result,
         "requestBody": {
             "required": has_required,
             "content": { "application/json": { "schema": { "anyOf": [object_schema(&slots), array_schema(&slots)] } } },

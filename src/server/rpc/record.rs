@@ -41,6 +41,7 @@ method! {
     /// In a lab that a shell or 'synod up' has started, node may be any node, even one that is down. The result has id
     /// (changes when the numbering does), storage, first, last, now_us and events, as from lab.trace but with Unix times.
     peer "lab.record" as Record(node: NodeId, since: u64, limit: u32) -> RecordPage
+    where uses(Lab), batch(Immediate), runs(Bounded), result(Cursor)
 }
 
 /// The result of `lab.record`.
@@ -116,6 +117,7 @@ method! {
     /// ballots, chosen or agreement), instance, ballot, value (as text), node (the acceptor that saw it) and message. Also
     /// returns gaps, an array of sentences: where the lab's record is incomplete, some violations cannot be found.
     lab admin reads "lab.check" as Check() -> Checked
+    where uses(Lab), batch(Immediate), runs(Bounded), result(Whole)
 }
 
 /// The result of `lab.check`.

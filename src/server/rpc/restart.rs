@@ -56,6 +56,7 @@ method! {
     /// generation (int), message, restarted (the nodes that were reached) and unreached (the others, which follow when
     /// another node contacts them).
     lab admin "restart" as Restart(; options: RestartOptions) -> Restarted
+    where uses(Lab), batch(Restart), runs(Bounded), result(Whole)
 }
 
 /// The argument of `restart`.
@@ -114,6 +115,7 @@ method! {
     /// names the nodes that were not reached. Returns the number of resets since the last restart, which status reports
     /// as resets.
     lab admin "lab.reset" as Reset() -> u64 as "int"
+    where uses(Lab), batch(Restart), runs(Bounded), result(Whole)
 }
 
 impl Method for Reset {
@@ -133,6 +135,7 @@ method! {
     /// resets), log (as from bully.status), issued (the highest fencing token and item ID), has_entries and, if it has
     /// lost no entries, intact_log.
     lab peer "lab.restart_local" as RestartLocal(restart: Option<Order>) -> Report
+    where uses(Lab), batch(Alone), runs(Bounded), result(Whole)
 }
 
 /// The restart that a node must join.

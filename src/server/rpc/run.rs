@@ -13,6 +13,7 @@ use log::{debug, error, info};
 use oneshot::{Receiver, RecvTimeoutError, Sender};
 use parking_lot::Mutex;
 use serde::Serialize;
+use synod_api::method::Runs;
 use synod_client::node::HEAL;
 use synod_protocol::ask::{ClientRequest, Run};
 use synod_protocol::faults::{
@@ -29,10 +30,10 @@ use super::in_flight::Admitted;
 use super::traced_call::TracedCall;
 use super::{cluster_id, encoders, size};
 use crate::methods::{Plan, Runner, Topic, Watcher};
-use crate::rpc::handle::Handle;
+use crate::rpc::handle::{EarlyEnd, Handle};
 
 /// How often a waiting thread checks whether its client has disconnected.
-const DISCONNECT_POLL: Duration = Duration::from_millis(200);
+pub(super) const DISCONNECT_POLL: Duration = Duration::from_millis(200);
 /// A call that takes longer is reported in the log.
 const SLOW_CALL: Duration = Duration::from_secs(1);
 /// A client's result above this size is encoded by the [`encoders`] instead of the driver.
@@ -90,8 +91,8 @@ enum Wakeup {
     Run(Box<dyn FnOnce() -> MethodResult + Send>),
 }
 
-/// Cancels a call whose client has disconnected.
-type OnDisconnect = Box<dyn FnOnce() -> Plan<()> + Send>;
+/// Ends the wait of a call whose client has disconnected.
+type OnDisconnect = Box<dyn FnOnce() + Send>;
 
 /// The destination of a call's result. If it is dropped before it gets a result, the caller receives a fault saying
 /// that the node has stopped.
@@ -106,6 +107,8 @@ pub(super) struct Recipient {
     permit: Option<Box<Permit>>,
     /// Present if the call is part of a multicall.
     share: Option<Share>,
+    /// Present if the call may wait for a change.
+    wait: Option<Runs>,
     is_peer: bool,
 }
 
@@ -153,7 +156,8 @@ enum Destination {
 
 impl Recipient {
     const fn new(to: Destination) -> Self {
-        Self { caller: Some(to), call: None, audit: None, traced: None, permit: None, share: None, is_peer: false }
+        let caller = Some(to);
+        Self { caller, call: None, audit: None, traced: None, permit: None, share: None, wait: None, is_peer: false }
     }
 
     /// Sets whether the caller is a peer.
@@ -273,8 +277,8 @@ pub(super) struct Start<'a> {
     pub(super) method: &'static str,
     pub(super) admitted: Admitted,
     pub(super) i8: I8,
-    /// Whether the call is cancelled when its client disconnects.
-    pub(super) is_given_up: bool,
+    /// Present if the call may wait for a change.
+    pub(super) wait: Option<Runs>,
     /// The audit record, if the call is audited.
     pub(super) audit: Option<AuditedCall>,
     pub(super) traced: Option<Box<TracedCall>>,
@@ -288,11 +292,11 @@ impl Start<'_> {
         let (mut recipient, started) = match (is_slow || !may_block()).then(self.defer).flatten() {
             Some((deferred, reply)) => (Recipient::connection(deferred, self.i8), Started::Deferred(reply)),
             None => {
-                let (recipient, waiter) = Recipient::thread(self.is_given_up);
+                let (recipient, waiter) = Recipient::thread(self.wait.is_some());
                 (recipient, Started::Waits(waiter))
             }
         };
-        recipient.traced = self.traced;
+        (recipient.traced, recipient.wait) = (self.traced, self.wait);
         (recipient.for_call(self.method, self.admitted, self.audit, self.permit, share), started)
     }
 }
@@ -412,28 +416,8 @@ fn execute(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipient)
             to.call = None;
             // Two threads share the watcher: the driver polls it, and the thread that notices a client's disconnect
             // cancels it.
-            let is_cancellable = watcher.is_cancellable();
-            let watcher = Arc::new(Mutex::new(watcher));
-            let on_disconnect = is_cancellable.then(|| -> OnDisconnect {
-                let watcher = Arc::clone(&watcher);
-                Box::new(move || watcher.lock().cancel())
-            });
-            match (&to.caller, on_disconnect) {
-                (Some(Destination::Thread(_, Some(slot))), on_disconnect) => *slot.lock() = on_disconnect,
-                (Some(Destination::Connection(deferred, _)), Some(on_disconnect)) => {
-                    let own = Arc::clone(handle);
-                    deferred.if_gone(Box::new(move || {
-                        debug!("a waiting client disconnected from {}", own.node_info.id);
-                        execute(&own, boxed(on_disconnect()), Recipient::discard());
-                    }));
-                }
-                _ => {}
-            }
-            let end = Arc::default();
-            if let Some(Destination::Connection(deferred, _)) = to.caller.as_ref().filter(|_| topic.is_followed()) {
-                let (own, end) = (Arc::clone(handle), Arc::clone(&end));
-                deferred.if_hurried(Box::new(move || own.end_watch_early(end)));
-            }
+            let (watcher, end) = (Arc::new(Mutex::new(watcher)), Arc::default());
+            end_with_caller(handle, &to, &watcher, &end);
             let (share, is_lock, mut generation) = (to.share.clone(), matches!(topic, Topic::Lock(_)), None);
             let look = move |host: &Host, last| match share.as_ref().and_then(Share::skip) {
                 Some(fault) => Some(Plan::Answer(Err(fault))),
@@ -472,6 +456,38 @@ fn execute(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipient)
     }
 }
 
+/// Arranges that a wait ends when its caller disconnects. A caller that has only closed its sending side still gets
+/// the result, unless the call had to be cancelled.
+fn end_with_caller(
+    handle: &Arc<Handle>,
+    to: &Recipient,
+    watcher: &Arc<Mutex<Box<dyn Watcher<Box<dyn Answer>>>>>,
+    end: &Arc<EarlyEnd>,
+) {
+    let Some(wait) = to.wait else { return };
+    let is_cancellable = watcher.lock().is_cancellable();
+    let (own, watcher, end) = (Arc::clone(handle), Arc::clone(watcher), Arc::clone(end));
+    let leave = move || {
+        if is_cancellable {
+            debug!("a waiting client disconnected from {}", own.node_info.id);
+            let plan = watcher.lock().cancel();
+            execute(&own, boxed(plan), Recipient::discard());
+        }
+        own.end_watch_early(end);
+    };
+    match &to.caller {
+        Some(Destination::Thread(_, Some(slot))) => *slot.lock() = Some(Box::new(leave)),
+        Some(Destination::Connection(deferred, _)) if is_cancellable => deferred.if_gone(Box::new(leave)),
+        Some(Destination::Connection(deferred, _)) => {
+            deferred.if_hurried(Box::new(leave));
+            if wait == Runs::Polls {
+                deferred.allow_eviction();
+            }
+        }
+        _ => {}
+    }
+}
+
 /// Turns a panic of a method in the driver into a fault, so that a bug costs only one call. Unwind safe: the method
 /// only reads the protocols' state.
 fn catch_panic<A>(run: impl FnOnce() -> Plan<A>) -> Plan<A> {
@@ -493,17 +509,17 @@ impl Waiter {
         self.answer.has_message() || self.answer.is_closed()
     }
 
-    /// Cancels the call, if it can be cancelled, because its client has disconnected.
-    pub(super) fn abandon(&self, handle: &Arc<Handle>) {
-        self.on_disconnect.iter().for_each(|on_disconnect| cancel(on_disconnect, handle));
+    /// Ends the call's wait, if it has one, because its client has disconnected.
+    pub(super) fn abandon(&self) {
+        self.on_disconnect.iter().for_each(|on_disconnect| end_wait(on_disconnect));
     }
 
     /// Waits for the result. The driver completes every call by its deadline, or drops the sender when it stops.
-    pub(super) fn wait(self, handle: &Arc<Handle>) -> MethodResult {
+    pub(super) fn wait(self) -> MethodResult {
         let sent = match self.answer.try_recv() {
             Ok(sent) => sent,
             Err(_) => match &self.on_disconnect {
-                Some(on_disconnect) => while_blocked(|| wait_or_cancel(&self.answer, on_disconnect, handle))?,
+                Some(on_disconnect) => while_blocked(|| wait_or_cancel(&self.answer, on_disconnect))?,
                 None => while_blocked(|| self.answer.recv()).map_err(|_| stopped())?,
             },
         };
@@ -514,26 +530,22 @@ impl Waiter {
     }
 }
 
-fn cancel(on_disconnect: &Mutex<Option<OnDisconnect>>, handle: &Arc<Handle>) {
-    let on_disconnect = on_disconnect.lock().take();
-    debug!("a waiting client disconnected from {}", handle.node_info.id);
-    on_disconnect.into_iter().for_each(|plan| execute(handle, boxed(plan()), Recipient::discard()));
+fn end_wait(on_disconnect: &Mutex<Option<OnDisconnect>>) {
+    let leave = on_disconnect.lock().take();
+    leave.into_iter().for_each(|leave| leave());
 }
 
-fn wait_or_cancel(
-    answer: &Receiver<Wakeup>,
-    on_disconnect: &Mutex<Option<OnDisconnect>>,
-    handle: &Arc<Handle>,
-) -> Result<Wakeup, Fault> {
+fn wait_or_cancel(answer: &Receiver<Wakeup>, on_disconnect: &Mutex<Option<OnDisconnect>>) -> Result<Wakeup, Fault> {
     loop {
+        // Checked first, so that the many waits of one multicall end at once.
+        if on_disconnect.lock().is_some() && caller_is_gone() {
+            end_wait(on_disconnect);
+            return Err(UNKNOWN.fault("outcome unknown: the client disconnected while the call was waiting"));
+        }
         match answer.recv_timeout(DISCONNECT_POLL) {
             Ok(sent) => return Ok(sent),
             Err(RecvTimeoutError::Disconnected) => return Err(stopped()),
             Err(RecvTimeoutError::Timeout) => {}
-        }
-        if on_disconnect.lock().is_some() && caller_is_gone() {
-            cancel(on_disconnect, handle);
-            return Err(UNKNOWN.fault("outcome unknown: the client disconnected and was removed from the wait queue"));
         }
     }
 }

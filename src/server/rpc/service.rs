@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use log::error;
 use parking_lot::{Mutex, MutexGuard};
-use synod_api::method::Role;
+use synod_api::method::{Role, Runs};
 use synod_api::release::{Release, UPGRADE_PROCEDURE};
 use synod_lab::links::FaultAction;
 use synod_protocol::Message;
@@ -42,15 +42,10 @@ use synod_client::node::IS_STOPPING;
 /// Clients' requests above this size are decoded one at a time.
 const LARGE_REQUEST_BYTES: usize = 64 << 10;
 
-/// The frequent methods that the HTTP server's poller may start. Checking their arguments and passing them to the
-/// driver does not block, and none is written to the audit log.
-const QUICK_METHODS: [&str; 8] =
-    ["propose", "kv.put", "kv.get", "kv.cas", "kv.incr", "kv.delete", "queue.put", "session.renew"];
-
 /// Whether a method can be started without blocking, for the caller that `auth` returns. That excludes a call that might
 /// be forbidden, because its refusal is written to the audit log.
 pub(crate) fn is_quick(method: &[u8], auth: impl FnOnce() -> Option<Principal>) -> bool {
-    let method = QUICK_METHODS.iter().find(|name| name.as_bytes() == method).and_then(|name| Method::known(name).ok());
+    let method = str::from_utf8(method).ok().and_then(Method::named).filter(|it| it.behavior.runs == Runs::Quick);
     method.is_some_and(|method| auth().is_some_and(|auth| auth.rules.is_none() && auth.grant.includes(method.role)))
 }
 
@@ -120,9 +115,9 @@ impl PendingCall {
         }
     }
 
-    pub(crate) fn abandon(self, handle: &Arc<Handle>) {
+    pub(crate) fn abandon(self) {
         if let Ok(Pending::One(_, Started::Waits(waiter))) = self.0 {
-            waiter.abandon(handle);
+            waiter.abandon();
         }
     }
 }
@@ -171,7 +166,7 @@ impl Service {
         let (mut out, mut i8) = (Vec::new(), I8::InFragments);
         let answered = catch_panic(&self.panics, || {
             let method = Method::known(method)?;
-            cluster_id::check(&self.handle, method.name, request.headers.value(cluster_id::HEADER))?;
+            cluster_id::check(&self.handle, &method.behavior, request.headers.value(cluster_id::HEADER))?;
             let guard = self.lock_decoder(request.body, auth);
             let params = json::parameters(method, request.body, &self.limits)?;
             if method.is_multicall() {
@@ -239,7 +234,7 @@ impl Service {
                 return Err(fault);
             }
         };
-        cluster_id::check(&self.handle, method.name, cluster)?;
+        cluster_id::check(&self.handle, &method.behavior, cluster)?;
         let guard = self.lock_decoder(body, auth);
         if method.is_multicall() {
             let calls = multicall::read(call, &text, &self.limits, self.multicall.calls)?;
@@ -254,7 +249,7 @@ impl Service {
         match begun {
             Pending::One(_, Started::Deferred(reply)) => return Ok(Some(reply)),
             Pending::One(i8, Started::Waits(waiter)) => {
-                waiter.wait(&self.handle)?.respond(i8, out).map_err(cannot_encode)?
+                waiter.wait()?.respond(i8, out).map_err(cannot_encode)?
             }
             Pending::Many(mut calls) => {
                 // The driver completes the calls in order, so waiting for the last one first wakes this thread only
@@ -269,7 +264,7 @@ impl Service {
 
     fn wait(&self, call: Progress) -> (I8, MethodResult) {
         match call {
-            Progress::Running(i8, waiter) => (i8, catch_panic(&self.panics, || waiter.wait(&self.handle))),
+            Progress::Running(i8, waiter) => (i8, catch_panic(&self.panics, || waiter.wait())),
             Progress::Done(i8, outcome) => (i8, outcome),
         }
     }
@@ -315,17 +310,17 @@ impl Service {
         let i8 = request.i8();
         match request {
             Request::Call(call) => {
-                let admitted = self.handle.in_flight.admit(method.name).ok_or_else(|| {
+                let admitted = self.handle.in_flight.admit(method).ok_or_else(|| {
                     let id = self.handle.node_info.id;
                     UNAVAILABLE.fault(format!("unavailable: {id} {IS_STOPPING}"))
                 })?;
-                cluster_id::check_agreement(&self.handle, method.name)?;
+                cluster_id::check_agreement(&self.handle, &method.behavior)?;
                 let audit = method.is_audited.then(|| AuditedCall::new(auth, method.name, call.objects()));
-                let is_given_up = call.is_given_up();
+                let wait = method.waits(&call).then_some(method.behavior.runs);
                 let permit = Permit::new(auth, method.role, || call.objects());
                 let (handle, method) = (&self.handle, method.name);
                 let traced = TracedCall::new(handle, method, || call.objects());
-                let start = Start { handle, method, admitted, i8, is_given_up, audit, traced, permit, defer };
+                let start = Start { handle, method, admitted, i8, wait, audit, traced, permit, defer };
                 Ok(Prepared::Call(call.start(&self.handle, &auth.caller(), start)))
             }
             Request::Message { message, envelope } => {
@@ -464,11 +459,6 @@ mod tests {
     use synod_protocol::faults::BAD_OPTION;
 
     use super::*;
-
-    #[test]
-    fn quick_methods_exist_and_are_not_audited() {
-        assert!(QUICK_METHODS.iter().all(|name| !Method::known(name).unwrap().is_audited));
-    }
 
     #[test]
     fn a_method_is_peeked_only_where_the_parser_would_find_it() {

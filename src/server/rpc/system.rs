@@ -23,6 +23,7 @@ method! {
     /// Returns synod (the program's version), protocol (int, the version of the peer protocol) and process (int, the
     /// process ID).
     public "synod.version" as AskVersion() -> Version
+    where uses(Process), batch(Shared), runs(Bounded), result(Whole)
 }
 
 /// The result of `synod.version`.
@@ -49,6 +50,7 @@ method! {
     /// Lists Synod's own faults: an array of structs of code (int), name, definite (boolean: the call
     /// certainly had no effect) and meaning.
     public "synod.faults" as Faults() -> [FaultRow]
+    where uses(Process), batch(Shared), runs(Bounded), result(Whole)
 }
 
 /// A row of `synod.faults`.
@@ -81,6 +83,7 @@ impl Method for Faults {
 method! {
     /// Returns the specifications that this node implements: a struct of structs of specUrl and specVersion (int).
     public "system.getCapabilities" as GetCapabilities() -> BTreeMap<String, Capability>
+    where uses(Process), batch(Shared), runs(Bounded), result(Whole)
 }
 
 /// A specification that a node implements.

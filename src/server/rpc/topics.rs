@@ -27,6 +27,7 @@ method! {
     /// an array of structs of seq and state. A node records the changes of its role, and for record_ms (at most 60000) all
     /// others too.
     lab admin reads "lab.state" as State(since: Option<u64>, record_ms: Option<u32>) -> States
+    where uses(Process), batch(Immediate), runs(Bounded), result(Whole)
 }
 
 /// The result of `lab.state`.
@@ -59,6 +60,7 @@ method! {
     /// Shows the trace of a scenario, as the shell saves it, on this node's stage. Without trace, returns the
     /// last one, if any: a struct of trace, seq (the number of this node's first event after it) and ended_us (a Unix time).
     lab admin "lab.replay" as Replay(trace: Option<String>) -> LastScenario
+    where uses(Lab), batch(Immediate), runs(Bounded), result(Whole)
 }
 
 /// The result of `lab.replay`.

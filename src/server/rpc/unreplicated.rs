@@ -39,6 +39,7 @@ method! {
     /// rows (base64), next (base64: the request for the next page, if there is one) and source. Fault 141 if that member
     /// does not respond.
     admin "cluster.unreplicated" as Read(node: NodeId, request: Option<Bytes>) -> UnreplicatedChunk
+    where uses(Leaderless, Backup), batch(Immediate), runs(Bounded), result(Cursor)
 }
 
 impl Method for Read {
@@ -56,6 +57,7 @@ impl Method for Read {
 method! {
     /// For nodes: this node's result of cluster.unreplicated.
     peer "cluster.unreplicated_local" as ReadOwn(request: Option<Bytes>) -> UnreplicatedChunk
+    where uses(Leaderless, Backup), batch(Immediate), runs(Bounded), result(Cursor)
 }
 
 impl Method for ReadOwn {

@@ -65,21 +65,25 @@ tests! {
 method! {
     /// Returns the sum of all members named curly. Part of the validator1 suite.
     lab public "validator1.arrayOfStructsTest" as ArrayOfStructs(array: Vec<Value>) -> types::Value as "int"
+    where uses(Process), batch(Shared), runs(Bounded), result(Whole)
 }
 
 method! {
     /// Counts each of the five characters that XML escapes. Part of the validator1 suite.
     lab public "validator1.countTheEntities" as CountTheEntities(text: String) -> types::Value
+    where uses(Process), batch(Shared), runs(Bounded), result(Whole)
 }
 
 method! {
     /// Returns the sum of the members moe, larry and curly. Part of the validator1 suite.
     lab public "validator1.easyStructTest" as EasyStruct(value: Members) -> types::Value as "int"
+    where uses(Process), batch(Shared), runs(Bounded), result(Whole)
 }
 
 method! {
     /// Returns the struct. Part of the validator1 suite.
     lab public "validator1.echoStructTest" as EchoStruct(value: Members) -> types::Value
+    where uses(Process), batch(Shared), runs(Bounded), result(Whole)
 }
 
 method! {
@@ -87,22 +91,26 @@ method! {
     lab public "validator1.manyTypesTest" as ManyTypes(
         number: i64, boolean: bool, string: String, double: f64, date: DateTime, bytes: Bytes
     ) -> types::Value as "array"
+    where uses(Process), batch(Shared), runs(Bounded), result(Whole)
 }
 
 method! {
     /// Concatenates the first and the last string. Part of the validator1 suite.
     lab public "validator1.moderateSizeArrayCheck" as ModerateSizeArray(array: Vec<Value>) -> types::Value as "string"
+    where uses(Process), batch(Shared), runs(Bounded), result(Whole)
 }
 
 method! {
     /// Returns the sum of moe, larry and curly for 2000-04-01 in a calendar of nested structs. Part of the validator1
     /// suite.
     lab public "validator1.nestedStructTest" as NestedStruct(calendar: Members) -> types::Value as "int"
+    where uses(Process), batch(Shared), runs(Bounded), result(Whole)
 }
 
 method! {
     /// Returns the number times 10, 100 and 1000. Part of the validator1 suite.
     lab public "validator1.simpleStructReturnTest" as SimpleStructReturn(number: i64) -> types::Value
+    where uses(Process), batch(Shared), runs(Bounded), result(Whole)
 }
 
 fn sum_of_curlies(array: &[Value]) -> Result<i64, Fault> {

@@ -110,7 +110,7 @@ impl SteppedNode {
 
     /// Cancels a call whose client has disconnected.
     pub fn hang_up(&self, call: PendingCall) {
-        call.abandon(&self.handle);
+        call.abandon();
     }
 
     /// How long the driver may sleep before its next turn.

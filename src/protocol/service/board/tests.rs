@@ -100,7 +100,7 @@ proptest! {
             }
             for limit in 1..4 {
                 let newest = &model.posts[model.posts.len().saturating_sub(limit)..];
-                prop_assert_eq!(node.services.board_newest(limit), newest);
+                prop_assert_eq!(node.services.board_newest(limit).entries, newest);
             }
         }
         check_journal(&model.events, journal::Event::bytes, &node, |since, limit| node.services.board_watch(since, limit));

@@ -13,11 +13,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use synod_api::locks::LockMethods;
-use synod_api::method::{MAX_DEADLINE, Role};
+use synod_api::method::{Batch as Batching, MAX_DEADLINE, Role};
 use synod_base::clock;
 use synod_lab::trace::Era;
-use synod_protocol::acl::Space;
 use synod_protocol::ask::{ClientRequest, Run};
 use synod_protocol::faults::{FORBIDDEN, RESTARTED};
 use synod_protocol::types::Instance;
@@ -28,40 +26,11 @@ use crate::methods::Plan;
 use crate::rpc::access::Principal;
 use crate::rpc::budget::{Budget, not_started};
 use crate::rpc::http::caller_is_gone;
-use crate::rpc::methods::{Call, Method, Request};
+use crate::rpc::methods::{Method, Request};
 use crate::rpc::multicall::OneCall;
 use crate::rpc::run::{Share, Started, stopped};
 
 static NEXT_RUN: AtomicU64 = AtomicU64::new(0);
-
-/// The writes that are complete once their log entry is applied. In contrast, `lock.acquire` may go on to wait or to
-/// read.
-const PLAIN_WRITES: [&str; 20] = [
-    "kv.put",
-    "kv.delete",
-    "kv.delete_prefix",
-    "kv.cas",
-    "kv.incr",
-    "kv.txn",
-    "files.create",
-    "files.append",
-    "files.delete",
-    "board.strong.post",
-    "board.strong.modify",
-    "board.strong.delete",
-    "queue.put",
-    "queue.ack",
-    "session.open",
-    "session.close",
-    "service.register",
-    "lock.renew",
-    "lock.release",
-    "lock.steal",
-];
-
-const RESTARTS: [&str; 2] = ["restart", "lab.reset"];
-/// The methods that inject the faults which a restart clears.
-const FAULTS: [&str; 4] = ["lab.gate.hold", "lab.link.cut", "lab.link.delay", "lab.link.drop"];
 
 /// Calls that may share a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,7 +41,7 @@ enum Class {
     Act,
     /// Reads of this node's state, which the driver runs in order.
     Look,
-    /// [`PLAIN_WRITES`], which enter the log in order because they are a [`Run`].
+    /// Calls of [`Batching::Append`], which enter the log in order because they are a [`Run`].
     Write,
     /// Calls of one method, which the string names. They share a batch if the node keeps their order (see [`Run`]), or
     /// if each concerns a different instance, lock, register or overlay key.
@@ -98,42 +67,28 @@ impl Profile {
         let mut profile =
             Self { method, i8: call.request.i8(), waits: false, fetches: call.fetches_values(), name: None };
         let (Request::Call(call), false) = (&call.request, is_independent) else { return profile };
-        profile.waits = call.is_given_up()
-            || method.parameters.iter().any(|parameter| parameter.name == "timeout_ms")
-            || matches!(call, Call::LockMethods(LockMethods::Release(release)) if release.waits());
-        if let Call::DecisionMethods(_)
-        | Call::LockMethods(_)
-        | Call::EventualMethods(_)
-        | Call::RegisterMethods(_)
-        | Call::OverlayMethods(_)
-        | Call::TpcMethods(_) = call
-        {
-            // A read of a register counts as a change, because it writes the value back.
-            let objects = call.objects().into_iter().flatten();
-            let mut changed = objects.filter(|object| method.role == Role::Client || object.space == Space::Register);
-            profile.name = changed.next().map(|object| object.name.into_owned());
+        profile.waits = method.waits(call);
+        if method.behavior.batch == Batching::ByName {
+            profile.name = call.objects().into_iter().flatten().next().map(|object| object.name.into_owned());
         }
         profile
     }
 
     /// The class of the call; `None` if it has its result already.
     fn class(&self, call: &Prepared<'_>) -> Option<Class> {
-        let (name, is_read) = (self.method.name, self.method.role == Role::Reader);
+        let name = self.method.name;
         let Prepared::Call(planned) = call else { return Some(Class::Message) };
         Some(match &planned.plan {
             Plan::Answer(_) => return None,
             _ if self.waits => Class::Alone,
             Plan::Act { .. } => Class::Act,
             Plan::Look(_) => Class::Look,
-            Plan::Ask { ask, .. } => match ask {
-                ClientRequest::Command { .. } if PLAIN_WRITES.contains(&name) => Class::Write,
-                // A refused acquire then reads who holds the lock. A later call in the same batch could change the
-                // holder before that read, so such an acquire shares a batch only with acquires of other locks.
-                ClientRequest::Command { .. } if name == "lock.acquire" => Class::Only(name),
-                ClientRequest::Read if is_read => Class::Only(name),
-                ClientRequest::Renew { .. } => Class::Only(name),
-                ClientRequest::Propose(_) | ClientRequest::Registered(_) if self.name.is_some() => Class::Only(name),
-                ClientRequest::Registered(_) if is_read => Class::Only(name),
+            Plan::Ask { ask, .. } => match (self.method.behavior.batch, ask) {
+                (Batching::Append, ClientRequest::Command { .. }) => Class::Write,
+                (Batching::ByName, _) if self.name.is_some() => Class::Only(name),
+                (Batching::Shared, ClientRequest::Read | ClientRequest::Renew { .. } | ClientRequest::Registered(_)) => {
+                    Class::Only(name)
+                }
                 _ => Class::Alone,
             },
             _ => Class::Alone,
@@ -179,20 +134,7 @@ impl Batch {
     /// Whether the next call may be prepared while this batch is incomplete. A call that takes effect during its
     /// preparation, such as `lab.link.cut`, may not, because it would overtake the batch's calls.
     fn may_prepare(&self, call: &Result<OneCall, Fault>) -> bool {
-        let acts_at_once = |call: &OneCall| {
-            use Call::{BackupMethods, LabMethods, NodeMethods, RecordMethods, TopicMethods, UnreplicatedMethods};
-            matches!(
-                call.request,
-                Request::Call(
-                    NodeMethods(_)
-                        | BackupMethods(_)
-                        | LabMethods(_)
-                        | RecordMethods(_)
-                        | TopicMethods(_)
-                        | UnreplicatedMethods(_)
-                )
-            )
-        };
+        let acts_at_once = |call: &OneCall| matches!(call.method.behavior.batch, Batching::Immediate | Batching::Fault);
         self.class.is_none_or(|class| class != Class::Alone && !call.as_ref().is_ok_and(acts_at_once))
     }
 
@@ -232,7 +174,7 @@ impl Service {
                 }
                 // A call that injects a fault takes effect during `prepare`, which is before `unless_outdated` runs. So
                 // check here that the lab has not been restarted.
-                let is_fault = FAULTS.contains(&call.method.name);
+                let is_fault = call.method.behavior.batch == Batching::Fault;
                 if is_fault && eras.is_some_and(|(arrived, now)| arrived.at_last_restart() != now.at_last_restart()) {
                     return Err(outdated());
                 }
@@ -253,7 +195,7 @@ impl Service {
                     }
                     let fetches = call.as_ref().is_ok_and(|(profile, _)| profile.fetches);
                     batch.fetches += usize::from(fetches);
-                    batch.restarts |= call.as_ref().is_ok_and(|(profile, _)| RESTARTS.contains(&profile.method.name));
+                    batch.restarts |= call.as_ref().is_ok_and(|(profile, _)| profile.method.behavior.batch == Batching::Restart);
                     batch.awaited.extend((fetches || !is_independent).then_some(started.len()));
                     started.push(Some(self.launch(call, &budget, run)));
                 }
