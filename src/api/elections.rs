@@ -26,8 +26,8 @@ method! {
 }
 
 method! {
-    /// Gives up leadership, or withdraws a waiting candidate. The token is the one returned by election.campaign.
-    /// Returns released (boolean), epoch and `counter` (the revision).
+    /// Gives up leadership, or withdraws a waiting candidate. A leader must pass the token that election.campaign
+    /// has returned. Returns released (boolean), epoch and `counter` (the revision).
     writes(Lock name) "election.resign" as Resign(
         name: String, candidate: String, token: Option<u64>; options: LockOptions
     ) -> Wrote

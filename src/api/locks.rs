@@ -102,17 +102,16 @@ pub struct LockAnswer {
 
 method! {
     /// Extends a grant: to ttl_ms from now, or by its original TTL. The token identifies the grant, because other clients may
-    /// use the same owner name. Omitting it is deprecated, and works only if exactly one grant has this owner. Returns
-    /// granted and token.
+    /// use the same owner name. Returns granted and token.
     writes(Lock name) "lock.renew" as Renew(
-        name: String, owner: String, token: Option<u64>, ttl_ms: Option<u64>; options: WriteOptions
+        name: String, owner: String, token: u64, ttl_ms: Option<u64>; options: WriteOptions
     ) -> LockAnswer
     where uses(Log), batch(Append), runs(Bounded), result(Whole)
 }
 
 method! {
-    /// Releases a lock, or leaves its queue. Pass the token of your grant: without it, the call releases the grant of
-    /// any client with this owner name. Returns released (boolean), epoch and `counter` (the revision). With the option
+    /// Releases a lock, or leaves its queue. A release needs the token of the grant; without a token, the call only
+    /// leaves the queue. Returns released (boolean), epoch and `counter` (the revision). With the option
     /// wait_ms it returns once all concurrent holders have released the lock; released is false if they have not by
     /// then, and a retry with the same request ID waits again.
     writes(Lock name) "lock.release" as Release(name: String, owner: String, token: Option<u64>; options: LockOptions) -> Wrote

@@ -85,7 +85,7 @@ use std::sync::Arc;
 
 use acceptors::Acceptors;
 use board::{Board, BoardEvent, Post};
-use command::{Action, Command, Lease, RequestKey, V6, V11, V12, fingerprint};
+use command::{Action, Command, Lease, RequestKey, V6, V11, V12, V13, fingerprint};
 use dedup::{ClientTable, Request, RequestStatus};
 use files::{FileEvent, FileInfo, FileText, Files};
 use instances::InstancePolicy;
@@ -331,7 +331,8 @@ impl Services {
             Action::LockRenew { name, owner, token, ttl_ms } => locks.renew(now, name, owner, token, ttl_ms),
             Action::LockRelease { name, owner, token } => {
                 let client = command.request.map(|request| request.client);
-                locks.release(now, ReleaseTarget { name, owner, token, client }, ended)
+                let needs_token = ext.version >= V13;
+                locks.release(now, ReleaseTarget { name, owner, token, client, needs_token }, ended)
             }
             Action::KvPutFor { key, value, version, lease, .. } => {
                 let lifetime = ext.sessions.lifetime(&lease, now.time_ms)?;
@@ -594,11 +595,6 @@ impl Services {
     /// The lock that a token holds.
     pub fn lock_of_token(&self, token: u64) -> Option<&Arc<str>> {
         self.state.locks.lock_of_token(token)
-    }
-
-    /// The number of grants that an owner has of a lock.
-    pub fn lock_grants_of(&self, name: &str, owner: &str) -> usize {
-        self.state.locks.grants_of(&Arc::from(name), owner)
     }
 
     /// The owners in the shortest wait cycle through `owner`, which waits for this lock.

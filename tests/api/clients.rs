@@ -251,8 +251,8 @@ fn advertised_capabilities_match_behaviour() {
         assert!(fault.string.contains("nil"), "{method}: {fault}");
     }
     // Nil for an optional parameter means that it is omitted.
-    for params in [&["named", "web1", "<nil/>"][..], &["named", "web1", "<nil/>", "<int>1</int>"]] {
-        let fault = read::<Value>(&invoke(&nodes, "lock.renew", params)).unwrap_err();
+    for params in [&["named", "web1", "<nil/>"][..], &["named", "web1", "<nil/>", "<struct/>"]] {
+        let fault = read::<Value>(&invoke(&nodes, "lock.release", params)).unwrap_err();
         assert!(fault.string.contains("'web1' does not hold lock 'named'"), "{fault}");
     }
 }

@@ -44,7 +44,7 @@ fn each_call_sees_the_earlier_ones_and_none_of_the_later() {
                 ("register.read", json!([name]), "value", Some(json!("second"))),
                 ("lock.acquire", json!([name, "ann", 60_000]), "granted", Some(json!(true))),
                 ("lock.acquire", json!([name, "bob", 60_000]), "holder", Some(json!("ann"))),
-                ("lock.release", json!([name, "ann"]), "released", Some(json!(true))),
+                ("lock.steal", json!([name, "eve", 60_000]), "granted", Some(json!(true))),
             ];
             let results = multicall(&nodes, node, &steps.clone().map(|(method, params, ..)| (method, params)));
             for ((method, _, member, expected), result) in steps.into_iter().zip(results) {
@@ -60,12 +60,12 @@ fn a_call_that_waits_delays_the_later_ones_and_a_disconnect_cancels_them() {
     let nodes = with_leader(Nodes::lab(3));
     let calls = |owner: &str| {
         let acquire = ("lock.acquire", json!(["door", owner, 60_000, 60_000]));
-        [acquire, ("kv.put", json!([owner, "inside"])), ("lock.release", json!(["door", owner]))]
+        [acquire, ("kv.put", json!([owner, "inside"]))]
     };
     let is_inside = |owner: &str| nodes.call::<Value>(1, "kv.get", &(owner,))["found"] == true;
     let wait_for_queue =
         |queue: Value| wait_for("the queue", || nodes.call::<Value>(1, "lock.list", &())[0]["queue"] == queue);
-    nodes.call::<Value>(1, "lock.acquire", &("door", "ann", 600_000));
+    let token = nodes.call::<Value>(1, "lock.acquire", &("door", "ann", 600_000))["token"].take();
 
     let mut body = Vec::new();
     synod::xmlrpc::to_call("system.multicall", &(request(&calls("eve")),), &mut body).unwrap();
@@ -80,10 +80,10 @@ fn a_call_that_waits_delays_the_later_ones_and_a_disconnect_cancels_them() {
         let waiter = scope.spawn(|| multicall(&nodes, 0, &calls("bob")));
         wait_for_queue(json!(["bob"]));
         assert!(!is_inside("bob"));
-        nodes.call::<Value>(1, "lock.release", &("door", "ann"));
+        nodes.call::<Value>(1, "lock.release", &("door", "ann", token));
         waiter.join().unwrap()
     });
-    assert_eq!([&results[0]["granted"], &results[2]["released"]], [true; 2], "{results:?}");
+    assert_eq!(results[0]["granted"], true, "{results:?}");
     assert!(is_inside("bob") && !is_inside("eve"));
 }
 

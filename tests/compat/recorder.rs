@@ -64,7 +64,8 @@ fn record_step(driver: &mut Driver<'_>, step: &Step, recording: &mut Recording) 
         ["rpc", port, "system.listMethods", ..] => {
             for name in answer["result"].as_array().unwrap().iter().filter_map(Json::as_str) {
                 let help = driver.run(&Step::new(&format!("rpc {port} system.methodHelp {}", json!([name]))));
-                if !is_for_peers(name, help["result"].as_str().unwrap()) {
+                let is_excepted = step.directives("except").any(|excepted| excepted == name);
+                if !is_excepted && !is_for_peers(name, help["result"].as_str().unwrap()) {
                     derived.push(format!("method {port} {name}"));
                 }
             }

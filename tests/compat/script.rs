@@ -13,6 +13,7 @@
 //! | `@exact MEMBER...` | record the values of these members, although their names are listed as volatile |
 //! | `@unordered MEMBER...` | these arrays may be reordered and extended |
 //! | `@omit MEMBER...` | do not record these members |
+//! | `@except METHOD` | after `system.listMethods`, do not record the signatures of this method |
 //! | `@header NAME: VALUE`, `@user NAME:SECRET` | send a header, or credentials |
 //! | `@stdout` | record the output of `run` as lines of text |
 //! | `@values METRIC...` | record the values of these metrics too |

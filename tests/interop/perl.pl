@@ -500,7 +500,7 @@ sub locks {
     same($next, $granted->($next->{token}->value));
     fault(119, "token $token does not hold", 'kv.put', text('perl fenced'), int_(2), $fence);
     fault(114, 'kv and files', 'board.strong.post', text('x'), $fence);
-    wrote(call('lock.release', $name, $bob), released => boolean(1));
+    wrote(call('lock.release', $name, $bob, $next->{token}), released => boolean(1));
     same(call('kv.get', text('perl fenced')), record(%put, found => boolean(1), value => int_(1)));
     return 'locks, queues and tokens';
 }

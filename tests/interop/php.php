@@ -495,7 +495,7 @@ $parts[] = function (): string {
     same($next['token'] > $token, true);
     fault(119, "token $token does not hold", 'kv.put', 'php fenced', 2, $fence);
     fault(114, 'kv and files', 'board.strong.post', 'x', $fence);
-    wrote(call('lock.release', $name, 'bob'), ['released' => true]);
+    wrote(call('lock.release', $name, 'bob', $next['token']), ['released' => true]);
     same(call('kv.get', 'php fenced'), $answer + ['found' => true, 'value' => 1]);
     return 'locks, queues and tokens';
 };

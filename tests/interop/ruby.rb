@@ -442,7 +442,7 @@ def locks
   raise following.inspect unless following["granted"] && following["token"] > token
   fault(119, "token #{token} does not hold", "kv.put", "ruby fenced", 2, fence)
   fault(114, "kv and files", "board.strong.post", "x", fence)
-  wrote(call("lock.release", name, "bob"), { "released" => true })
+  wrote(call("lock.release", name, "bob", following["token"]), { "released" => true })
   same(call("kv.get", "ruby fenced"), answer.merge("found" => true, "value" => 1))
   "locks, queues and tokens"
 end

@@ -136,11 +136,10 @@ def reset_call(port):
 def key_calls(_):
     key, value = rng.choice("ab"), next(fresh)
     put = ("kv.put", [key, value], lambda result: lab.put(key, value, result))
-    acquire = ("lock.acquire", [key, "me", 60000, 60000], lambda result: expect(result["granted"]))
-    release = ("lock.release", [key, "me"], lambda result: expect(result["released"]))
+    acquire = ("lock.acquire", [key, "me", 100, 60000], lambda result: expect(result["granted"]))
     get = ("kv.get", [key], lambda result: lab.get(key, result))
     remove = ("kv.delete", [key], lambda result: lab.remove(key, result))
-    return rng.choice([[put], [put], [get], [get], [get, remove], [acquire, put, release]])
+    return rng.choice([[put], [put], [get], [get], [get, remove], [acquire, put]])
 
 
 def paxos_call(port, is_after_reset):

@@ -19,7 +19,6 @@ use synod::rpc::client::CallError;
 use synod::xmlrpc::Value;
 use tempfile::TempDir;
 
-use crate::support::http::post;
 use crate::support::nodes::{Nodes, address_of, fault};
 use crate::support::process::{Process, Running};
 use crate::support::shell::Shell;
@@ -169,42 +168,22 @@ fn a_holder_is_identified_by_token_not_by_name() {
 }
 
 #[test]
-fn a_lock_is_renewed_with_its_token_or_by_its_only_owner() {
+fn a_former_holder_with_the_same_owner_name_can_neither_renew_nor_release() {
     let fixture = Fixture::new();
-    let token = fixture.take("named", "web1");
-    let renew = |more: Vec<Value>| {
-        let params = [vec!["named".into(), "web1".into()], more].concat();
-        fixture.nodes.client(1).call::<_, LockAnswer>("lock.renew", &params)
-    };
-    assert_eq!(renew(vec![]).unwrap().token, Some(token));
-    let token = i64::try_from(token).unwrap();
-    let refused = fault(renew(vec![Value::Int(token + 1), Value::Int(1)]));
-    assert_eq!(refused.code, NOT_HOLDER.code, "{refused}");
-    let renewed = renew(vec![Value::Int(token)]).unwrap();
-    assert_eq!((renewed.granted, renewed.token), (true, u64::try_from(token).ok()));
-}
-
-#[test]
-fn renewing_without_a_token_is_refused_if_the_owner_has_several_grants() {
-    let fixture = Fixture::new();
-    let share = |owner: &str| {
-        let options = LockOptions { shared: Some(true), ..LockOptions::default() };
-        fixture.nodes.call::<LockAnswer>(0, "lock.acquire", &("named", owner, 600_000, 0, options)).token.unwrap()
-    };
-    // With JSON, because the Rust client cannot omit the token and still pass options.
-    let renew = |owner: &str, request: &str| -> serde_json::Value {
-        let call = serde_json::json!({"name": "named", "owner": owner, "options": {"request": request}}).to_string();
-        let response = post(fixture.nodes.ports.at(1), "/v1/lock.renew", &call, &["Content-Type: application/json"]);
-        serde_json::from_str(&response.body).unwrap()
-    };
-    let (first, second) = (share("web1"), share("web2"));
-    assert_eq!(renew("web2", "b/1")["token"], second);
-    assert_eq!(renew("web1", "a/1")["token"], first);
-    share("web1");
-    assert_eq!(renew("web1", "a/1")["token"], first, "a retry gets its first answer");
-    let (ambiguous, unknown) = (renew("web1", "a/2").to_string(), renew("web3", "c/1").to_string());
-    assert!(ambiguous.contains("'web1' has 2 grants"), "{ambiguous}");
-    assert!(unknown.contains("'web3' does not hold"), "{unknown}");
+    let former = fixture.take("named", "web1");
+    fixture.release("named", "web1", former);
+    let present = fixture.take("named", "web1");
+    let client = fixture.nodes.client(1);
+    for method in ["lock.release", "election.resign", "lock.renew"] {
+        let refused = fault(client.call::<_, Value>(method, &("named", "web1", former)));
+        assert_eq!(refused.code, NOT_HOLDER.code, "{method}: {refused}");
+        let refused = fault(client.call::<_, Value>(method, &("named", "web1")));
+        assert!(refused.code == -32602 || refused.string.contains("needs the token"), "{method}: {refused}");
+    }
+    fixture.enqueue(0, "named", "web1", "waiter/1".to_owned(), 100);
+    let _: Wrote = fixture.nodes.call(1, "lock.release", &("named", "web1"));
+    assert_eq!(fixture.row("named").map(|row| (row.token, row.queue)), Some((present, Vec::new())));
+    assert!(fixture.nodes.call::<LockAnswer>(1, "lock.renew", &("named", "web1", present)).granted);
 }
 
 #[test]

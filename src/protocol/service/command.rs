@@ -34,7 +34,9 @@ use crate::types::NodeId;
 use crate::values::MAX_VALUE_BYTES;
 
 /// The newest version of this format that this program knows. It also knows all earlier ones.
-pub const VERSION: u8 = 12;
+pub const VERSION: u8 = 13;
+/// The version from which a release without a token ends no grant. It adds no action.
+pub(super) const V13: u8 = 13;
 /// The version that adds [`Action::Skip`], and records the ID of the last item.
 pub(super) const V12: u8 = 12;
 /// The version from which every view of the acceptors has a fast ballot, however high the log index is. It adds no action.

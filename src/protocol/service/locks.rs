@@ -147,6 +147,8 @@ pub(super) struct ReleaseTarget<'a> {
     pub(super) token: Option<u64>,
     /// The calling client, if it has a request ID.
     pub(super) client: Option<&'a str>,
+    /// Whether only its token ends a grant. In entries before command version 13, the owner's name was enough.
+    pub(super) needs_token: bool,
 }
 
 /// All held locks and their queues.
@@ -251,17 +253,20 @@ impl Locks {
 
     /// Releases a lock or leaves its queue. Adds the waits that end as a result to `ended`.
     ///
-    /// Without a token, it releases the first of these that exists: the calling client's queue position, the owner's
-    /// grant, the owner's first queue position.
+    /// Without a token, it gives up the calling client's queue position, or else the owner's first one.
     pub(super) fn release(
         &mut self,
         now: Now,
         target: ReleaseTarget<'_>,
         ended: &mut Vec<EndedWait>,
     ) -> Result<Reply, Refusal> {
-        let ReleaseTarget { name, owner, token, client } = target;
+        let ReleaseTarget { name, owner, token, client, needs_token } = target;
         let (waits_for, waiter): (Arc<str>, Arc<str>) = (Arc::from(name), Arc::from(owner));
-        let held = self.owned_grant(name, owner, token);
+        let held = if needs_token && token.is_none() {
+            Err(self.not_holder(Arc::from(name), owner))
+        } else {
+            self.owned_grant(name, owner, token)
+        };
         let queued = if token.is_some() {
             None
         } else {
@@ -466,8 +471,12 @@ impl Locks {
         if let Some(grant) = grant.cloned() {
             return Ok((name, grant));
         }
+        Err(self.not_holder(name, owner))
+    }
+
+    fn not_holder(&self, name: Arc<str>, owner: &str) -> Refusal {
         let holder = self.holders(&name).next().map(|grant| (Arc::clone(&grant.owner), grant.token));
-        Err(Refusal::NotHolder { name, owner: Arc::from(owner), holder })
+        Refusal::NotHolder { name, owner: Arc::from(owner), holder }
     }
 
     /// The tickets of the waiters that can be granted the lock now: the first waiter, or a barrier's whole group.
@@ -542,11 +551,6 @@ impl Locks {
     /// The lock that a token holds.
     pub(super) fn lock_of_token(&self, token: u64) -> Option<&Arc<str>> {
         self.index.tokens.get(&token)
-    }
-
-    /// The number of grants that an owner has of a lock.
-    pub(super) fn grants_of(&self, name: &Arc<str>, owner: &str) -> usize {
-        self.holders(name).filter(|grant| *grant.owner == *owner).count()
     }
 
     /// Whether a grant or a waiter is bound to this session.

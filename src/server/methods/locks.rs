@@ -5,20 +5,18 @@ pub(super) mod waiting;
 use std::time::Duration;
 
 use synod_api::calls::{AnyWrote, WriteOptions, Wrote};
-use synod_api::faults::BAD_OPTION;
+use synod_api::faults::{BAD_OPTION, NOT_HOLDER};
 use synod_api::locks::{Acquire, List, LockAnswer, LockOptions, LockRow, Release, Renew, Steal};
 use synod_api::method::MAX_DEADLINE;
-use synod_protocol::ask::ClientRequest;
 use synod_protocol::service::command::Action;
 use synod_protocol::service::locks::{LockInfo, Share};
-use synod_protocol::service::reply::{LockStatus, Reply};
-use synod_protocol::service::request::{caller_key, request_key};
+use synod_protocol::service::reply::{LockStatus, Refusal, Reply};
 use synod_protocol::strong::Replica;
 use synod_xmlrpc::Fault;
 
 use self::waiting::{LockRequest, held_for_ms};
-use super::plan::{Caller, Method, NodeInfo, Plan, Then, Topic, deadline, ticks};
-use super::reads::{after_read, read, watch_log};
+use super::plan::{Caller, Method, NodeInfo, Plan, Then, Topic, ticks};
+use super::reads::{read, watch_log};
 use super::writes::write;
 
 impl Method for Acquire {
@@ -66,31 +64,8 @@ impl Method for Renew {
 
     fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<LockAnswer>, Fault> {
         let Self { name, owner, token, ttl_ms, options } = self;
-        let action = Action::LockRenew { name: &name, owner: &owner, token, ttl_ms };
-        let renew = write(&options, node_info, caller, action, lock_answer)?;
-        if token.is_some() {
-            return Ok(renew);
-        }
-        // Without a token, the state machine renews the owner's oldest grant, as it does in every version. If the owner
-        // has several grants, the call is ambiguous, so it is refused here before it reaches the log.
-        let (request, node_info) = (options.request.map(|request| caller_key(caller.name, &request)), *node_info);
-        Ok(after_read(
-            node_info,
-            ClientRequest::Read,
-            deadline(options.deadline_ms)?,
-            "nothing was written",
-            move |strong| {
-                let services = strong.services();
-                let request = request.as_deref().map(request_key).transpose()?;
-                let is_retry = request.is_some_and(|request| services.is_retry(&request));
-                match services.lock_grants_of(&name, &owner) {
-                grants @ 2.. if !is_retry => Err(BAD_OPTION.fault(format!(
-                    "'{owner}' has {grants} grants of lock '{name}'; nothing was changed; pass the token of the one to renew"
-                ))),
-                _ => Ok(renew),
-            }
-            },
-        ))
+        let action = Action::LockRenew { name: &name, owner: &owner, token: Some(token), ttl_ms };
+        write(&options, node_info, caller, action, lock_answer)
     }
 }
 
@@ -104,7 +79,8 @@ impl Method for Release {
                 .fault("the options shared, holders and together apply only to lock.acquire; nothing was done"));
         }
         let action = Action::LockRelease { name: &name, owner: &owner, token };
-        let released = write(&write_options(&options), node_info, caller, action, Reply::wrote)?;
+        let result = if token.is_some() { Reply::wrote } else { left_queue };
+        let released = write(&write_options(&options), node_info, caller, action, result)?;
         Ok(match (options.wait_ms, released) {
             (Some(wait_ms), Plan::Ask { ask, deadline_ticks, then }) => {
                 let for_ticks = ticks(Duration::from_millis(wait_ms).min(MAX_DEADLINE));
@@ -116,6 +92,19 @@ impl Method for Release {
             }
             (_, released) => released,
         })
+    }
+}
+
+/// The result of a release without a token. Its fault does not name the holder's token, which the caller would retry with.
+fn left_queue(reply: Reply) -> Result<Wrote, Fault> {
+    match reply {
+        Reply::Refused(Refusal::NotHolder { name, owner, holder: Some((holder, _)) }) if holder == owner => {
+            Err(NOT_HOLDER.fault(format!(
+                "'{owner}' is not waiting for lock '{name}', and a release needs the token of the grant; nothing was \
+                 changed; pass the token that the acquire has returned"
+            )))
+        }
+        reply => reply.wrote(),
     }
 }
 

@@ -260,7 +260,8 @@ impl PopulatedNode {
         let granted = cluster.setup("lock.acquire", r#"["hidden-lock", "hidden-lock", 600000]"#, "token");
         cluster.variables.insert("$foreign", granted["token"].clone());
         if !has_hidden_data {
-            cluster.setup("lock.release", r#"["hidden-lock", "hidden-lock"]"#, "released");
+            let release = format!(r#"["hidden-lock", "hidden-lock", {}]"#, granted["token"]);
+            cluster.setup("lock.release", &release, "released");
             return cluster;
         }
         for key in HIDDEN_KEYS {
