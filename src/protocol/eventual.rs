@@ -119,6 +119,7 @@ use super::recovery::state::Part;
 use super::registry::state::Persistent as _;
 use super::registry::{Protocol, Recoverable, Registered, Start, Steps};
 use super::types::{NodeId, RequestId};
+use crate::capacity::{self, Usage};
 
 /// The maximum increase of a node's clock per message.
 pub(crate) const MAX_LEAP: u64 = 1 << 20;
@@ -219,6 +220,11 @@ pub struct Eventual {
 }
 
 impl Steps for Eventual {
+    fn usage(&self) -> Vec<Usage> {
+let entries = capacity::EVENTUAL_POSTS.usage(self.board.len(), self.options.entries);
+vec![entries, capacity::EVENTUAL_BYTES.usage(self.board.bytes(), self.options.bytes)]
+    }
+
     fn on_tick(&mut self, out: &mut Out) {
         self.now_ticks += 1;
         if self.previous.is_some() && self.now_ticks.is_multiple_of(self.options.gossip_ticks.max(1)) {

@@ -38,6 +38,7 @@ pub mod mutants;
 pub mod answer;
 pub mod ask;
 pub mod bully;
+pub mod capacity;
 pub mod clock;
 pub mod cluster;
 mod config;

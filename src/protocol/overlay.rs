@@ -64,6 +64,7 @@ use super::recovery::state::Part;
 use super::registry::{Protocol, Recoverable, Start, Steps};
 use super::types::{NodeId, RequestId, Value};
 use super::wire::alone;
+use crate::capacity::{self, Usage};
 
 /// The maximum number of nodes in a route.
 pub const MAX_HOPS: usize = 64;
@@ -398,6 +399,13 @@ pub struct Overlay {
 }
 
 impl Steps for Overlay {
+    fn usage(&self) -> Vec<Usage> {
+// Each store has its own limits, so the fullest one counts.
+let sizes = [self.chord.size(), self.flood.size(), self.index.size()];
+let (keys, bytes) = sizes.into_iter().fold((0, 0), |most, size| (most.0.max(size.0), most.1.max(size.1)));
+vec![capacity::OVERLAY_KEYS.usage(keys, items::MAX_KEYS), capacity::OVERLAY_BYTES.usage(bytes, items::MAX_BYTES)]
+    }
+
     fn on_tick(&mut self, out: &mut Out) {
         self.chord.on_tick(out);
         self.flood.on_tick(out);

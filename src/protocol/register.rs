@@ -86,6 +86,7 @@ use super::recovery::state::Part;
 use super::registry::state::Persistent as _;
 use super::registry::{Protocol, Recoverable, Registered, Start, Steps};
 use super::types::{NodeId, RequestId, Value};
+use crate::capacity::{self, Usage};
 
 /// The longest name of a register, in bytes.
 pub const MAX_NAME_BYTES: usize = synod_api::method::limits::REGISTER_NAME_BYTES;
@@ -394,6 +395,11 @@ impl Register {
 }
 
 impl Steps for Register {
+    fn usage(&self) -> Vec<Usage> {
+let registers = capacity::REGISTERS.usage(self.durable.registers.len(), self.options.registers);
+vec![registers, capacity::REGISTER_BYTES.usage(self.bytes, self.options.bytes)]
+    }
+
     fn on_tick(&mut self, out: &mut Out) {
         self.now_ticks += 1;
         let now = self.now_ticks;

@@ -103,6 +103,7 @@ use serde::{Deserialize, Serialize};
 use sessions::{Session, SessionInfo, Sessions};
 pub use synod_api::{calls, elections, endpoints, outcome};
 
+use crate::capacity::{self, Usage};
 use crate::cluster::View;
 
 /// All services of a node. A clone shares its data with the original and is cheap: use one to write a snapshot on
@@ -444,6 +445,17 @@ impl Services {
     #[must_use]
     pub fn retired(&self) -> &crate::paxos::retirement::Prefixes {
         &self.state.ext.instances.retired
+    }
+
+    /// The usage of the services' capacities.
+    pub(crate) fn usage(&self) -> Vec<Usage> {
+        let (State { board, files, locks, ext, .. }, KvUsage { used, limits }) = (&*self.state, self.kv_usage());
+        let mut all = vec![capacity::KEYS.usage(used.keys, limits.keys), capacity::KEY_BYTES.usage(used.bytes, limits.bytes)];
+        all.extend(board.usage(&self.limits));
+        all.extend(files.usage(&self.limits));
+        all.extend(locks.usage(&self.limits));
+        all.push(ext.sessions.usage());
+        all
     }
 
     /// Whether clients have stored anything.

@@ -92,6 +92,7 @@ use super::recovery::state::{BootId, Part};
 use super::registry::state::{Change, Rows};
 use super::registry::{Protocol, Recoverable, Registered, Start, Steps};
 use super::types::{NodeId, RequestId};
+use crate::capacity::{self, Usage};
 
 /// The protocol's name.
 const NAME: &str = "tpc";
@@ -460,6 +461,10 @@ impl Tpc {
 }
 
 impl Steps for Tpc {
+    fn usage(&self) -> Vec<Usage> {
+vec![capacity::ACCOUNTS.usage(self.durable.accounts.len(), MAX_ACCOUNTS)]
+    }
+
     fn on_tick(&mut self, out: &mut Out) {
         // If an initial member starts without any rows, its disk must have been wiped.
         if self.started_empty && self.initial_members.contains(self.id) {

@@ -2,6 +2,7 @@
 //!
 //! These tests assert no timings; `benches/stalls.py` measures how long each method occupies the driver.
 
+mod capacities;
 mod every_method;
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};

@@ -1,10 +1,12 @@
 //! The checks of `synod doctor`. Each is one [`Rule`], a pure function of the collected [`Observation`].
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::Serialize;
-use synod::api::{InstanceUsage, Problem, Status, StrongStatus};
+use synod::api::{Problem, Status, StrongStatus};
+use synod::protocol::capacity::{CAPACITIES, Capacity, Usage};
 use synod::node::FreeSpace;
 use synod::node::status::EMPTY_ADVICE;
 use synod::protocol::recovery::state::{Corruption, Part};
@@ -352,15 +354,15 @@ pub(crate) const RULES: [Rule; 38] = [
         name: "limits",
         severity: Severity::Warning,
         meaning: "80 % of a storage limit is used",
-        check: limits,
-        advice: "delete keys, or raise the limit with 'limits' in the shell, before writes are rejected",
+        check: |observation| nearly_full(observation, |capacity| !is_of_paxos(capacity)),
+        advice: "make room before writes are rejected; 'limits' in the shell shows the limits that can be raised",
     },
     Rule {
         name: "instances",
         severity: Severity::Warning,
         meaning: "80 % of a limit on Paxos instances is used",
-        check: instances,
-        advice: "raise the limit with 'limits' in the shell, or 'retire' a prefix, before proposals are rejected",
+        check: |observation| nearly_full(observation, is_of_paxos),
+        advice: "make room before proposals are rejected; the shell has the commands 'limits' and 'retire'",
     },
     Rule {
         name: "certificate",
@@ -638,29 +640,24 @@ fn slow_syncs(metrics: &Metrics) -> Option<String> {
     (slow > all * MAX_SLOW_FRACTION).then(|| format!("took more than {SLOW_SYNC} s for {slow} of {all} fsyncs"))
 }
 
-/// Checks the usage of the limits. Keys are replicated, so only the node with the highest applied index is checked.
-fn limits(observation: &Observation) -> Vec<String> {
-    let newest = logs(observation).max_by_key(|(_, log)| log.applied);
-    newest.and_then(|(_, log)| log.kv.nearly_full()).into_iter().collect()
+/// Reports each capacity that is nearly used up, once, at the node that has used most of it.
+fn nearly_full(observation: &Observation, is_checked: impl Fn(&Capacity) -> bool) -> Vec<String> {
+    let mut findings = Vec::new();
+    for capacity @ Capacity { metric, what, remedy } in CAPACITIES.iter().filter(|capacity| is_checked(capacity)) {
+        let usages = reachable(observation).filter_map(|(node, report)| {
+            let (used, limit) = (report.metrics.get(metric)?, report.metrics.get(&format!("{metric}_limit"))?);
+            Some((node.id, capacity.usage(used as u64, limit as u64)))
+        });
+        let fullest = usages.filter(|(_, usage)| usage.is_alarming()).min_by_key(|(_, usage)| Reverse(usage.used));
+        if let Some((node, Usage { used, limit, .. })) = fullest {
+            findings.push(format!("node {node} has {used} of {limit} {what} ({})", remedy.replace('`', "")));
+        }
+    }
+    findings
 }
 
-fn instances(observation: &Observation) -> Vec<String> {
-    let count =
-        each(observation, |report| Some(format!("reports that {}", report.status.instance_usage()?.nearly_full()?)));
-    let bytes =
-        each(observation, |report| Some(format!("reports that {}", report.status.instance_bytes?.nearly_full()?)));
-    let [pinned, prefixes] = [
-        ("synod_paxos_pinned_instances", "instances that must stay in memory, such as those of failed proposals"),
-        ("synod_paxos_retired_prefixes", "retired prefixes, a fixed limit; a shorter prefix replaces the longer ones"),
-    ]
-    .map(|(metric, what)| {
-        each(observation, |report| {
-            let (used, limit) = (report.metrics.get(metric)?, report.metrics.get(&format!("{metric}_limit"))?);
-            InstanceUsage { used: used as u64, limit: limit as u64 }.nearly_full()?;
-            Some(format!("has {used} of {limit} {what}"))
-        })
-    });
-    [count, bytes, pinned, prefixes].concat()
+fn is_of_paxos(capacity: &Capacity) -> bool {
+    capacity.metric.starts_with("synod_paxos_")
 }
 
 fn certificate(report: &NodeReport) -> Option<String> {

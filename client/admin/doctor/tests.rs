@@ -24,6 +24,10 @@ synod_disk_wal_fsync_duration_seconds_count 1000
 synod_disk_free_inodes 500
 synod_disk_inodes 1000
 synod_network_peer_unanswered_seconds{To=\"2\"} 1.5
+synod_kv_keys 0
+synod_kv_keys_limit 10000000
+synod_paxos_instances 0
+synod_paxos_instances_limit 10
 synod_paxos_files_paused 0
 synod_paxos_pinned_instances 79
 synod_paxos_pinned_instances_limit 100
@@ -357,14 +361,14 @@ const CASES: &[Case] = &[
         "more than 0.256 s for 20 of 1000 fsyncs",
     ),
     (
-        |observation| (0..3).for_each(|node| log(observation, node).kv.used.keys = 8_000_000),
+        |observation| (0..3).for_each(|node| set(&mut report(observation, node).metrics, "synod_kv_keys", 8_000_000)),
         &["limits"],
-        "use 8000000 of 10000000 keys: delete",
+        "has 8000000 of 10000000 keys (delete",
     ),
     (
-        |observation| _ = report(observation, 0).status.counters.insert("instances".to_owned(), 8),
+        |observation| set(&mut report(observation, 0).metrics, "synod_paxos_instances", 8),
         &["instances"],
-        "8 of 10 Paxos instances are in use: raise",
+        "8 of 10 Paxos instances (retire",
     ),
     (
         |observation| report(observation, 0).status.certificate_expiry_s = Some(3 * 86_400 + 5),

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Host, Out};
+use crate::capacity::Usage;
 use crate::types::NodeId;
 
 /// A problem that a node reports for an operator to solve.
@@ -56,6 +57,15 @@ impl Problem {
 }
 
 impl Host {
+    /// The usage of all capacities of the protocols that this node runs.
+    #[must_use]
+    pub fn usage(&self) -> Vec<Usage> {
+        let mut all = self.paxos.usage().to_vec();
+        all.extend(self.strong.iter().flat_map(|strong| strong.services().usage()));
+        all.extend(self.registered.each().flat_map(|protocol| protocol.usage()));
+        all
+    }
+
     /// Runs the checks that detect operators' mistakes. The driver of a complete node calls this after each tick.
     pub fn supervise(&mut self, out: &mut Out) {
         // Runs first, because it may change the addresses to probe.

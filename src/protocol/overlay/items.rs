@@ -32,6 +32,11 @@ impl Items {
         self.version(key).map(|version| version.stamp)
     }
 
+    /// The number of keys, including removed ones, and their bytes.
+    pub(super) fn size(&self) -> (usize, usize) {
+        (self.versions.len(), self.bytes)
+    }
+
     /// Whether this version fits within the limits. A removal that replaces another version always fits.
     #[must_use]
     pub(crate) fn has_room(&self, item: &Item) -> bool {

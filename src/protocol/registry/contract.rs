@@ -5,6 +5,7 @@ use std::fmt;
 use rand_pcg::Pcg64Mcg;
 
 use super::state::Persistent;
+use crate::capacity::Usage;
 use crate::Out;
 use crate::description::Description;
 use crate::quorum::{Configuration, Members};
@@ -32,6 +33,9 @@ pub struct Start<'a> {
 pub trait Steps: fmt::Debug {
     /// One tick (10 ms) has passed.
     fn on_tick(&mut self, out: &mut Out);
+
+    /// The usage of the protocol's capacities.
+    fn usage(&self) -> Vec<Usage>;
 
     /// Sets the current members. Called before every tick, if the node has a replicated log.
     fn meet(&mut self, _members: &Members, _out: &mut Out) {}

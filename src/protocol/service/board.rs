@@ -14,6 +14,7 @@ use super::kv::{Page, page};
 use super::limits::{Limits, check_limit};
 use super::reply::{Notice, Position, Refusal, Reply, Resource};
 use super::table::{Rows, Table};
+use crate::capacity::{self, Usage};
 
 #[cfg(test)]
 mod tests;
@@ -71,6 +72,10 @@ impl journal::Event for BoardEvent {
 }
 
 impl Board {
+    pub(super) fn usage(&self, limits: &Limits) -> [Usage; 2] {
+        [capacity::POSTS.usage(self.posts.len(), limits.posts), capacity::POST_BYTES.usage(self.bytes, limits.board_bytes)]
+    }
+
     pub(super) fn post(
         &mut self,
         at: Position,

@@ -14,6 +14,7 @@ use super::journal::{self, Journal};
 use super::limits::{Limits, check_limit};
 use super::reply::{Position, Refusal, Reply, Resource};
 use super::table::{Rows, Table};
+use crate::capacity::{self, Usage};
 
 #[cfg(test)]
 mod tests;
@@ -120,6 +121,10 @@ pub(super) struct Files {
 }
 
 impl Files {
+    pub(super) fn usage(&self, limits: &Limits) -> [Usage; 2] {
+        [capacity::FILES.usage(self.files.len(), limits.files), capacity::FILE_BYTES.usage(self.counted, limits.files_bytes)]
+    }
+
     pub(super) fn create(&mut self, at: Position, name: &str, limits: &Limits) -> Result<Reply, Refusal> {
         let name: Arc<str> = Arc::from(name);
         if self.files.get(&name).is_some() {

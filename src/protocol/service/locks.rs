@@ -47,6 +47,7 @@ use super::limits::{Limits, check_limit};
 use super::queues::Items;
 use super::reply::{LockStatus, Position, Refusal, Reply, Resource};
 use super::table::{Rows, Table};
+use crate::capacity::{self, Usage};
 
 mod deadlock;
 mod index;
@@ -447,6 +448,12 @@ impl Locks {
     }
 
     /// The number of all grants.
+    pub(super) fn usage(&self, limits: &Limits) -> [Usage; 4] {
+        let [items, item_bytes] = self.shared.items.usage(limits);
+        let grants = capacity::GRANTS.usage(self.grant_count(), limits.locks);
+        [grants, capacity::WAITERS.usage(self.queue.len(), limits.waiters), items, item_bytes]
+    }
+
     fn grant_count(&self) -> u64 {
         self.held.len() + self.shared.grants.len()
     }

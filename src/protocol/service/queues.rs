@@ -20,6 +20,7 @@ use xxhash_rust::xxh64::Xxh64;
 use super::limits::{Limits, check_limit};
 use super::reply::{Refusal, Resource};
 use super::table::{Rows, Table};
+use crate::capacity::{self, Usage};
 use crate::types::Value;
 
 #[cfg(test)]
@@ -90,6 +91,10 @@ fn bytes((name, _): &ItemKey, value: &Value) -> u64 {
 }
 
 impl Items {
+    pub(super) fn usage(&self, limits: &Limits) -> [Usage; 2] {
+        [capacity::ITEMS.usage(self.rows.len(), limits.items), capacity::ITEM_BYTES.usage(self.index.bytes, limits.items_bytes)]
+    }
+
     pub(super) fn put(&mut self, id: u64, name: &Arc<str>, value: &str, limits: &Limits) -> Result<(), Refusal> {
         let (item_key, value) = ((Arc::clone(name), id), Value::new(value));
         check_limit(Resource::Items, self.rows.len() + 1, limits.items)?;

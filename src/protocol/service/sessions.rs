@@ -25,6 +25,7 @@ use super::limits::{Limits, check_limit};
 use super::locks::{Now, Span};
 use super::reply::{Position, Refusal, Reply, Resource};
 use super::table::{Rows, Table};
+use crate::capacity::{self, Usage};
 
 #[cfg(test)]
 pub(crate) mod tests;
@@ -108,6 +109,10 @@ impl Idle {
 }
 
 impl Sessions {
+    pub(super) fn usage(&self) -> Usage {
+        capacity::SESSIONS.usage(self.open.len(), Limits::SESSIONS)
+    }
+
     pub(super) fn open(
         &mut self,
         at: Position,

@@ -100,7 +100,8 @@ fn to_fault(me: NodeId, name: &str, failure: &Failure) -> Fault {
             names(stored)
         )),
         Failure::Full => FULL.fault(format!(
-            "{me} has reached its register limit, or the timestamps of '{name}' are exhausted; nothing was written"
+            "{me} has reached its register limit, or the timestamps of '{name}' are exhausted; nothing was written; \
+             'synod doctor' shows the limit; reuse a register, or store the value as a key"
         )),
         Failure::NoRoom => disk_full(me, "nothing was written"),
         Failure::Restarted => {

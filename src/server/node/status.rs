@@ -36,10 +36,8 @@ pub(crate) struct Snapshot {
     pub instances_total: usize,
     /// The size of the learned values, and its limit.
     pub instance_bytes: synod_protocol::paxos::limit::ByteUsage,
-    /// The instances that must stay in memory, and their limit.
-    pub pinned_instances: synod_protocol::paxos::limit::InstanceUsage,
-    /// The number of retired prefixes.
-    pub retired_prefixes: usize,
+    /// The usage of all capacities.
+    pub usage: Vec<synod_protocol::capacity::Usage>,
     /// Whether decided files or the journal cannot be written, for example because only the disk's reserve is left.
     pub are_files_paused: bool,
     /// The number of instances with a learned value.

@@ -4,14 +4,16 @@ use synod_api::method::limits::{LIMITS, Limit, Unit};
 use synod_api::method::{MAX_DEADLINE, Role};
 use synod_protocol::faults::FAULTS;
 use synod_protocol::log::members::{MAX_ADDRESS, MAX_MEMBERS};
-use synod_protocol::overlay::{self, items};
+use synod_protocol::capacity::{CAPACITIES, Capacity};
+use synod_protocol::host::{self, Host};
+use synod_protocol::quorum::Members;
 use synod_protocol::paxos::wire::CALLS;
 use synod_protocol::service::kv::history::HistoryLimits;
 use synod_protocol::service::kv::limits::KvLimits;
 use synod_protocol::service::limits::Limits;
 use synod_protocol::service::txn;
-use synod_protocol::types::Instance;
-use synod_protocol::{paxos, register, values};
+use synod_protocol::types::{Instance, NodeId};
+use synod_protocol::{overlay, register, registry, values};
 use synod_testkit::golden_tables;
 use synod_xmlrpc as xmlrpc;
 
@@ -28,6 +30,7 @@ fn doc_tables_match_the_definitions() {
         "src/server/rpc/methods.rs" => methods(wanted == "lab"),
         "src/api/faults.rs" => faults(),
         "src/protocol/service/limits.rs" => limits(),
+        "src/protocol/capacity.rs" => capacities(),
         "src/api/method/limits.rs" => parameter_limits(),
         _ => panic!("there are no definitions for a table in {path}"),
     });
@@ -99,22 +102,40 @@ fn faults() -> String {
     format!("| fault | outcome | meaning |\n|---|---|---|\n{}", rows.collect::<String>())
 }
 
-/// Generates the table of limits. The code names every field, so adding a limit without adding its row fails to
-/// compile.
+/// Generates the table of capacities, with the limits of a new node.
+fn capacities() -> String {
+    let id = NodeId::new(1).unwrap();
+    let options = host::Options {
+        strong: Some(Default::default()),
+        registry: registry::Options::all(),
+        ..host::Options::default()
+    };
+    let usage = Host::new(id, Members::new([id]).unwrap(), options, Default::default(), 1).usage();
+    assert_eq!(usage.len(), CAPACITIES.len());
+    let row = |capacity @ Capacity { metric, what, remedy }: &Capacity| {
+        let limit = usage.iter().find(|usage| usage.capacity == *capacity).unwrap().limit;
+        let limit = if what.starts_with("bytes") { bytes(limit) } else { count(limit) };
+        format!("| {what} | {limit} | `{metric}` | {remedy} |\n")
+    };
+    format!("| what | at most | metric | remedy |\n|---|---|---|---|\n{}", CAPACITIES.iter().map(row).collect::<String>())
+}
+
+/// Generates the table of the other limits. The code names every field, so a new limit fails to compile until it has a
+/// row here or among the capacities.
 fn limits() -> String {
     let Limits {
         name_bytes,
         key_bytes,
         text_bytes,
-        posts,
-        board_bytes,
-        files,
+        posts: _,
+        board_bytes: _,
+        files: _,
         file_bytes,
-        files_bytes,
-        locks,
-        waiters,
-        items,
-        items_bytes,
+        files_bytes: _,
+        locks: _,
+        waiters: _,
+        items: _,
+        items_bytes: _,
         lock_ms,
         clients,
         clients_bytes,
@@ -122,28 +143,20 @@ fn limits() -> String {
         events,
         events_bytes,
     } = Limits::default();
-    let KvLimits { keys, bytes: kv_bytes, value_bytes } = KvLimits::default();
+    let KvLimits { keys: _, bytes: _, value_bytes } = KvLimits::default();
     let request = xmlrpc::Limits::default();
     let both = |number: u64, of: u64| format!("{}, and {} in all", count(number), bytes(of));
     let rows = [
         ("a proposed value", bytes(values::MAX_VALUE_BYTES)),
         ("an instance name", bytes(Instance::MAX_BYTES)),
-        ("instances, unless `kv.set_limits` sets another limit", count(paxos::Options::default().max_instances)),
         ("a key", bytes(key_bytes)),
         ("the value of a key, unless `kv.set_limits` sets less", bytes(value_bytes)),
-        ("keys, unless `kv.set_limits` sets another limit", both(keys, kv_bytes)),
         ("a transaction, and what it reads", format!("{}, and {}", bytes(txn::MOST_BYTES), bytes(Limits::PAGE_BYTES))),
         ("comparisons in a transaction, and operations in each branch", count(txn::MOST)),
         ("key history, unless `kv.set_limits` sets another limit", history_limits(HistoryLimits::default())),
         ("a post, or one append to a file", bytes(text_bytes)),
-        ("posts on the board", both(posts, board_bytes)),
         ("a file", bytes(file_bytes)),
-        ("files", both(files, files_bytes)),
         ("the name of a file, a lock, an owner or a client", bytes(name_bytes)),
-        ("held locks", count(locks)),
-        ("lock waiters", count(waiters)),
-        ("items in queues", both(items, items_bytes)),
-        ("open sessions", count(Limits::SESSIONS)),
         ("keys of one session", count(Limits::PAGE as u64)),
         ("the TTL of a key", format!("{} days", Limits::KEY_MS / 86_400_000)),
         ("the TTL of a lock or session, and a wait for a lock", format!("{} hours", lock_ms / 3_600_000)),
@@ -154,9 +167,9 @@ fn limits() -> String {
         ("the name of a register", bytes(register::MAX_NAME_BYTES)),
         ("the value of a register", bytes(register::MAX_VALUE_BYTES)),
         ("a key of an overlay", bytes(overlay::Key::MAX_BYTES)),
-        ("keys of an overlay on one node", both(items::MAX_KEYS as u64, items::MAX_BYTES as u64)),
         ("members of a cluster", count(MAX_MEMBERS)),
         ("`deadline_ms` and `timeout_ms`", format!("{} seconds", MAX_DEADLINE.as_secs())),
+        ("unfinished request bodies of all clients", bytes(synod_http::Options::default().client_body_bytes)),
         ("a request", format!("{} values, and {} in all", count(request.values), bytes(request.body_bytes))),
         ("the address of a member", bytes(MAX_ADDRESS)),
         ("an entry of the replicated log", bytes(MAX_ENTRY_BYTES)),

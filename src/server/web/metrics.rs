@@ -9,9 +9,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, UNIX_EPOCH};
 
 use rustix::time::{ClockId, clock_gettime};
-use synod_protocol::paxos::retirement::MAX_PREFIXES;
 use synod_protocol::recovery::state::Corruption;
-use synod_protocol::service::kv::limits::KvUsage;
+use synod_protocol::capacity::{Capacity, Usage};
 use synod_protocol::strong::status::StrongStatus;
 use synod_store::headroom::Headroom;
 
@@ -45,8 +44,8 @@ pub(super) fn text(handle: &Handle, streams: usize, is_ready: impl FnOnce() -> b
     );
     if let Some(log) = &snapshot.strong {
         server(&mut out, handle, log, &snapshot.counters);
-        keys(&mut out, log.kv);
     }
+    snapshot.usage.iter().for_each(|usage| capacity(&mut out, usage));
     disk(&mut out, handle, &snapshot);
     network(&mut out, handle, &snapshot);
     access(&mut out, handle.access.counts());
@@ -83,15 +82,10 @@ fn server(out: &mut Exposition, handle: &Handle, log: &StrongStatus, counters: &
     }
 }
 
-fn keys(out: &mut Exposition, KvUsage { limits, used }: KvUsage) {
-    for (name, help, value) in [
-        ("keys", "Number of keys.", used.keys),
-        ("keys_limit", "Maximum number of keys.", limits.keys),
-        ("bytes", "Bytes of all keys and values.", used.bytes),
-        ("bytes_limit", "Maximum bytes of all keys and values.", limits.bytes),
-    ] {
-        out.gauge(&format!("synod_kv_{name}"), help, value);
-    }
+fn capacity(out: &mut Exposition, Usage { capacity, used, limit }: &Usage) {
+    let Capacity { metric, what, .. } = capacity;
+    out.gauge(metric, &format!("Number of {what}."), used);
+    out.gauge(&format!("{metric}_limit"), &format!("Maximum number of {what}."), limit);
 }
 
 fn disk(out: &mut Exposition, handle: &Handle, snapshot: &Snapshot) {
@@ -192,13 +186,6 @@ fn paxos(out: &mut Exposition, handle: &Handle, snapshot: &Snapshot) {
         ("decisions_total", COUNTER, "Instances whose chosen value was learned.", decisions),
         ("fast_decisions_total", COUNTER, "Learned values that were chosen in a fast ballot.", fast_decisions),
         ("messages_received_total", COUNTER, "Messages from peers and guests, in all protocols.", messages_in),
-        ("instances", GAUGE, "Instances with an accepted or learned value.", snapshot.instances_total as u64),
-        ("bytes", GAUGE, "Bytes of the learned names and values.", snapshot.instance_bytes.used),
-        ("bytes_limit", GAUGE, "Maximum bytes of the learned names and values.", snapshot.instance_bytes.limit),
-        ("retired_prefixes", GAUGE, "Retired prefixes.", snapshot.retired_prefixes as u64),
-        ("retired_prefixes_limit", GAUGE, "Maximum number of retired prefixes.", MAX_PREFIXES as u64),
-        ("pinned_instances", GAUGE, "Instances that must stay in memory.", snapshot.pinned_instances.used),
-        ("pinned_instances_limit", GAUGE, "Maximum number of pinned instances.", snapshot.pinned_instances.limit),
         (
             "files_paused",
             GAUGE,
@@ -210,9 +197,6 @@ fn paxos(out: &mut Exposition, handle: &Handle, snapshot: &Snapshot) {
         ("ballots_running", GAUGE, "Ballots in progress.", snapshot.ballots_running as u64),
     ] {
         out.metric(&format!("synod_paxos_{name}"), kind, help, &[], value);
-    }
-    if let Some(limit) = snapshot.strong.as_ref().and_then(|log| log.instance_limit) {
-        out.gauge("synod_paxos_instances_limit", "Maximum number of instances.", limit);
     }
 }
 

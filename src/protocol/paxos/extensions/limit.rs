@@ -14,6 +14,7 @@ use synod_xmlrpc::any_u64;
 use super::archive;
 use crate::Out;
 use crate::ask::ClientResult;
+use crate::capacity::{self, Usage, is_alarming};
 use crate::paxos::{Outcome, Paxos};
 use crate::types::{Instance, Value};
 
@@ -24,12 +25,6 @@ pub(crate) const MAX_INSTANCES: u64 = 1_000_000_000;
 /// The default limit on the bytes of learned values. `MAX_BYTES` is the highest limit that can be set.
 pub(crate) const DEFAULT_BYTES: u64 = 8 << 30;
 pub(crate) const MAX_BYTES: u64 = 1 << 40;
-/// The usage at which the alarm is raised.
-const ALARM_PERCENT: u128 = 80;
-
-fn is_alarming(used: u64, limit: u64) -> bool {
-    u128::from(used) * 100 >= u128::from(limit) * ALARM_PERCENT
-}
 
 /// The size of a node's learned values, and the limit on it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -162,6 +157,17 @@ impl Paxos {
     pub fn pinned_instances(&self) -> InstanceUsage {
         let used = if self.options.archive { self.open_count() } else { self.instances.len() };
         InstanceUsage { used: used as u64, limit: self.instance_limit().max(self.options.max_instances) as u64 }
+    }
+
+    /// The usage of the capacities for instances.
+    pub(crate) fn usage(&self) -> [Usage; 4] {
+        let (bytes, pinned) = (self.byte_usage(), self.pinned_instances());
+        [
+            capacity::INSTANCES.usage(self.used_instances(), self.instance_limit()),
+            capacity::INSTANCE_BYTES.usage(bytes.used, bytes.limit),
+            capacity::PINNED.usage(pinned.used, pinned.limit),
+            capacity::RETIRED.usage(self.retired().iter().len(), super::retirement::MAX_PREFIXES),
+        ]
     }
 
     fn instance_limit(&self) -> usize {
