@@ -125,9 +125,9 @@ install_debian() {
   DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
 }
 
-# Installs what tests/slow needs. Its tests kill nodes at a sync with strace.
+# Installs what tests/slow needs. Its tests kill nodes at a sync with strace, and put real proxies between them.
 install_for_slow_tests() {
-  install_debian strace btrfs-progs || return
+  install_debian strace btrfs-progs iproute2 nginx-light haproxy || return
   command -v cargo-nextest || micromamba create --yes --quiet --prefix "$cache/nextest-$nextest" \
     --override-channels --channel conda-forge "cargo-nextest=$nextest"
 }

@@ -146,6 +146,27 @@ impl BodyDecoder {
     }
 }
 
+/// An incremental decoder of a chunked body, for the responses that a node reads.
+#[derive(Debug)]
+pub struct ChunkedBody(BodyDecoder);
+
+impl ChunkedBody {
+    /// A decoder for a body of at most this size.
+    pub fn new(max_bytes: usize) -> Self {
+        Self(BodyDecoder::new(Framing::Chunked, max_bytes))
+    }
+
+    /// Moves body bytes from the start of `input` to `body`. Returns whether the body is complete.
+    ///
+    /// # Errors
+    /// The chunks are malformed, or the body is too large.
+    pub fn decode(&mut self, input: &mut Vec<u8>, body: &mut Vec<u8>) -> Result<bool, &'static str> {
+        let used = self.0.feed(input, body).map_err(|refusal| refusal.why)?;
+        input.drain(..used);
+        Ok(self.0.done())
+    }
+}
+
 /// Moves up to `left` bytes from `input` to `body`, and returns how many.
 fn take(input: &[u8], left: usize, body: &mut Vec<u8>) -> usize {
     let count = input.len().min(left);

@@ -14,12 +14,12 @@ use std::{io, mem};
 use tiny_http::{HTTPVersion, Method};
 
 use super::body::{BodyDecoder, Framing};
+use super::budget::{BodyBudget, Charge};
 use super::buffered::{self, BufferedSocket, SocketError};
 use super::connection_table::{ConnectionSlot, SlotKind, counted_address};
 use super::current_call;
 use super::deferred::{ReplySender, ReplyState};
-use super::gzip;
-use super::head::{Head, Plan};
+use super::head::{Head, Plan, UNKNOWN_HOST};
 use super::parked::{EvictionRank, ParkInfo};
 use super::poller::{Poller, Served};
 use super::reply::{ALLOW, REFUSAL, Refusal, Reply, ReplyOptions};
@@ -27,9 +27,9 @@ use super::session::Session;
 use super::shutdown::Wait;
 use super::socket::INLINE_WAIT;
 use super::unsent::Unsent;
-use super::{Options, RefusalForm, Request, STREAM_POLL_INTERVAL, Service, Stream};
+use super::{Options, RefusalForm, Request, STREAM_POLL_INTERVAL, Service, Stream, gzip, owner};
 
-/// A connection frees a body buffer above this size between calls, in bytes.
+/// A body buffer above this many bytes counts against the budget, and is freed between calls.
 const MAX_IDLE_BUFFER_BYTES: usize = 16 << 10;
 /// A client that has transferred this many bytes in one phase counts as fast. Its dedicated thread then waits on the
 /// socket instead of parking the connection.
@@ -48,10 +48,10 @@ const LINGER: Duration = Duration::from_secs(1);
 /// Replaces [`LINGER`] during a shutdown. It is long enough to receive a request that the client sent before it saw the
 /// server's last reply.
 const LINGER_AT_CLOSING: Duration = Duration::from_millis(100);
-/// The shortest interval between two reports of a request body's progress.
-const REPORT_INTERVAL: Duration = Duration::from_millis(200);
 /// The idle timeout during a shutdown.
 const IDLE_TIMEOUT_AT_CLOSING: Duration = Duration::from_millis(50);
+
+const NO_ROOM: Refusal = Refusal { status: 503, why: "too many large requests are arriving; nothing was done" };
 
 /// The state of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,8 +77,6 @@ struct Incoming {
     head: Head,
     plan: Plan,
     decoder: BodyDecoder,
-    /// When the next report of the body's progress is due, if the client wants such reports.
-    report_at: Option<Instant>,
 }
 
 /// A client connection. At any time it is owned either by the poller or by the one thread that serves it.
@@ -87,6 +85,7 @@ pub(super) struct Connection {
     peer: SocketAddr,
     /// The name in the client's certificate.
     certified: Option<Arc<str>>,
+    is_of_other_user: bool,
     options: Arc<Options>,
     service: Arc<dyn Service>,
     reply_sender: Arc<ReplySender>,
@@ -102,6 +101,9 @@ pub(super) struct Connection {
     /// allocation.
     incoming: Option<Incoming>,
     body: Vec<u8>,
+    budget: Arc<BodyBudget>,
+    /// Present while `body` is large.
+    charge: Option<Charge>,
     reply_options: ReplyOptions,
     /// While a reply is being sent, this adds its size to the server's total of unsent bytes.
     unsent: Option<Unsent>,
@@ -150,24 +152,27 @@ impl Connection {
     ///
     /// # Errors
     ///
-    /// No TLS session can be created.
+    /// The socket has no address, or no TLS session can be created.
     pub(super) fn open(
         stream: Arc<TcpStream>,
         peer: SocketAddr,
         options: Arc<Options>,
         service: Arc<dyn Service>,
         poller: Arc<Poller>,
+        budget: Arc<BodyBudget>,
         slot: ConnectionSlot,
     ) -> io::Result<Box<Self>> {
         let session = options.tls.as_ref().map(|tls| Session::accept(tls.config()).map(Arc::new)).transpose()?;
         let phase = if session.is_some() { Phase::Handshake } else { Phase::Idle };
         let socket = BufferedSocket::new(Arc::clone(&stream), session.clone());
+        let is_of_other_user = options.identifies_users && !owner::is_own_or_root(peer, stream.local_addr()?);
         let now = Instant::now();
         let reply_sender = Arc::new(ReplySender::new(slot.id(), stream, session, poller));
         Ok(Box::new(Self {
             socket,
             peer,
             certified: None,
+            is_of_other_user,
             options,
             service,
             reply_sender,
@@ -178,6 +183,8 @@ impl Connection {
             credited: 0,
             incoming: None,
             body: Vec::new(),
+            budget,
+            charge: None,
             reply_options: REFUSAL,
             refusal_form: Reply::line,
             calls: 0,
@@ -221,7 +228,7 @@ impl Connection {
     pub(super) fn rest(&mut self) {
         self.socket.free();
         if self.phase != Phase::Body {
-            self.body = Vec::new();
+            self.free_body();
         }
         self.dedicated_thread = None;
         self.parked = Instant::now();
@@ -274,7 +281,8 @@ impl Connection {
                 Some(EvictionRank::Idle(self.slow_deadline.checked_sub(self.options.slow_grace).unwrap_or(self.began)))
             }
         };
-        ParkInfo { due: self.due(), rank, address: counted_address(self.peer.ip()) }
+        let upload_paused = (self.charge.is_some() && !self.is_node).then_some(self.parked);
+        ParkInfo { due: self.due(), rank, address: counted_address(self.peer.ip()), upload_paused }
     }
 
     /// The deadline of the current phase.
@@ -288,7 +296,6 @@ impl Connection {
             Phase::Idle => options.idle_timeout,
             Phase::Handshake => options.head_deadline,
             Phase::Head => options.head_deadline,
-            Phase::Body if self.incoming.as_ref().is_some_and(|it| it.plan.wants_progress) => Duration::MAX,
             Phase::Body => options.body_deadline,
             // A reply to another node has no fixed deadline, only a minimum rate. The idle timeout is added because the
             // server sees progress late on a slow link: the socket accepts more bytes only after a third of its buffer
@@ -468,14 +475,19 @@ impl Connection {
         self.calls += 1;
         self.reply_options.head_only = head.method == Method::Head;
         self.refusal_form = self.service.refusal_form(&head.path);
-        let plan = head.plan(&self.options, |path| self.service.takes(path))?;
+        let plan = match head.plan(&self.options, |path| self.service.takes(path)) {
+            Err(UNKNOWN_HOST) => {
+                self.refuse_with((self.refusal_form)(UNKNOWN_HOST.status, &head.describe_unknown_host()));
+                return Ok(());
+            }
+            plan => plan?,
+        };
         let decoder = BodyDecoder::new(plan.framing, self.options.max_body_bytes);
         self.body.clear();
         if plan.expects_continue && !decoder.done() && self.socket.unread().is_empty() {
             self.socket.queue(|out| out.extend_from_slice(b"HTTP/1.1 100 Continue\r\n\r\n"));
         }
-        let report_at = plan.wants_progress.then(|| buffered::deadline(REPORT_INTERVAL));
-        self.incoming = Some(Incoming { head, plan, decoder, report_at });
+        self.incoming = Some(Incoming { head, plan, decoder });
         self.enter(Phase::Body);
         Ok(())
     }
@@ -485,11 +497,9 @@ impl Connection {
         let Some(incoming) = &mut self.incoming else { return Err(Halt::Gone) };
         let used = incoming.decoder.feed(self.socket.unread(), &mut self.body)?;
         self.socket.consume(used);
-        if !incoming.decoder.done() {
-            if used > 0 && incoming.report_at.is_some_and(|due| due <= Instant::now()) {
-                incoming.report_at = Some(buffered::deadline(REPORT_INTERVAL));
-                self.socket.queue(|out| out.extend_from_slice(b"HTTP/1.1 102 Processing\r\n\r\n"));
-            }
+        let is_done = incoming.decoder.done();
+        self.charge_body()?;
+        if !is_done {
             return self.fill();
         }
         let Some(incoming) = self.incoming.take() else { return Err(Halt::Gone) };
@@ -504,8 +514,29 @@ impl Connection {
         if plan.gzipped && plan.framing != Framing::Absent {
             let coded = mem::take(&mut self.body);
             gzip::decode(&coded, &mut self.body, self.options.max_body_bytes)?;
+            self.charge_body()?;
         }
         self.answer(&head, &plan)
+    }
+
+    /// Takes the memory of a large body from the budget. If too little is left, it refuses paused uploads to make room.
+    fn charge_body(&mut self) -> Result<(), Refusal> {
+        if self.body.capacity() <= MAX_IDLE_BUFFER_BYTES {
+            return Ok(());
+        }
+        let charge = self.charge.get_or_insert_with(|| self.budget.open(self.is_node));
+        while !charge.grow_to(self.body.capacity()) {
+            let poller = self.reply_sender.poller();
+            let paused = if self.is_node { None } else { poller.take_paused_upload() };
+            let mut paused = paused.ok_or(NO_ROOM)?;
+            paused.refuse(NO_ROOM);
+            poller.serve(paused);
+        }
+        Ok(())
+    }
+
+    fn free_body(&mut self) {
+        (self.body, self.charge) = (Vec::new(), None);
     }
 
     /// Calls the service, and sends its reply.
@@ -520,11 +551,14 @@ impl Connection {
             && !self.socket.has_buffered_input()
             && (!is_reserved || self.is_node);
         let (mut reply, survived) = self.call_service(head, is_direct);
+        if self.charge.is_some() {
+            self.free_body();
+        }
         self.reply_options.keep_alive &= survived && (!is_reserved || self.is_node);
         self.reply_options.gzip = gzip::is_accepted(head.headers());
         // If the service deferred its reply and then panicked, the connection must still wait for the deferred reply.
         if reply.is_deferred || !survived && self.reply_sender.has_deferred() {
-            self.shrink();
+            self.socket.shrink();
             self.enter(Phase::Deferred);
             return Ok(());
         }
@@ -540,7 +574,8 @@ impl Connection {
         let (path, query, headers) = (&*head.path, &*head.query, head.headers());
         let reply_sender = &self.reply_sender;
         let (body, peer, certified) = (&*self.body, self.peer, self.certified.as_deref());
-        Request { method, path, query, headers, body, peer, certified, reply_sender, is_direct }
+        let is_of_other_user = self.is_of_other_user;
+        Request { method, path, query, headers, body, peer, certified, is_of_other_user, reply_sender, is_direct }
     }
 
     /// Calls the service. The second result is `false` if it panicked.
@@ -619,7 +654,7 @@ impl Connection {
 
     fn finish_reply(&mut self) -> Result<(), Halt> {
         self.flush()?;
-        self.shrink();
+        self.socket.shrink();
         if !self.reply_options.keep_alive {
             return Err(Halt::Close);
         }
@@ -667,16 +702,13 @@ impl Connection {
     /// Queues a refusal, after which the connection is closed.
     pub(super) fn refuse(&mut self, refusal: Refusal) {
         log::debug!("http: rejected a request from {}: {} {}", self.peer, refusal.status, refusal.why);
-        self.reply_options = ReplyOptions { head_only: self.reply_options.head_only, ..REFUSAL };
-        self.reply(refusal.reply(self.refusal_form));
+        self.refuse_with(refusal.reply(self.refusal_form));
     }
 
-    /// Frees the buffers that a large request has grown.
-    fn shrink(&mut self) {
-        self.socket.shrink();
-        if self.body.capacity() > MAX_IDLE_BUFFER_BYTES {
-            self.body = Vec::new();
-        }
+    fn refuse_with(&mut self, reply: Reply) {
+        self.free_body();
+        self.reply_options = ReplyOptions { head_only: self.reply_options.head_only, ..REFUSAL };
+        self.reply(reply);
     }
 }
 

@@ -10,6 +10,8 @@ use super::headers::{Field, Headers};
 use super::reply::Refusal;
 use super::{Options, is_for_calls};
 
+pub(super) const UNKNOWN_HOST: Refusal = Refusal { status: 403, why: "host name not allowed" };
+
 /// A complete head, with a copy of its text, since the read buffer is reused for the body.
 #[derive(Debug)]
 pub(super) struct Head {
@@ -35,8 +37,6 @@ pub(super) struct Plan {
     pub(super) keep_alive: bool,
     /// The client waits for `100 Continue` before it sends the body.
     pub(super) expects_continue: bool,
-    /// The client wants `102 Processing` while its body is arriving, as a peer does for a large request.
-    pub(super) wants_progress: bool,
 }
 
 impl Head {
@@ -56,6 +56,10 @@ impl Head {
             Ok(_) | Err(httparse::Error::TooManyHeaders) => return Err(too_large),
             Err(_) => return Err(Refusal::new(400, "malformed request line or headers")),
         };
+        // A proxy may not take a bare line feed for the end of a line, and would then see other headers.
+        if bytes[..len].array_windows().any(|&[before, byte]| byte == b'\n' && before != b'\r') || bytes[0] == b'\n' {
+            return Err(Refusal::new(400, "a line of the head ends with a bare line feed; use CRLF"));
+        }
         let malformed = Refusal::new(400, "malformed request line");
         let method = parsed.method.and_then(|method| method.parse().ok()).ok_or(malformed)?;
         let target = Target::parse(parsed.path.ok_or(malformed)?);
@@ -104,8 +108,14 @@ impl Head {
             return Err(Refusal::new(417, "unsupported Expect header; use 100-continue"));
         }
         let keep_alive = !headers.lists("connection", "close") && (modern || headers.lists("connection", "keep-alive"));
-        let wants_progress = modern && headers.all("prefer").any(|value| value.eq_ignore_ascii_case(b"processing"));
-        Ok(Plan { framing, gzipped, keep_alive, expects_continue, wants_progress })
+        Ok(Plan { framing, gzipped, keep_alive, expects_continue })
+    }
+
+    /// The reason for the refusal [`UNKNOWN_HOST`].
+    pub(super) fn describe_unknown_host(&self) -> String {
+        let named = self.authority.as_deref().or_else(|| self.host().ok().flatten()).unwrap_or_default();
+        let name = Authority::parse(named).map_or(named, |authority| authority.name).escape_debug();
+        format!("{}: '{name}'; call the node by its address, or start it with --host for this name", UNKNOWN_HOST.why)
     }
 
     /// The value of `Host`. HTTP/1.1 requires exactly one; the result is `None` only for HTTP/1.0.
@@ -137,7 +147,7 @@ fn guard_against_browsers(
 ) -> Result<(), Refusal> {
     let own = named.map(|name| name.map(Authority::parse));
     if own.iter().flatten().any(|own| !own.is_some_and(|own| is_own_name(own.name, options))) {
-        return Err(Refusal::new(403, "host name not allowed"));
+        return Err(UNKNOWN_HOST);
     }
     let own = || own.iter().flatten().flatten();
     let own_scheme = if options.tls.is_some() { "https" } else { "http" };
@@ -253,6 +263,16 @@ mod tests {
         let head = Head::parse(head.as_bytes(), &options).map_err(|refusal| refusal.status)?;
         let takes = |path: &str| matches!(path, "/" | "/v1/status");
         head.expect("the head is complete").plan(&options, takes).map_err(|refusal| refusal.status)
+    }
+
+    #[test]
+    fn a_bare_line_feed_is_refused() {
+        let lines = ["", "GET / HTTP/1.1", "Host: localhost", ""];
+        for bare in 0..lines.len() {
+            let end = |index| if index == bare { "\n" } else { "\r\n" };
+            let head = String::from_iter(lines.iter().enumerate().flat_map(|(index, line)| [*line, end(index)]));
+            assert_eq!(plan(&head), Err(400), "{head:?}");
+        }
     }
 
     /// Validates a POST that has a `Content-Length` and these headers. Returns the status of the refusal, or 0 if the

@@ -16,6 +16,8 @@
 //! | `watcher` | socket readiness events, from mio |
 //! | `pool` | the thread pool |
 //! | `head`, `headers`, `body` | request parsing and validation; pure functions over bytes |
+//! | `budget` | the memory that all request bodies share |
+//! | `owner` | the user who owns a loopback connection |
 //! | `gzip` | the gzip content coding, in both directions |
 //! | `deferred` | responses that another thread sends after the service has returned |
 //! | `reply` | responses, rejections and their serialisation |
@@ -32,10 +34,7 @@
 //! # Guarantees
 //!
 //! - Each phase of an exchange ends by its deadline, however slow the client is, and earlier if the transfer rate stays
-//!   below 1,000 bytes per second. Two kinds of transfer have no deadline while they keep that rate: a reply to another
-//!   node, and the body of a request with `Prefer: processing`, whose sender gets a `102 Processing` every 200 ms.
-//!   Nodes send that header. The server honours the header from any client, because it must decide before it has read
-//!   the body, and only a body shows that the caller is a node.
+//!   below 1,000 bytes per second. A reply to another node has no deadline while it keeps that rate.
 //! - A full server evicts a connection to admit a new one: from the address with the most connections, the one that has
 //!   been idle or too slow for longest. Each loopback client counts as a separate address. A long poll counts as idle:
 //!   it returns early and its connection is closed. A connection with a running call, or from a peer, is never evicted.
@@ -44,6 +43,8 @@
 //!   no peer, its connection is closed after one response.
 //! - The limits in [`Options`] bound the memory use of a connection; a waiting one takes about 1 KiB. Buffers are
 //!   allocated for bytes that have arrived, never for a declared length.
+//! - All request bodies above 16 KiB share a budget, and other nodes have their own. A client's body that does not fit
+//!   takes the place of the unfinished body that has been silent longest. That request, or else its own, gets a 503.
 //! - Responses are sent in request order. Except for streams, a body has a `Content-Length` and is written together
 //!   with its head.
 //! - Every rejection by the server itself (a 4xx or 503 that does not come from the service) closes the connection: the
@@ -94,6 +95,7 @@
 //! Clients are authenticated by the service, not by the server.
 
 mod body;
+mod budget;
 mod buffered;
 mod connection;
 mod connection_table;
@@ -104,6 +106,7 @@ mod gzip;
 mod head;
 mod headers;
 mod listener;
+mod owner;
 mod parked;
 mod poller;
 mod pool;
@@ -131,6 +134,8 @@ use parking_lot::Mutex;
 use rustix::io::Errno;
 use tiny_http::{HTTPVersion, Method};
 
+pub use self::body::ChunkedBody;
+use self::budget::BodyBudget;
 use self::connection::Connection;
 use self::connection_table::{ConnectionSlot, ConnectionTable, Full, SlotKind};
 pub use self::current_call::{caller_is_a_node, caller_is_gone, is_peer_connection, may_block, while_blocked};
@@ -191,6 +196,13 @@ pub struct Options {
     /// The maximum size of a request body, in bytes, both before and after decompression. Chunk framing does not count.
     /// A larger body gets status 413.
     pub max_body_bytes: usize,
+    /// The memory for the request bodies of all clients, in bytes.
+    pub client_body_bytes: usize,
+    /// The memory for the request bodies of all other nodes, in bytes.
+    pub node_body_bytes: usize,
+    /// Whether to find out who owns each connection: see [`Request::is_of_other_user`]. Meant for a server that listens on
+    /// loopback.
+    pub identifies_users: bool,
     /// Host names by which clients may call, besides `localhost` and every IP literal. The server refuses any other
     /// `Host` with 403. Otherwise a page whose name was rebound to the server's address could call it from a browser.
     pub allowed_hosts: Vec<String>,
@@ -218,6 +230,9 @@ impl Default for Options {
             max_head_bytes: 16 << 10,
             max_headers: 100,
             max_body_bytes: 4 << 20,
+            client_body_bytes: 256 << 20,
+            node_body_bytes: 64 << 20,
+            identifies_users: false,
             allowed_hosts: Vec::new(),
             proxy_hosts: Vec::new(),
             names: None,
@@ -317,6 +332,9 @@ pub struct Request<'a> {
     pub peer: SocketAddr,
     /// The name in the client's certificate, if it presented one.
     pub certified: Option<&'a str>,
+    /// Whether the system has not confirmed that the client is the server's own user or root. Always `false` if the
+    /// server does not ask, or if the system never tells.
+    pub is_of_other_user: bool,
     /// Sends a deferred reply.
     reply_sender: &'a Arc<ReplySender>,
     /// Whether any thread may write the reply to the socket.
@@ -347,15 +365,17 @@ impl Server {
     /// # Errors
     ///
     /// The system refuses the listener's address or mode, a descriptor, or the accept thread.
-    pub fn open(listener: impl Into<Listener>, options: Options, service: Arc<dyn Service>) -> io::Result<Self> {
+    pub fn open(listener: impl Into<Listener>, mut options: Options, service: Arc<dyn Service>) -> io::Result<Self> {
         let listener = listener.into();
         listener.prepare()?;
         let local_addr = listener.local_addr()?;
+        options.identifies_users = options.identifies_users && owner::is_known(local_addr);
         let connections = Arc::new(ConnectionTable::new(options.max_connections)?);
         let poller = Poller::start(Arc::clone(&connections))?;
         let server = Self { local_addr, connections, poller, accepting: Mutex::new(None) };
         let (connections, poller) = (Arc::clone(&server.connections), Arc::clone(&server.poller));
-        let acceptor = Acceptor { listener, connections, poller, options: Arc::new(options), service };
+        let budget = Arc::new(BodyBudget::new(&options));
+        let acceptor = Acceptor { listener, connections, poller, budget, options: Arc::new(options), service };
         // If this fails, dropping the server ends the poller.
         let thread = thread::Builder::new().name("http-accept".to_owned()).spawn(move || acceptor.run())?;
         *server.accepting.lock() = Some(thread);
@@ -410,6 +430,7 @@ struct Acceptor {
     listener: Listener,
     connections: Arc<ConnectionTable>,
     poller: Arc<Poller>,
+    budget: Arc<BodyBudget>,
     options: Arc<Options>,
     service: Arc<dyn Service>,
 }
@@ -474,7 +495,7 @@ impl Acceptor {
         let is_refused = slot.kind() == SlotKind::Closing;
         let (options, service, poller) =
             (Arc::clone(&self.options), Arc::clone(&self.service), Arc::clone(&self.poller));
-        match Connection::open(stream, peer, options, service, poller, slot) {
+        match Connection::open(stream, peer, options, service, poller, Arc::clone(&self.budget), slot) {
             Ok(mut connection) if is_refused => {
                 connection.refuse(FULL);
                 self.poller.serve(connection);

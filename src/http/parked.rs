@@ -24,25 +24,30 @@ pub(super) struct ParkInfo {
     pub(super) rank: Option<EvictionRank>,
     /// The client's address; `None` for loopback, which many clients share.
     pub(super) address: Option<IpAddr>,
+    /// When a client's large, unfinished body last made progress.
+    pub(super) upload_paused: Option<Instant>,
 }
 
 /// The parked connections, by ID.
 pub(super) struct Parked<C> {
     connections: HashMap<u64, (C, ParkInfo)>,
     due: BTreeSet<(Instant, u64)>,
+    /// The connections with an unfinished upload, by the time of its last progress.
+    uploads: BTreeSet<(Instant, u64)>,
     /// The evictable connections, by address.
     ranks: HashMap<Option<IpAddr>, BTreeSet<(EvictionRank, u64)>>,
 }
 
 impl<C> Default for Parked<C> {
     fn default() -> Self {
-        Self { connections: HashMap::new(), due: BTreeSet::new(), ranks: HashMap::new() }
+        Self { connections: HashMap::new(), due: BTreeSet::new(), uploads: BTreeSet::new(), ranks: HashMap::new() }
     }
 }
 
 impl<C> Parked<C> {
     pub(super) fn insert(&mut self, id: u64, connection: C, park_info: ParkInfo) {
         self.due.insert((park_info.due, id));
+        self.uploads.extend(park_info.upload_paused.map(|since| (since, id)));
         if let Some(rank) = park_info.rank {
             self.ranks.entry(park_info.address).or_default().insert((rank, id));
         }
@@ -56,6 +61,9 @@ impl<C> Parked<C> {
     pub(super) fn remove(&mut self, id: u64) -> Option<C> {
         let (connection, park_info) = self.connections.remove(&id)?;
         self.due.remove(&(park_info.due, id));
+        if let Some(since) = park_info.upload_paused {
+            self.uploads.remove(&(since, id));
+        }
         if let Some(rank) = park_info.rank
             && let Some(ranks) = self.ranks.get_mut(&park_info.address)
         {
@@ -74,6 +82,11 @@ impl<C> Parked<C> {
     /// The earliest deadline, and its connection's ID.
     pub(super) fn next_due(&self) -> Option<(Instant, u64)> {
         self.due.first().copied()
+    }
+
+    /// The connection whose upload has been paused longest.
+    pub(super) fn longest_paused_upload(&self) -> Option<u64> {
+        self.uploads.first().map(|(_, id)| *id)
     }
 
     /// Chooses the next connection to evict. It finds the IP address with the most evictable connections, and returns
@@ -104,7 +117,7 @@ mod tests {
         let mut parked = Parked::default();
         for (id, (address, rank)) in (0..).zip(connections) {
             let address = (*address > 0).then(|| IpAddr::from([10, 0, 0, *address]));
-            parked.insert(id, (), ParkInfo { due: Instant::now(), rank: Some(*rank), address });
+            parked.insert(id, (), ParkInfo { due: Instant::now(), rank: Some(*rank), address, upload_paused: None });
         }
         let mut gone = Vec::new();
         while let Some(id) = parked.eviction_candidate(None) {
@@ -141,10 +154,18 @@ mod tests {
     fn eviction_can_be_limited_to_one_address() {
         let (mut parked, now) = (Parked::default(), Instant::now());
         let one = Some(IpAddr::from([10, 0, 0, 1]));
-        parked.insert(7, (), ParkInfo { due: now, rank: Some(EvictionRank::Idle(now)), address: None });
+        parked.insert(
+            7,
+            (),
+            ParkInfo { due: now, rank: Some(EvictionRank::Idle(now)), address: None, upload_paused: None },
+        );
         assert_eq!(parked.eviction_candidate(one), None);
-        parked.insert(8, (), ParkInfo { due: now, rank: Some(EvictionRank::Idle(now)), address: one });
-        parked.insert(9, (), ParkInfo { due: now, rank: None, address: one });
+        parked.insert(
+            8,
+            (),
+            ParkInfo { due: now, rank: Some(EvictionRank::Idle(now)), address: one, upload_paused: None },
+        );
+        parked.insert(9, (), ParkInfo { due: now, rank: None, address: one, upload_paused: None });
         assert_eq!(parked.eviction_candidate(one), Some(8));
     }
 }

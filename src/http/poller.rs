@@ -247,6 +247,13 @@ impl Poller {
         }
     }
 
+    /// Unparks the connection whose upload has been paused longest, so that the caller can refuse it.
+    pub(super) fn take_paused_upload(&self) -> Option<Box<Connection>> {
+        let mut state = self.state.lock();
+        let id = state.parked.longest_paused_upload()?;
+        state.take(id)
+    }
+
     /// Recomputes the eviction rank of a connection, if it is parked.
     pub(super) fn update_rank(&self, id: u64) {
         let mut state = self.state.lock();

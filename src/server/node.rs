@@ -23,7 +23,7 @@
 //!
 //! Lab operations from the web page also start an unnamed thread per call.
 
-mod backlog;
+pub(crate) mod backlog;
 pub(crate) mod batch_queue;
 pub(crate) mod combining_queue;
 pub(crate) mod decided_files;

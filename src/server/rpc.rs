@@ -20,6 +20,7 @@ mod multicall;
 pub mod node;
 pub(crate) mod openapi;
 pub mod peers;
+pub(crate) mod pieces;
 pub(crate) mod problem;
 pub mod raw_connection;
 pub mod record;

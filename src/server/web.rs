@@ -85,13 +85,14 @@ use self::site::{Lessons, Site};
 use self::stage::Selection;
 use self::stage::run::Runs;
 use self::stage::tracer::Topic;
-use crate::rpc::access::{Denied, Principal};
+use crate::rpc::access::{Denied, OTHER_USER, Principal};
 use crate::rpc::client::Calling;
 use crate::rpc::cluster_id;
 use crate::rpc::handle::Handle;
 use crate::rpc::http::{self, RefusalForm, Reply, Request, is_for_calls, is_rpc2};
 use crate::rpc::json::{OPENAPI, early_refusal, method_of};
 use crate::rpc::openapi;
+use crate::rpc::pieces::{self, Assembler};
 use crate::rpc::problem::{problem, status_of};
 use crate::rpc::service::{self, Service};
 
@@ -106,6 +107,7 @@ const NOT_FOUND: &str = "Not found. The home page is at /, the guide at /guide, 
 pub(crate) struct Web {
     service: Arc<Service>,
     nodes: Arc<Nodes>,
+    pieces: Assembler,
     live_view: Arc<LiveView>,
     runs: Mutex<Runs>,
     /// Locked while a form plays a race.
@@ -128,6 +130,10 @@ impl http::Service for Web {
         if self.open_metrics && request.method == Method::Get && request.path == "/metrics" {
             return with_security_headers(self.metrics(request));
         }
+        if request.is_of_other_user {
+            self.nodes.handle.refusals.unauthenticated(request.peer.ip());
+            return forbidden(request, OTHER_USER.to_owned());
+        }
         let authorization = request.headers.value("Authorization");
         match self.nodes.handle.access.check(authorization, request.certified, request.peer.ip()) {
             Ok(principal) => self.answer_authenticated(request, principal),
@@ -143,9 +149,8 @@ impl http::Service for Web {
 
     fn is_quick(&self, request: &Request<'_>) -> bool {
         let authorization = request.headers.value("Authorization");
-        self.is_quick_call(request, || {
-            self.nodes.handle.access.known(authorization, request.certified, request.peer.ip())
-        })
+        let known = || self.nodes.handle.access.known(authorization, request.certified, request.peer.ip());
+        !request.is_of_other_user && self.is_quick_call(request, known)
     }
 
     fn takes(&self, path: &str) -> bool {
@@ -204,6 +209,7 @@ impl Web {
         self.nodes.handle.cluster_id().is_some()
             && request.method == Method::Post
             && method.is_some_and(|it| !is_local_read(it) && service::is_quick(it, auth))
+            && request.headers.value(pieces::HEADER).is_none()
     }
 
     /// Whether the request is addressed to another node of this cluster; see [`node_id`]. Returns `false` for a POST to
@@ -222,6 +228,9 @@ impl Web {
             let cluster = request.headers.value(cluster_id::HEADER);
             let call = || match method {
                 Some(method) => self.service.answer_json(method, request, &principal),
+                None if let Some(piece) = request.headers.value(pieces::HEADER) => {
+                    self.answer_piece(piece, request, &principal)
+                }
                 None => self.service.answer(request.body, &principal, cluster, &|| Some(request.defer())),
             };
             return if http::may_block() { call() } else { self.nodes.handle.inputs.hand_over(call) };
@@ -245,6 +254,19 @@ impl Web {
         with_security_headers(reply)
     }
 
+    /// Handles a piece of a peer's request, and the call after its last piece.
+    fn answer_piece(&self, piece: &str, request: &Request<'_>, principal: &Principal) -> Reply {
+        if !principal.grant.is_node() {
+            return Reply::line(403, "only nodes of the cluster may send a request in pieces");
+        }
+        http::caller_is_a_node();
+        match self.pieces.add(piece, request.body) {
+            Ok(Some(body)) => self.service.answer(&body, principal, None, &|| Some(request.defer())),
+            Ok(None) => Reply::text(pieces::ACCEPTED, ""),
+            Err(why) => Reply::line(409, why),
+        }
+    }
+
     /// # Errors
     /// The system's random number generator fails.
     pub(crate) fn new(
@@ -259,7 +281,8 @@ impl Web {
         let nodes = Arc::new(Nodes::new(handle, Arc::clone(&service), calling));
         let live_view = LiveView::new(Arc::clone(&nodes), token.as_str().to_owned(), format!("{boot_id:016x}"));
         let (runs, race_lock) = (Mutex::new(Runs::new()), Mutex::default());
-        Ok(Self { service, nodes, live_view: Arc::new(live_view), runs, race_lock, token, open_metrics, lessons })
+        let (pieces, live_view) = (Assembler::default(), Arc::new(live_view));
+        Ok(Self { service, nodes, pieces, live_view, runs, race_lock, token, open_metrics, lessons })
     }
 
     fn lessons_for(&self, caller: &Caller) -> Option<&dyn Lessons> {
@@ -422,6 +445,11 @@ fn not_in_file(request: &Request<'_>, name: &str) -> Reply {
         "forbidden: your certificate names '{name}', who is not in this node's credentials file; an administrator can \
          add the user with: synod credentials add {word}; nothing was done"
     );
+    forbidden(request, why)
+}
+
+/// Refuses a caller in the form of its request: a call gets a fault, so that every client shows the reason.
+fn forbidden(request: &Request<'_>, why: String) -> Reply {
     let is_post = request.method == Method::Post;
     if is_post && is_for_calls(request.path) {
         let mut out = Vec::new();

@@ -1,16 +1,20 @@
 //! Clients cannot make a healthy leader lose its leadership, or make a node hold much memory.
 
+use std::io::Write as _;
+use std::net::TcpStream;
 use std::{fs, thread};
 
 use serde::Serialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value as Json, json};
+use synod::rpc::http::raise_limit;
 use synod::rpc::raw_connection::{RawConnection, request_head};
 use synod::xmlrpc::{Limits, from_response, to_call};
 
 use crate::support::MAX_WAIT;
 use crate::support::cluster::{Cluster, THREE};
 use crate::support::nodes::{Nodes, address_of, wait_until_settled};
+use crate::support::tools::runs;
 
 /// The HTTP request of an XML-RPC call.
 fn request(address: &str, method: &str, params: &impl Serialize) -> Vec<u8> {
@@ -119,4 +123,58 @@ fn a_flood_of_small_writes_causes_no_election() {
     check_flood("system.multicall", |n| {
         json!([vec![json!({ "methodName": "kv.incr", "params": [n.to_string()] }); 1000]])
     });
+}
+
+/// The unfinished bodies are larger than the memory cap, both as a few large ones and as many smaller ones.
+#[test]
+fn unfinished_uploads_neither_exhaust_the_memory_nor_keep_other_clients_out() {
+    if !runs("prlimit", &["--version"]) {
+        return;
+    }
+    raise_limit();
+    let mut cluster = Cluster::new(3);
+    cluster.wrapper = vec!["prlimit".to_owned(), format!("--data={}", 1 << 30)];
+    cluster.start(&THREE, &THREE, &["--new"]);
+    cluster.put(1, "ready", "");
+    let (leader, epoch, value) = (cluster.leader(1), cluster.log_status(1).epoch, "x".repeat(1_000_000));
+    let address = cluster.address(leader);
+    for (count, bytes) in [(400, 3_500_000), (5000, 300_000)] {
+        let head =
+            request_head("POST", "/RPC2", &[&format!("Host: {address}"), &format!("Content-Length: {}", bytes + 1)]);
+        let (unfinished, mut uploads) = (head + &" ".repeat(bytes), Vec::new());
+        for number in 1..=count {
+            let mut stream = TcpStream::connect(&address).unwrap();
+            // The node may refuse an upload while it is being sent.
+            _ = stream.write_all(unfinished.as_bytes());
+            uploads.push(stream);
+            if number % (count / 4) == 0 {
+                cluster.call::<Json>(leader, "kv.get", &("ready",)).unwrap();
+                cluster.put(leader, "large", &value);
+            }
+        }
+    }
+    assert!(THREE.iter().all(|node| cluster.is_running(*node)), "{}", cluster.read_log(leader));
+    assert_eq!(cluster.log_status(leader).epoch, epoch);
+}
+
+/// Ordered and independent multicalls have separate lanes, so the follower admits all 8,000 writes at once.
+#[test]
+fn a_follower_drops_no_write_that_it_has_admitted() {
+    let cluster = Cluster::bootstrap(3, &THREE);
+    cluster.put(1, "ready", "");
+    let follower = cluster.leader(1) % 3 + 1;
+    let multicall = |number: usize| {
+        let put = |n| json!([format!("{number}/{n}"), n, {"deadline_ms": 30_000}]);
+        let call = |n| json!({"methodName": "kv.put", "params": put(n), "independent": number % 2 == 0});
+        let address = cluster.address(follower);
+        let request = request(&address, "system.multicall", &(Vec::from_iter((0..1000).map(call)),));
+        let mut connection = RawConnection::open(address.parse().unwrap(), MAX_WAIT).unwrap();
+        connection.send(&request).unwrap();
+        connection
+    };
+    for mut connection in Vec::from_iter((0..8).map(multicall)) {
+        let results = from_response::<Vec<Json>>(connection.receive().unwrap(), &Limits::default()).unwrap().unwrap();
+        let faults = Vec::from_iter(results.iter().filter(|result| !result.is_array()));
+        assert!(faults.is_empty(), "{} faults, such as {}", faults.len(), faults[0]);
+    }
 }

@@ -26,6 +26,12 @@ const WINDOW_BYTES: usize = 4 << 20;
 /// The bytes that a write or proposal adds to its lane's window, besides the size of its data. Every input also takes
 /// this many bytes of the turn's allowance.
 const CALL_BYTES: usize = 1 << 10;
+/// The lanes whose calls send messages: two for commands, and one each for proposals, registers, accounts and the three
+/// overlays.
+const SENDING_LANES: usize = 8;
+/// The size of all writes and proposals that can run at once, and their number.
+pub(crate) const MAX_RUNNING_BYTES: usize = SENDING_LANES * WINDOW_BYTES;
+pub(crate) const MAX_RUNNING_CALLS: usize = MAX_RUNNING_BYTES / CALL_BYTES;
 const BULK_BYTES: usize = 16 << 10;
 const TURN_BYTES: usize = 1 << 20;
 /// The time that a turn may spend on starting calls. A turn may spend the same time again on serving reads.
@@ -137,6 +143,7 @@ impl Backlog {
     fn index_of(&mut self, lane: Lane) -> usize {
         self.lanes.iter().position(|queue| queue.lane == lane).unwrap_or_else(|| {
             self.lanes.push(Queue { lane, inputs: VecDeque::new(), bytes_in_flight: 0 });
+            debug_assert!(self.lanes.iter().filter(|queue| queue.lane != Lane::Others).count() <= SENDING_LANES);
             self.lanes.len() - 1
         })
     }

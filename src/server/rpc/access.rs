@@ -1,7 +1,7 @@
 //! Access control: authentication, and which clients may call which methods.
 //!
-//! Every method requires a [`Role`]. A node without credentials grants all roles to every client, and listens on
-//! loopback only. On other nodes a client authenticates with HTTP Basic, which every XML-RPC client can put into the
+//! Every method requires a [`Role`]. A node without credentials listens on loopback only, and grants all roles to its
+//! own user and to root. On other nodes a client authenticates with HTTP Basic, which every XML-RPC client can put into the
 //! URL, or with a client certificate.
 //!
 //! The credentials file holds hashed secrets (Argon2id):
@@ -41,6 +41,7 @@ mod permit;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,7 +49,7 @@ use std::time::Duration;
 use argon2::password_hash::phc::PasswordHash;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use subtle::ConstantTimeEq;
 use synod_api::method::Role;
 pub use synod_client::node::basic;
@@ -65,6 +66,9 @@ use crate::methods::Caller;
 
 /// The name under which nodes call each other.
 pub const NODE_NAME: &str = "synod-node";
+/// The message with which a node without credentials refuses another user of its machine.
+pub const OTHER_USER: &str = "forbidden: this node has no credentials, so it serves only its own user and root; nothing \
+                              was done; use other ports, or have it started with --credentials or --all-local-users";
 /// The prefix of a user's name when a node calls on that user's behalf. It cannot collide with a real user name,
 /// because user names cannot contain a slash.
 const ON_BEHALF_PREFIX: &str = "synod-node/";
@@ -223,9 +227,18 @@ impl Secret {
 pub struct Access {
     /// The credentials file.
     file: Option<PathBuf>,
+    /// The version of the file that was last read, whether or not it was valid.
+    version: Mutex<Option<FileVersion>>,
     users: RwLock<Arc<Users>>,
     cluster: Option<Secret>,
     hashing: Hashing,
+}
+
+/// A file's inode and the time of its last change, in seconds and nanoseconds.
+type FileVersion = (u64, i64, i64);
+
+fn version_of(path: &Path) -> Option<FileVersion> {
+    path.metadata().ok().map(|file| (file.ino(), file.ctime(), file.ctime_nsec()))
 }
 
 /// The users of a credentials file, with a cache of verified secrets.
@@ -240,15 +253,9 @@ impl Users {
     /// Reads the users from a file.
     ///
     /// # Errors
-    /// The file cannot be read, an entry in it is invalid, or it has none: that would look like a node without
-    /// credentials.
+    /// The file cannot be read, or an entry in it is invalid.
     fn read(path: &Path) -> Result<Self, AccessError> {
-        let entries = files::read_entries(path)?;
-        if entries.is_empty() {
-            let what = "contains no users; add one with 'synod credentials add NAME'".to_owned();
-            return Err(AccessError::Malformed { path: path.to_owned(), what });
-        }
-        Ok(Self { entries, verified: RwLock::default() })
+        Ok(Self { entries: files::read_entries(path)?, verified: RwLock::default() })
     }
 
     /// Picks the entry whose hash is checked when the user name is unknown. A given name always gets the same entry, so
@@ -268,20 +275,36 @@ impl Access {
     }
 
     fn of(file: Option<PathBuf>, users: Users, cluster: Option<Secret>) -> Self {
-        Self { file, users: RwLock::new(Arc::new(users)), cluster, hashing: Hashing::default() }
+        Self {
+            file,
+            version: Mutex::default(),
+            users: RwLock::new(Arc::new(users)),
+            cluster,
+            hashing: Hashing::default(),
+        }
     }
 
     /// Reads the credentials file, if there is one, and adds the cluster's secret.
     ///
     /// # Errors
-    /// The file cannot be read, or an entry in it is invalid.
+    /// The file cannot be read, an entry in it is invalid, or it has none.
     pub fn load(credentials: Option<&Path>, cluster: Option<Secret>) -> Result<Self, AccessError> {
+        let version = Mutex::new(credentials.and_then(version_of));
         let users = match credentials {
-            Some(path) => Users::read(path)?,
+            Some(path) => Some(Users::read(path)?).filter(|users| !users.entries.is_empty()).ok_or_else(|| {
+                let what = "contains no users; add one with 'synod credentials add NAME'".to_owned();
+                AccessError::Malformed { path: path.to_owned(), what }
+            })?,
             None if cluster.is_none() => return Ok(Self::open()),
             None => Users::default(),
         };
-        Ok(Self::of(credentials.map(Path::to_owned), users, cluster))
+        Ok(Self { version, ..Self::of(credentials.map(Path::to_owned), users, cluster) })
+    }
+
+    /// Whether the credentials file has changed since it was last read.
+    #[must_use]
+    pub fn is_outdated(&self) -> bool {
+        self.file.as_deref().and_then(version_of) != *self.version.lock()
     }
 
     /// Reloads the credentials file, and returns the number of users in it. From now on, only those users are accepted.
@@ -291,6 +314,7 @@ impl Access {
     /// The file cannot be read, or an entry in it is invalid. The previous users then stay valid.
     pub fn reload(&self) -> Result<Option<usize>, AccessError> {
         let Some(file) = &self.file else { return Ok(None) };
+        *self.version.lock() = version_of(file);
         let new = Users::read(file)?;
         let count = new.entries.len();
         let mut users = self.users.write();
@@ -308,7 +332,7 @@ impl Access {
     /// Whether every caller has all roles.
     #[must_use]
     pub(crate) fn is_open(&self) -> bool {
-        self.cluster.is_none() && self.users.read().entries.is_empty()
+        self.cluster.is_none() && self.file.is_none()
     }
 
     /// Authenticates a client by its `Authorization` header, or else by the name in its certificate.

@@ -5,12 +5,12 @@
 //! flight: to one on loopback, and to several (HTTP pipelining) on a slower network. While the window is full, messages
 //! are queued, and the next request carries them as one `system.multicall`. The connection's thread reads the responses,
 //! which come in the order of the requests, passes them to the driver as messages, and reconnects when the connection
-//! breaks. A slow or unreachable peer affects only its own queue, which drops its oldest messages when full.
+//! breaks. A slow or unreachable peer affects only its own [`queue`].
 //!
 //! **A transfer that makes progress does not time out.** A call fails only after [`PEER_TIMEOUT`] without a byte from the
 //! peer. The sender of a large request cannot see its progress, because the kernel and any proxy buffer megabytes. So it
-//! asks the peer to report the progress with interim responses. During a slow
-//! transfer the protocols' timeouts for this peer stand still, and messages that are already pending are not queued again.
+//! sends such a request in [pieces](super::pieces), each of which gets a response. During a slow transfer the protocols'
+//! timeouts for this peer stand still, and messages that are already pending are not queued again.
 
 mod http;
 mod queue;
@@ -19,6 +19,7 @@ pub(crate) mod stepped;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod upload;
 mod window;
 
 use std::collections::VecDeque;
@@ -52,7 +53,8 @@ use self::http::{ReadError, ResponseReader};
 use self::queue::SendQueue;
 pub(super) use self::reachability::Reachability;
 use self::stream::Stream;
-use super::client::{CallError, Calling, Client, PEER_TIMEOUT, decode};
+use self::upload::{PieceSize, Upload};
+use super::client::{CallError, Calling, Client, PEER_TIMEOUT, decode, status_hint};
 use super::system::Version;
 use super::wire::{self, Envelope, Item};
 use crate::node::Transfer;
@@ -62,7 +64,9 @@ use crate::node::input::Input;
 /// The delay before a refused message is resent, and the maximum number of consecutive resends.
 const RESEND_DELAY: Duration = Duration::from_millis(20);
 const MAX_RESENDS: u32 = 256;
-/// A request of this size is a transfer, and asks for reports of its progress.
+/// How many of the newest queued messages are searched for a duplicate of a new one.
+const MAX_COMPARED: usize = 4096;
+/// A request of this size is a transfer.
 const BULK_BYTES: usize = 16 << 10;
 /// A transfer stops the protocols' timeouts once it has taken this long. On a fast network no transfer takes this long,
 /// so the timeouts keep running under any load, and lost messages are resent on time.
@@ -111,13 +115,15 @@ struct State {
     in_flight: VecDeque<InFlightRequest>,
     /// When the last response arrived.
     responded: Option<Instant>,
+    piece_size: PieceSize,
 }
 
 /// A request that awaits its response.
 struct InFlightRequest {
     messages: Vec<Outgoing>,
+    upload: Upload,
     since: Instant,
-    /// When the peer last sent a part of a response, or reported progress; at first equal to `since`.
+    /// When the peer last sent a part of a response, or confirmed a piece; at first equal to `since`.
     progressed: Instant,
     /// Whether the request or its response is large, or is expected to be.
     is_bulk: bool,
@@ -138,7 +144,8 @@ impl State {
 
     /// Whether a request for the same data is queued or in flight.
     fn has_pending(&self, Outgoing { message, generation, .. }: &Outgoing) -> bool {
-        let mut pending = self.in_flight.iter().flat_map(|request| &request.messages).chain(self.messages.iter());
+        let queued = self.messages.iter().rev().take(MAX_COMPARED);
+        let mut pending = self.in_flight.iter().flat_map(|request| &request.messages).chain(queued);
         // `a.repeats(b)` is true only for the kinds of message that carry or request bulk data, so
         // `message.repeats(message)` tests for such a kind. For other kinds, the pending messages are searched for a
         // duplicate only while the new message would wait behind a slow transfer.
@@ -154,6 +161,15 @@ impl State {
         self.is_ready() && self.in_flight.back().is_none_or(has_room)
     }
 
+    /// Writes the requests in flight from this index on.
+    fn write(&mut self, first: usize, stream: &Arc<Stream>) {
+        let mut bytes = Vec::new();
+        self.in_flight.range(first..).for_each(|request| request.upload.write(&self.head, &mut bytes));
+        if let Some(last) = self.in_flight.back_mut() {
+            last.is_split = !stream.send(bytes);
+        }
+    }
+
     /// Takes the messages of the next call out of the queue.
     fn take(&mut self) -> InFlightRequest {
         self.due = false;
@@ -162,6 +178,7 @@ impl State {
         let is_bulk = messages.iter().any(|Outgoing { message, .. }| message.repeats(message));
         InFlightRequest {
             messages,
+            upload: Upload::default(),
             since: now,
             progressed: now,
             is_bulk,
@@ -231,8 +248,10 @@ impl PeerConnection {
             return;
         };
         if let Some(body) = self.begin_call(&mut state) {
-            let is_sent = stream.send(http::request(&state.head, &body, body.len() >= BULK_BYTES));
-            state.in_flight.back_mut().into_iter().for_each(|request| request.is_split = !is_sent);
+            let upload = Upload::new(body, self.peer.takes_pieces().then_some(&state.piece_size));
+            let last = state.in_flight.len() - 1;
+            state.in_flight[last].upload = upload;
+            state.write(last, &stream);
         }
     }
 
@@ -242,6 +261,7 @@ impl PeerConnection {
         state.in_flight.front_mut().into_iter().for_each(|next| next.progressed = now);
         let round_trip = now.saturating_duration_since(request.since);
         let since_previous = state.responded.replace(now).map_or(round_trip, |at| now.saturating_duration_since(at));
+        state.piece_size.on_response(request.upload.bytes(), round_trip);
         let is_election = request.messages.iter().all(|outgoing| matches!(outgoing.message, Message::Bully(_)));
         self.peer.record_round_trip(round_trip, (!is_election).then_some(since_previous));
         Some(request)
@@ -370,6 +390,7 @@ impl PeerConnection {
         }
         let (release, boot_id) = (answer.release, answer.life.as_ref().map(|identity| identity.life));
         let is_admitted = self.peer.release_gate().admits_response(release, boot_id);
+        self.peer.set_takes_pieces(release.is_some());
         if release.is_none() {
             self.query_release_if_due();
         }
@@ -452,7 +473,7 @@ impl PeerConnection {
     }
 
     /// Called while the oldest request has no complete response. `has_progress` says whether the peer has just sent a
-    /// part of one, or an interim response. Fails if the request has timed out.
+    /// part of one. Fails if the request has timed out.
     fn check_timeout(&self, has_progress: bool) -> io::Result<()> {
         let mut state = self.state.lock();
         let Some(request) = state.in_flight.front_mut() else { return Ok(()) };
@@ -506,6 +527,7 @@ impl Thread<'_> {
             }
             state.head = http::request_head(&stream.host, connection.shared.calling.authorization.as_deref());
             state.stream = Some(stream.clone());
+            state.write(0, stream);
             connection.send_next(state);
         }
         let (mut answers, mut is_used) = (ResponseReader::new(), false);
@@ -515,21 +537,39 @@ impl Thread<'_> {
                 Err(read_error) => break read_error,
             };
             let mut state = connection.state.lock();
-            let Some(request) = connection.end_call(&mut state) else {
-                break ReadError::Garbled("no request was pending".to_owned());
-            };
             if answer.is_last {
                 state.stream = None;
             }
-            // Send the next request before handling this response, which may take a while.
-            connection.send_next(state);
             is_used = true;
-            self.on_response(&request, &answer.body)?;
+            match state.in_flight.front_mut() {
+                Some(request) if request.upload.awaits_piece() && answer.is_for_piece => {
+                    request.upload.on_piece_arrived();
+                    (request.progressed, request.is_bulk) = (clock::now(), true);
+                    drop(state);
+                }
+                // The peer has taken the piece for a call, so it was downgraded.
+                Some(request) if request.upload.awaits_piece() => {
+                    connection.peer.set_takes_pieces(false);
+                    break ReadError::Garbled("the peer cannot assemble a request from pieces".to_owned());
+                }
+                _ => {
+                    let Some(request) = connection.end_call(&mut state) else {
+                        break ReadError::Garbled("no request was pending".to_owned());
+                    };
+                    // Send the next request before handling this response, which may take a while.
+                    connection.send_next(state);
+                    self.on_response(&request, &answer.body)?;
+                }
+            }
             if connection.is_misdirected.swap(false, Ordering::Relaxed) {
                 break ReadError::Broken(io::Error::other("a node with another ID listens at this address"));
             }
+            // A server that announces the close handles no later request (RFC 9112, 9.6). So the requests in flight stay,
+            // and are written to the next stream.
             if answer.is_last {
-                break ReadError::Closed(io::Error::other("the peer closed the connection"));
+                stream.shut_down();
+                self.must_probe = true;
+                return Ok(());
             }
         };
         stream.shut_down();
@@ -545,9 +585,15 @@ impl Thread<'_> {
     }
 
     fn on_stream_end(&mut self, read_error: ReadError, is_used: bool) -> Result<(), Ended> {
-        let is_closed = matches!(read_error, ReadError::Closed(_));
         let mut state = self.connection.state.lock();
         state.stream = None;
+        // A proxy has not forwarded a request that it refuses as too large, so that request is sent again in smaller pieces.
+        let refused_bytes = state.in_flight.front().map_or(0, |request| request.upload.piece_bytes());
+        let can_shrink = matches!(read_error, ReadError::TooLarge)
+            && self.connection.peer.takes_pieces()
+            && state.piece_size.on_too_large(refused_bytes);
+        let refused = state.in_flight.pop_front_if(|_| can_shrink);
+        let is_closed = can_shrink || matches!(read_error, ReadError::Closed(_));
         // The peer's server may have closed an idle connection. The calls in flight are then sent again, in their order
         // and before all later messages. A call fails instead if it is already a retry, or if one of its messages must
         // not be sent twice.
@@ -560,12 +606,20 @@ impl Thread<'_> {
             state.messages.put_back(request.messages);
             (state.is_retry, state.due) = (true, true);
         }
+        if let Some(request) = refused {
+            state.messages.put_back(request.messages);
+            state.due = true;
+        }
+        if !is_closed {
+            state.piece_size.on_failure();
+        }
         drop(state);
         if is_closed && failed.is_empty() {
             return Ok(());
         }
         let error = match read_error {
             ReadError::Garbled(why) => CallError::Garbled(why),
+            ReadError::TooLarge => CallError::Garbled(status_hint(http::TOO_LARGE)),
             ReadError::Closed(error) | ReadError::Broken(error) => CallError::NoAnswer(error.into()),
         };
         self.on_failure(&Vec::from_iter(failed.into_iter().flat_map(|request| request.messages)), &error)
@@ -573,8 +627,11 @@ impl Thread<'_> {
 
     fn cannot_connect(&mut self, error: io::Error) -> Result<(), Ended> {
         self.must_probe = false;
-        let request = self.connection.state.lock().take();
-        self.on_failure(&request.messages, &CallError::Unreachable(error.into()))
+        let mut state = self.connection.state.lock();
+        let mut messages = Vec::from_iter(state.in_flight.drain(..).flat_map(|request| request.messages));
+        messages.extend(state.take().messages);
+        drop(state);
+        self.on_failure(&messages, &CallError::Unreachable(error.into()))
     }
 
     fn deliver(&mut self, arrived: Vec<Arrival>) -> Result<(), Ended> {

@@ -14,7 +14,9 @@ use synod_api::files::FileMethods;
 use synod_api::history::HistoryMethods;
 use synod_api::kv::KvMethods;
 use synod_api::locks::LockMethods;
-use synod_api::method::{ANY, BALLOT, Batch, Behavior, Dispatch as _, Entry, Methods, Parameter, Role, Runs, Shapes, State, method, methods};
+use synod_api::method::{
+    ANY, BALLOT, Batch, Behavior, Dispatch as _, Entry, Methods, Parameter, Role, Runs, Shapes, State, method, methods,
+};
 use synod_api::outcome::CallMethods;
 use synod_api::overlay::OverlayMethods;
 use synod_api::paxos::DecisionMethods;

@@ -268,7 +268,8 @@ fn status(handle: &Handle, snapshot: Snapshot) -> Status {
         bytes <= STATUS_BYTES
     };
     let known = snapshot.instances.len().max(snapshot.instances_total);
-    let instances: Vec<_> = snapshot.instances.into_iter().take(STATUS_INSTANCES).map(instance_row).take_while(fits).collect();
+    let instances: Vec<_> =
+        snapshot.instances.into_iter().take(STATUS_INSTANCES).map(instance_row).take_while(fits).collect();
     Status {
         node: handle.node_info.id,
         address: handle.node_info.address.to_string(),

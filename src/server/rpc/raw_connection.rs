@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use crate::rpc::client::{Calling, open_socket};
 use crate::rpc::http::Session;
-use crate::rpc::reply_head::{MAX_REPLY_BYTES, ReplyHead};
+use crate::rpc::reply_head::{Framing, MAX_REPLY_BYTES, ReplyHead};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The initial buffer size. The buffer grows for a longer reply, and never shrinks.
@@ -108,7 +108,8 @@ impl RawConnection {
                 break head;
             }
         };
-        let end = head.bytes + head.body_bytes;
+        let Framing::Length(body_bytes) = head.framing else { return Err(io::Error::other("missing Content-Length")) };
+        let end = head.bytes + body_bytes;
         if end > self.buffer.len() {
             self.buffer.resize(end, 0);
         }

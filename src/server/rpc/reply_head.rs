@@ -3,8 +3,6 @@
 /// The maximum size of a reply's body. It is larger than the limit for a request, because a reply can contain the
 /// values of several earlier calls, wrapped in more XML.
 pub(crate) const MAX_REPLY_BYTES: usize = 16 << 20;
-/// The status of an interim response, by which a peer reports that a request's body is still arriving.
-pub(crate) const PROCESSING: u16 = 102;
 const MAX_HEADERS: usize = 64;
 const MAX_HEAD_BYTES: usize = 16 << 10;
 
@@ -13,12 +11,20 @@ const MAX_HEAD_BYTES: usize = 16 << 10;
 pub(crate) struct ReplyHead {
     /// The length of the head in bytes.
     pub bytes: usize,
-    /// The length of the body in bytes.
-    pub body_bytes: usize,
+    /// Where the body ends.
+    pub framing: Framing,
     /// The HTTP status.
     pub status: u16,
     /// Whether the server closes the connection after this reply.
     pub closes: bool,
+}
+
+/// How the end of a reply's body is marked. A node always sends a length, but a proxy may choose another way.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Framing {
+    Length(usize),
+    Chunked,
+    UntilClose,
 }
 
 impl ReplyHead {
@@ -41,16 +47,25 @@ impl ReplyHead {
             let header = response.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?;
             str::from_utf8(header.value).ok()
         };
-        if field("Transfer-Encoding").is_some() || field("Content-Encoding").is_some() {
-            return Err("unexpected transfer or content encoding".to_owned());
+        if field("Content-Encoding").is_some() {
+            return Err("unexpected content encoding".to_owned());
         }
-        // Require a `Content-Length`, which a node sends with every body. Without it, the reply would end only when the
-        // connection closes.
-        let length = field("Content-Length").and_then(|length| length.trim().parse().ok());
-        let length = if matches!(response.code, Some(PROCESSING | 204)) { Some(0) } else { length };
-        let body_bytes =
-            length.filter(|&length| length <= MAX_REPLY_BYTES).ok_or("missing, invalid or too large Content-Length")?;
-        let closes = field("Connection").is_some_and(|value| value.eq_ignore_ascii_case("close"));
-        Ok(Some(Self { bytes: head_bytes, body_bytes, status: response.code.unwrap_or_default(), closes }))
+        let status = response.code.unwrap_or_default();
+        let framing = match (field("Transfer-Encoding"), field("Content-Length")) {
+            _ if status < 200 || status == 204 => Framing::Length(0),
+            (Some(encoding), _) if encoding.eq_ignore_ascii_case("chunked") => Framing::Chunked,
+            (Some(_), _) => return Err("unexpected transfer encoding".to_owned()),
+            (None, Some(length)) => {
+                let length = length.trim().parse().ok().filter(|&length| length <= MAX_REPLY_BYTES);
+                Framing::Length(length.ok_or("invalid or too large Content-Length")?)
+            }
+            (None, None) => Framing::UntilClose,
+        };
+        let mut options = field("Connection").unwrap_or_default().split(',').map(str::trim);
+        let closes = match response.version {
+            Some(0) => !options.any(|option| option.eq_ignore_ascii_case("keep-alive")),
+            _ => options.any(|option| option.eq_ignore_ascii_case("close")),
+        } || framing == Framing::UntilClose;
+        Ok(Some(Self { bytes: head_bytes, framing, status, closes }))
     }
 }

@@ -248,9 +248,7 @@ impl Service {
     fn finish(&self, begun: Pending, out: &mut Vec<u8>) -> Result<Option<Reply>, Fault> {
         match begun {
             Pending::One(_, Started::Deferred(reply)) => return Ok(Some(reply)),
-            Pending::One(i8, Started::Waits(waiter)) => {
-                waiter.wait()?.respond(i8, out).map_err(cannot_encode)?
-            }
+            Pending::One(i8, Started::Waits(waiter)) => waiter.wait()?.respond(i8, out).map_err(cannot_encode)?,
             Pending::Many(mut calls) => {
                 // The driver completes the calls in order, so waiting for the last one first wakes this thread only
                 // once.

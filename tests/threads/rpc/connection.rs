@@ -111,7 +111,7 @@ impl Connection {
         };
         let can_leave = !self.is_leaving && (!self.is_deferred || self.reply_sender.can_hurry());
         let rank = can_leave.then_some(EvictionRank::Idle(self.began));
-        ParkInfo { due: self.began + timeout, rank, address: None }
+        ParkInfo { due: self.began + timeout, rank, address: None, upload_paused: None }
     }
 
     pub(super) fn serve(mut self: Box<Self>, is_poller: bool) -> Served {

@@ -1,12 +1,16 @@
-//! The send queue of a connection. When it is full it drops its oldest messages, which the protocols resend if they need them.
+//! The send queue of a connection. It holds a message of every call that a node's [`backlog`] can admit at once, so it
+//! fills only if the peer has stopped taking messages. It then drops the oldest ones.
 
 use std::collections::VecDeque;
 
 use synod_protocol::delivery::Outgoing;
 
-/// The queue's limits on messages and on the total size of their values.
-const MAX_MESSAGES: usize = 4096;
-const MAX_BYTES: usize = 64 << 20;
+use crate::node::backlog;
+
+/// The queue's limits on messages and on the total size of their values. Their excess over the backlog's is for the
+/// protocols' own messages.
+const MAX_MESSAGES: usize = backlog::MAX_RUNNING_CALLS + 4096;
+const MAX_BYTES: usize = 2 * backlog::MAX_RUNNING_BYTES;
 /// The limits on the messages of one request, and on the total size of their values.
 const MAX_BATCH_MESSAGES: usize = 256;
 const MAX_BATCH_BYTES: usize = 1 << 20;
@@ -49,7 +53,7 @@ impl SendQueue {
         }
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = &Outgoing> {
+    pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &Outgoing> {
         self.messages.iter()
     }
 

@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use log::info;
@@ -27,6 +28,8 @@ pub(in crate::rpc) struct Reachability {
     logged: Mutex<LastLogged>,
     timing: Mutex<Timing>,
     release_gate: ReleaseGate,
+    /// Cleared while the peer runs 0.6.0, or is a student's server.
+    takes_pieces: AtomicBool,
 }
 
 /// If a peer's last response is older than this, its round-trip time is ignored when timeouts are computed.
@@ -65,6 +68,7 @@ impl Reachability {
             logged: Mutex::default(),
             timing: Mutex::default(),
             release_gate: ReleaseGate::new(peer),
+            takes_pieces: AtomicBool::new(true),
         }
     }
 
@@ -78,6 +82,15 @@ impl Reachability {
 
     pub(in crate::rpc) const fn release_gate(&self) -> &ReleaseGate {
         &self.release_gate
+    }
+
+    /// Whether the peer can assemble a request from pieces.
+    pub(super) fn takes_pieces(&self) -> bool {
+        self.takes_pieces.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set_takes_pieces(&self, takes_pieces: bool) {
+        self.takes_pieces.store(takes_pieces, Ordering::Relaxed);
     }
 
     /// The addresses for a new connection.

@@ -86,9 +86,10 @@ impl Profile {
             Plan::Ask { ask, .. } => match (self.method.behavior.batch, ask) {
                 (Batching::Append, ClientRequest::Command { .. }) => Class::Write,
                 (Batching::ByName, _) if self.name.is_some() => Class::Only(name),
-                (Batching::Shared, ClientRequest::Read | ClientRequest::Renew { .. } | ClientRequest::Registered(_)) => {
-                    Class::Only(name)
-                }
+                (
+                    Batching::Shared,
+                    ClientRequest::Read | ClientRequest::Renew { .. } | ClientRequest::Registered(_),
+                ) => Class::Only(name),
                 _ => Class::Alone,
             },
             _ => Class::Alone,
@@ -195,7 +196,8 @@ impl Service {
                     }
                     let fetches = call.as_ref().is_ok_and(|(profile, _)| profile.fetches);
                     batch.fetches += usize::from(fetches);
-                    batch.restarts |= call.as_ref().is_ok_and(|(profile, _)| profile.method.behavior.batch == Batching::Restart);
+                    batch.restarts |=
+                        call.as_ref().is_ok_and(|(profile, _)| profile.method.behavior.batch == Batching::Restart);
                     batch.awaited.extend((fetches || !is_independent).then_some(started.len()));
                     started.push(Some(self.launch(call, &budget, run)));
                 }
