@@ -117,6 +117,8 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
         lessons: lab.then(crate::lessons::Pages::for_lab),
         zero,
         access,
+        all_local_users: args.all_local_users,
+        trusted_network: args.trusted_network,
         open_metrics: args.open_metrics,
         tls,
         listen: Some(listen),

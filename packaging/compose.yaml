@@ -22,6 +22,8 @@ x-node: &node
     - --data=/var/lib/synod
     - --credentials=/etc/synod/credentials.toml
     - --cluster-secret=/etc/synod/cluster.secret
+    # The containers' network stays inside this machine, and their ports are published on loopback only.
+    - --trusted-network
   restart: unless-stopped
   depends_on:
     secrets:

@@ -27,6 +27,7 @@ mod cluster {
     mod identity;
     mod members;
     mod overload;
+    mod proxies;
     mod recovery;
     pub(crate) mod replicated_log;
     mod stalls;
@@ -61,6 +62,8 @@ mod shell {
     mod startup;
     mod suites;
     mod terminal;
+    #[cfg(target_os = "linux")]
+    mod users;
 }
 
 /// XML-RPC, JSON, HTTP, the web page and the Rust client.

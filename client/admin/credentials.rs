@@ -111,8 +111,8 @@ fn try_run(action: &CredentialsAction) -> Result<Status, AccessError> {
                 let file = file.display();
                 // A closed stdout is an error here, because the printed secret is stored nowhere and would be lost.
                 output::write_strictly(&format!(
-                    "{secret}\nAdded {name} to {file}, which stores only a hash of the secret. Nodes read the file at \
-                     startup and on SIGHUP; then connect to http://{name}:{secret}@HOST:PORT (https:// with TLS).\n"
+                    "{secret}\nAdded {name} to {file}, which stores only a hash of the secret. A node notices the \
+                     change within seconds; then connect to http://{name}:{secret}@HOST:PORT (https:// with TLS).\n"
                 ))
             };
             let rules = Some(allow.clone()).filter(|rules| !rules.is_empty());
@@ -123,7 +123,7 @@ fn try_run(action: &CredentialsAction) -> Result<Status, AccessError> {
             let print = || {
                 let file = file.display();
                 output::write(&format!(
-                    "Added the access rules for {name} to {file}. Nodes read the file at startup and on SIGHUP.\n"
+                    "Added the access rules for {name} to {file}. A node notices the change within seconds.\n"
                 ))
             };
             access::allow(file, name, rules.clone(), print)?;

@@ -21,7 +21,7 @@ use rustix::io::{FdFlags, fcntl_setfd};
 
 use super::args::LocalArgs;
 use super::free_ports::FreePorts;
-use super::{Cluster, ClusterError};
+use super::{Cluster, ClusterError, moved};
 use crate::interrupt;
 use crate::process::this_program;
 
@@ -39,6 +39,7 @@ impl Cluster {
         if local.base_port == 0 {
             return Self::start_on_free_ports(local);
         }
+        let local = &moved::follow(local);
         let deadline = Instant::now() + BRIEF_LAB_TIMEOUT;
         let start = loop {
             let start = lock(local, "start", true, File::try_lock)?;
@@ -72,6 +73,16 @@ impl Cluster {
         if local.base_port == 0 && may_start {
             return Self::start_on_free_ports(local);
         }
+        let current = moved::follow(local);
+        match Self::open_at(&current, may_start, is_brief) {
+            Err(_) if may_start && moved::is_needed(local, &Self::listening(&current)) => {
+                Self::open_at(&moved::choose(local)?, may_start, is_brief)
+            }
+            opened => opened,
+        }
+    }
+
+    fn open_at(local: &LocalArgs, may_start: bool, is_brief: bool) -> Result<Self, ClusterError> {
         let creates = may_start && Self::listening(local).is_empty();
         let start = lock(local, "start", creates, File::try_lock)?;
         let users = lock(local, "users", creates, File::try_lock_shared)?;

@@ -117,13 +117,22 @@ pub(crate) struct ServeArgs {
     #[arg(long, value_name = "HOW", value_enum, hide_possible_values = true)]
     pub(crate) decided_format: Option<FormatArg>,
 
-    /// The credentials file, from 'synod credentials add'. Required to listen on a non-loopback address.
+    /// The credentials file, from 'synod credentials add'. Required to listen on a non-loopback address. The node
+    /// reloads it when it changes.
     #[arg(long, value_name = "FILE", requires = "cluster_secret")]
     pub(crate) credentials: Option<PathBuf>,
 
     /// The file with the cluster secret, from 'synod credentials cluster'; identical on all nodes.
     #[arg(long, value_name = "FILE")]
     pub(crate) cluster_secret: Option<PathBuf>,
+
+    /// Without credentials, serve every user of this machine, and not only this node's user and root.
+    #[arg(long, conflicts_with = "cluster_secret")]
+    pub(crate) all_local_users: bool,
+
+    /// Listen on a non-loopback address without TLS, although secrets then cross the network as clear text.
+    #[arg(long)]
+    pub(crate) trusted_network: bool,
 
     /// This node's certificate chain (PEM); the node then accepts only TLS connections.
     #[arg(long, value_name = "FILE", requires = "tls_key", requires = "tls_ca")]

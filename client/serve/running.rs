@@ -1,4 +1,4 @@
-//! The main loop of `synod serve`: lifecycle logging, disk and certificate warnings, and reloading on SIGHUP.
+//! The main loop of `synod serve`: lifecycle logging, disk and certificate warnings, and reloading.
 
 use std::fs;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -76,7 +76,11 @@ pub(super) fn run(
     // Readiness does not wait for a leader, which would depend on other nodes starting.
     notify(NotifyState::Ready);
     let (data, mut disk, mut expiries) = (super::data_of(args), DiskWatch::new(), RateLimiter::new(DAY));
+    let mut credential_checks = RateLimiter::new(Duration::from_secs(1));
     while !node.has_ended() {
+        if credential_checks.allows(Instant::now()) && node.access().is_outdated() {
+            reload(args, node, None);
+        }
         if let Some(seconds) = certified.map(ServerCertificate::expires_in)
             && let Some(when) = expiry(seconds)
             && expiries.allows(Instant::now())

@@ -77,6 +77,10 @@ pub struct Settings {
     pub zero: Option<NodeId>,
     /// Which callers may call which methods.
     pub access: Access,
+    /// Whether a node without credentials serves every user of its machine, and not only its own and root.
+    pub all_local_users: bool,
+    /// Whether secrets may cross the network without TLS.
+    pub trusted_network: bool,
     /// Whether callers without credentials may read the metrics.
     pub open_metrics: bool,
     /// The node's certificate, if it listens with TLS. Clients may call the node by the names in it.
@@ -115,6 +119,8 @@ impl Settings {
             lessons: None,
             zero: None,
             access: Access::open(),
+            all_local_users: false,
+            trusted_network: false,
             open_metrics: false,
             tls: None,
             listen: None,
@@ -162,7 +168,8 @@ impl Node {
     pub fn start(mut settings: Settings, listener: TcpListener) -> Result<Self, NodeError> {
         let io = |doing| move |source| NodeError::Io { doing, source };
         let address = listener.local_addr().map_err(io("reading the bound address"))?;
-        let Settings { id, open_metrics, .. } = settings;
+        let Settings { id, open_metrics, all_local_users, .. } = settings;
+        check_exposure(address, &settings)?;
         let (calling, local, lessons) = (settings.calling.clone(), settings.local.take(), settings.lessons.take());
         if let (Some(certificate), Some(authorities)) = (&settings.tls, &calling.authorities) {
             certificate.set_authorities(&authorities.certificates());
@@ -214,12 +221,18 @@ impl Node {
             // This blocks DNS rebinding: a page whose domain was rebound to the loopback address still sends that
             // domain as its `Host`, and is refused.
             loopback_only: address.ip().is_loopback(),
+            identifies_users: handle.access.is_open() && !all_local_users,
             tls,
             max_connections: http::raise_limit(),
             ..http::Options::default()
         };
-        let plain =
-            http::Options { tls: None, loopback_only: true, max_connections: MAX_LOCAL_CONNECTIONS, ..options.clone() };
+        let plain = http::Options {
+            tls: None,
+            identifies_users: false,
+            loopback_only: true,
+            max_connections: MAX_LOCAL_CONNECTIONS,
+            ..options.clone()
+        };
         let open_local = |socket: LocalSocket| {
             let (listener, file) = socket.into_parts();
             Server::open(listener, plain, Arc::new(LocalWeb(Arc::clone(&web)))).map(|server| (server, file))
@@ -283,6 +296,21 @@ impl Node {
             Err(_) => Err(NodeError::Panicked),
         }
     }
+}
+
+/// Refuses an address that other machines can reach, unless the node protects its data and its secrets there.
+fn check_exposure(address: SocketAddr, settings: &Settings) -> Result<(), NodeError> {
+    let lack = if address.ip().is_loopback() {
+        return Ok(());
+    } else if settings.access.is_open() {
+        "this node has no authentication; pass --credentials and --cluster-secret (see 'synod credentials --help')"
+    } else if settings.tls.is_none() && !settings.trusted_network {
+        "secrets would cross the network as clear text; pass --tls-cert, --tls-key and --tls-ca (see 'synod help tls'), \
+         or --trusted-network if nobody can read the traffic"
+    } else {
+        return Ok(());
+    };
+    Err(NodeError::Settings(format!("{address} is reachable from other machines, and {lack}, or listen on 127.0.0.1")))
 }
 
 fn host_of(address: &str) -> Option<String> {

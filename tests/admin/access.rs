@@ -262,7 +262,10 @@ fn listening_beyond_loopback_requires_credentials() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_synod"));
     command.args(["serve", "--id", "1", "--listen", &format!("0.0.0.0:{}", ports.first())]);
     command.args(["--member", &format!("1={address}"), "--data"]).arg(data.path()).args(keys.args());
-    let _node = Process(command.spawn().unwrap());
+    let refused = Ran::run(&mut command, "");
+    refused.assert_exit(2);
+    refused.assert_stderr(&["clear text", "--tls-cert", "--trusted-network"]);
+    let _node = Process(command.arg("--trusted-network").spawn().unwrap());
     let root = Client::calling(&address, &keys.as_root());
     wait_for("a node that listens everywhere", || root.call::<_, Version>("synod.version", &()).is_ok());
     is_401(Client::new(&address, TIMEOUT).call::<_, Version>("synod.version", &()));
@@ -425,4 +428,26 @@ fn incomplete_or_swapped_tls_options_prevent_startup() {
         assert_eq!(ran.code, Some(2), "{half:?}: {}", ran.stderr);
         assert!(!ran.stderr.is_empty());
     }
+}
+
+#[test]
+fn a_node_notices_that_its_users_were_removed() {
+    let keys = Keys::make();
+    let nodes = keys.cluster(1, false);
+    for (name, secret) in [("alice", &keys.alice), ("root", &keys.root)] {
+        let version = || nodes.client_as(0, Some(basic(name, secret))).call::<_, Version>("synod.version", &());
+        version().unwrap();
+        credentials(&["remove", name], &keys.path("credentials.toml")).success();
+        wait_for("the user to lose access", || version().is_err());
+        is_401(version());
+    }
+}
+
+#[test]
+fn the_doctor_does_not_start_a_node_that_has_refused_it() {
+    let nodes = Keys::make().cluster(1, false);
+    let mut command = Command::new(env!("CARGO_BIN_EXE_synod"));
+    let ran = Ran::run(command.args(["doctor", "--connect", &address_of(nodes.ports.at(0))]), "");
+    ran.assert_stderr(&["requires authentication"]);
+    assert!(!ran.stdout.contains("systemctl") && !ran.stderr.contains("systemctl"), "{ran:?}");
 }

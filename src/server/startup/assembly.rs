@@ -63,13 +63,6 @@ pub(super) fn assemble(
     let contacts = contacts(id, &members, join)?;
     let io = |doing| move |source| NodeError::Io { doing, source };
 
-    if access.is_open() && !address.ip().is_loopback() {
-        return Err(NodeError::Settings(format!(
-            "{address} is reachable from other machines, and this node has no authentication; pass --credentials \
-                 and --cluster-secret (see 'synod credentials --help'), or listen on 127.0.0.1"
-        )));
-    }
-
     let must_be_empty = new && !lab;
     let open = if must_be_empty { Sqlite::open_new } else { Sqlite::open_with };
     let mut store = open(&data, id, seal.as_deref())?;
