@@ -42,8 +42,8 @@ pub(crate) fn run(args: &DoctorArgs) -> ExitCode {
         let processes = if given.len() > 1 { probe::query_all(&given, calling) } else { Vec::new() };
         Cluster::connect(&probe::entry_points(&processes).unwrap_or_else(|| given.clone()), calling)
     });
-    if let Err(ClusterError::NoNode(_)) = cluster {
-        let now = given.iter().map(|address| Step::service("start", None, address)).collect();
+    if let (Err(ClusterError::NoNode(_)), Some((calling, _))) = (&cluster, &connected) {
+        let now = probe::stopped(&given, calling).iter().map(|address| Step::service("start", None, address)).collect();
         print_repair(&mut console, &Repair { now, ..Repair::default() });
     }
     let cluster = match cluster {

@@ -215,7 +215,7 @@ impl Caller {
     }
 
     fn explain(&self, failure: Failure, effect: Effect) -> Failed {
-        let failed = |Attempt { node, error }| Failed::of(port_of(node), &error);
+        let failed = |Attempt { node, error, .. }| Failed::of(port_of(node), &error);
         let request = (effect == Effect::Write).then(|| self.failover.request());
         match failure {
             Failure::Final(attempt) | Failure::Unavailable(attempt) => failed(attempt),
@@ -232,7 +232,7 @@ fn port_of(node: NodeId) -> Port {
 }
 
 fn unreachable(ports: &[Port], attempt: Option<Attempt>, effect: Effect) -> Failed {
-    let cause = attempt.map(|Attempt { node, error }| format!(" (node {node}: {error})")).unwrap_or_default();
+    let cause = attempt.map(|Attempt { node, error, .. }| format!(" (node {node}: {error})")).unwrap_or_default();
     let first = ports.first().map_or_else(|| "<port>".to_owned(), Port::to_string);
     let (what, them) = match ports {
         [only] => (format!("node {only} is not reachable"), "it"),

@@ -6,7 +6,8 @@ mod tests;
 use std::io::{self, ErrorKind};
 
 use rustls::{CertificateError, Error as TlsError};
-use synod::protocol::faults::FaultKind;
+use synod::protocol::faults::{FORBIDDEN, FaultKind};
+use synod::rpc::access::OTHER_USER as OTHER_LOCAL_USER;
 use synod::rpc::client::{CallError, Calling};
 use ureq::Error;
 
@@ -24,6 +25,10 @@ pub(crate) fn why(address: &str, error: &CallError, calling: &Calling) -> String
             let what = fault.string.trim_start_matches("this node ").split("; ").next().unwrap_or_default();
             (what.to_owned(), "check that node's --data and --member")
         }
+        CallError::Fault(fault) if fault.string == OTHER_LOCAL_USER => (
+            "belongs to another user of this machine".to_owned(),
+            "use other ports, or have it started with --credentials or --all-local-users",
+        ),
         CallError::Fault(_) if error.is_stopping() => {
             ("is stopping".to_owned(), "retry, or list more nodes (--connect)")
         }
@@ -45,7 +50,8 @@ pub(crate) fn is_closed(error: &CallError) -> bool {
             Error::Io(error) => tls_error(error).is_some(),
             _ => false,
         },
-        CallError::Fault(_) | CallError::Garbled(_) | CallError::Arguments(_) => false,
+        CallError::Fault(fault) => fault.code == FORBIDDEN.code,
+        CallError::Garbled(_) | CallError::Arguments(_) => false,
     }
 }
 
@@ -118,7 +124,9 @@ fn http_failure(status: u16, calling: &Calling) -> (String, &'static str) {
     let (what, advice) = match status {
         401 if calling.authorization.is_none() => ("requires authentication", OTHER_USER),
         401 => ("rejected the user name or secret", "check --user and SYNOD_SECRET"),
-        403 => ("does not accept this host name", "use the address from its cluster.toml or --listen (--connect)"),
+        403 => {
+            ("does not accept this host name", "start it with --host for this name, or use its own address (--connect)")
+        }
         429 => ("is rate-limiting this address after too many wrong secrets", "check SYNOD_SECRET, and retry later"),
         503 => ("is overloaded", "retry, or list more nodes (--connect)"),
         _ => ("is an HTTP server, but not a Synod node", OTHER_ADDRESS),

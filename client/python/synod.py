@@ -966,6 +966,8 @@ class _Call:
             self._doubted(status, f"{node} returned HTTP status {status} ({reason})")
         elif self.doubt is None:
             known = "; authentication failed: check user= and secret=" if status == 401 else ""
+            if status == 403:
+                known = "; the node does not accept this host name: start it with --host for this name"
             raise (Forbidden if status in (401, 403) else DefiniteError)(text + known, status)
 
     def _doubted(self, code: int | None, text: str) -> None:

@@ -127,6 +127,9 @@ impl Error {
         match failure {
             Failure::InDoubt(attempt) => in_doubt(attempt),
             Failure::Replaced { in_doubt: Some(attempt), .. } => in_doubt(*attempt),
+            Failure::Final(Attempt { address, error: error @ CallError::Status(403), .. }) => {
+                Self { message: format!("{address}: {error}"), ..Self::from_call(&error) }
+            }
             Failure::Final(attempt) | Failure::Replaced { refusal: attempt, .. } => Self::from_call(&attempt.error),
             Failure::Unavailable(attempt) => Self { kind: ErrorKind::Unavailable, ..Self::from_call(&attempt.error) },
             Failure::Interrupted { is_in_doubt: true } => {
@@ -181,7 +184,7 @@ mod tests {
     use super::*;
 
     fn attempt(kind: FaultKind) -> Attempt {
-        Attempt { node: NodeId::GUEST, error: kind.fault("why").into() }
+        Attempt { node: NodeId::GUEST, address: String::new(), error: kind.fault("why").into() }
     }
 
     #[test]

@@ -104,6 +104,7 @@ pub type Response<T> = Result<(NodeId, T), Failure>;
 #[derive(Debug)]
 pub struct Attempt {
     pub node: NodeId,
+    pub address: String,
     pub error: CallError,
 }
 
@@ -363,7 +364,7 @@ impl Failover {
             }
             // A lab's partition lasts until the user heals it, so a retry at the same node is futile.
             let is_cut_off = matches!(&error, CallError::Fault(fault) if fault.string.contains(HEAL));
-            let failed = Attempt { node, error };
+            let failed = Attempt { node, address: client.address().to_owned(), error };
             // Unlike an outage, a rejection or an invalid certificate may be permanent. It ends even an unlimited wait.
             let ordinary_deadline = began.elapsed().saturating_add(self.deadline);
             match verdict {

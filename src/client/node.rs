@@ -557,7 +557,7 @@ pub fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<Result<T, Fault>, Call
 pub fn status_hint(status: u16) -> String {
     let hint = match status {
         401 => ": missing or wrong user name or secret",
-        403 => ": the node does not serve calls under this host name",
+        403 => ": the node does not serve calls under this host name; start it with --host for this name",
         413 => ": the request is too large",
         429 => ": too many wrong secrets came from this address",
         503 => ": the node is overloaded",

@@ -221,8 +221,8 @@ pub struct Eventual {
 
 impl Steps for Eventual {
     fn usage(&self) -> Vec<Usage> {
-let entries = capacity::EVENTUAL_POSTS.usage(self.board.len(), self.options.entries);
-vec![entries, capacity::EVENTUAL_BYTES.usage(self.board.bytes(), self.options.bytes)]
+        let entries = capacity::EVENTUAL_POSTS.usage(self.board.len(), self.options.entries);
+        vec![entries, capacity::EVENTUAL_BYTES.usage(self.board.bytes(), self.options.bytes)]
     }
 
     fn on_tick(&mut self, out: &mut Out) {

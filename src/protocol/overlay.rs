@@ -400,10 +400,13 @@ pub struct Overlay {
 
 impl Steps for Overlay {
     fn usage(&self) -> Vec<Usage> {
-// Each store has its own limits, so the fullest one counts.
-let sizes = [self.chord.size(), self.flood.size(), self.index.size()];
-let (keys, bytes) = sizes.into_iter().fold((0, 0), |most, size| (most.0.max(size.0), most.1.max(size.1)));
-vec![capacity::OVERLAY_KEYS.usage(keys, items::MAX_KEYS), capacity::OVERLAY_BYTES.usage(bytes, items::MAX_BYTES)]
+        // Each store has its own limits, so the fullest one counts.
+        let sizes = [self.chord.size(), self.flood.size(), self.index.size()];
+        let (keys, bytes) = sizes.into_iter().fold((0, 0), |most, size| (most.0.max(size.0), most.1.max(size.1)));
+        vec![
+            capacity::OVERLAY_KEYS.usage(keys, items::MAX_KEYS),
+            capacity::OVERLAY_BYTES.usage(bytes, items::MAX_BYTES),
+        ]
     }
 
     fn on_tick(&mut self, out: &mut Out) {

@@ -396,8 +396,8 @@ impl Register {
 
 impl Steps for Register {
     fn usage(&self) -> Vec<Usage> {
-let registers = capacity::REGISTERS.usage(self.durable.registers.len(), self.options.registers);
-vec![registers, capacity::REGISTER_BYTES.usage(self.bytes, self.options.bytes)]
+        let registers = capacity::REGISTERS.usage(self.durable.registers.len(), self.options.registers);
+        vec![registers, capacity::REGISTER_BYTES.usage(self.bytes, self.options.bytes)]
     }
 
     fn on_tick(&mut self, out: &mut Out) {

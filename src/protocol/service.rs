@@ -450,7 +450,8 @@ impl Services {
     /// The usage of the services' capacities.
     pub(crate) fn usage(&self) -> Vec<Usage> {
         let (State { board, files, locks, ext, .. }, KvUsage { used, limits }) = (&*self.state, self.kv_usage());
-        let mut all = vec![capacity::KEYS.usage(used.keys, limits.keys), capacity::KEY_BYTES.usage(used.bytes, limits.bytes)];
+        let mut all =
+            vec![capacity::KEYS.usage(used.keys, limits.keys), capacity::KEY_BYTES.usage(used.bytes, limits.bytes)];
         all.extend(board.usage(&self.limits));
         all.extend(files.usage(&self.limits));
         all.extend(locks.usage(&self.limits));

@@ -462,7 +462,7 @@ impl Tpc {
 
 impl Steps for Tpc {
     fn usage(&self) -> Vec<Usage> {
-vec![capacity::ACCOUNTS.usage(self.durable.accounts.len(), MAX_ACCOUNTS)]
+        vec![capacity::ACCOUNTS.usage(self.durable.accounts.len(), MAX_ACCOUNTS)]
     }
 
     fn on_tick(&mut self, out: &mut Out) {

@@ -266,6 +266,17 @@ pub enum StoreError {
         /// The message of the system or of SQLite.
         why: String,
     },
+    /// The file system cannot hold SQLite's write-ahead log, which needs shared memory and locks.
+    #[error(
+        "{file}: {source}; its file system does not support SQLite's write-ahead log, as NFS and WSL's /mnt/c may not; \
+         choose a directory on a local disk with --data"
+    )]
+    NoWriteAheadLog {
+        /// The database.
+        file: PathBuf,
+        /// The cause.
+        source: rusqlite::Error,
+    },
     /// SQLite returned an error.
     #[error("{file}: {source}")]
     Sqlite {

@@ -196,7 +196,14 @@ fn salvage_from(dir: &Path, id: NodeId, why: &str, migrate: Migrate) -> Result<F
 
 /// Wraps an SQLite error that prevents opening: an I/O error, or one that the store cannot repair.
 fn refusal(file: &Path, source: rusqlite::Error) -> StoreError {
-    StoreError::Sqlite { file: file.to_owned(), source }
+    use rusqlite::ffi::{SQLITE_IOERR_LOCK, SQLITE_IOERR_SHMLOCK, SQLITE_IOERR_SHMMAP, SQLITE_PROTOCOL};
+    let file = file.to_owned();
+    match source.sqlite_error().map(|error| error.extended_code.get()) {
+        Some(SQLITE_IOERR_LOCK | SQLITE_IOERR_SHMLOCK | SQLITE_IOERR_SHMMAP | SQLITE_PROTOCOL) => {
+            StoreError::NoWriteAheadLog { file, source }
+        }
+        _ => StoreError::Sqlite { file, source },
+    }
 }
 
 /// Whether an SQLite error means a corrupt file, and not an unreadable one.

@@ -11,10 +11,12 @@ use serde_json::{Value as Json, json};
 use tempfile::TempDir;
 
 use super::old_node::OldNode;
+use crate::support::cluster::Cluster;
 use crate::support::http::get;
 use crate::support::nodes::{Nodes, address_of, wait_until_settled};
 use crate::support::shell::Shell;
-use crate::support::until;
+use crate::support::tools::runs;
+use crate::support::{until, wait_for};
 
 /// Findings that the test machine itself can cause: it is busy with other tests, and its disk may be full.
 const MACHINE_FINDINGS: [&str; 3] = ["disk_low", "slow_syncs", "lag"];
@@ -144,4 +146,32 @@ fn a_support_bundle_contains_no_user_data() {
     ran.assert_exit(2);
     ran.assert_stderr(&["node.log", "no support bundle was written"]);
     assert_eq!(fs::read(&file).unwrap(), before);
+}
+
+#[test]
+fn doctor_reports_a_learner_that_cannot_serve() {
+    let mut cluster = Cluster::new(2);
+    cluster.start(&[1], &[1], &["--new", "--lab"]);
+    cluster.start(&[2], &[1], &["--join", "--lab"]);
+    cluster.add_as_learner(1, 2);
+    cluster.wait_until_ready(&[1, 2]);
+    cluster.call::<Json>(2, "lab.link.cut", &(1,)).unwrap();
+    wait_for("the learner to fail its probe", || get(cluster.port(2), "/readyz", &[]).status == 503);
+    let both = format!("{},{}", cluster.address(1), cluster.address(2));
+    let ran = Shell::bare().with(["doctor", "--connect", &both]).run("");
+    assert!(ran.code != Some(0) && ran.stdout.contains("learner 2 at"), "{ran:?}");
+}
+
+/// strace makes the mapping of the shared memory file fail, as a file system without that feature does.
+#[test]
+fn a_file_system_without_a_write_ahead_log_is_named() {
+    if runs("strace", &["-o", "/dev/null", "true"]) {
+        let mut cluster = Cluster::new(1);
+        let file = cluster.data(1).join("node.db-shm").display().to_string();
+        let strace = ["strace", "-f", "-o", "/dev/null", "-e", "inject=mmap:error=ENODEV", "-P", &file];
+        cluster.wrapper = strace.map(str::to_owned).into();
+        cluster.spawn(1, &[1], &["--new"]);
+        assert!(!cluster.has_started(1));
+        assert!(cluster.read_log(1).contains("on a local disk with --data"), "{}", cluster.read_log(1));
+    }
 }

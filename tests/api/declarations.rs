@@ -43,7 +43,8 @@ fn a_node_without_an_id_serves_no_cluster_state_to_a_client_that_names_a_cluster
     let port = cluster.port(1);
     std::thread::scope(|scope| {
         for method in client_methods().filter(|method| method.behavior.uses != [State::Process]) {
-            scope.spawn(move || assert_eq!(fault_for_foreign_client(port, method), UNAVAILABLE.code, "{}", method.name));
+            scope
+                .spawn(move || assert_eq!(fault_for_foreign_client(port, method), UNAVAILABLE.code, "{}", method.name));
         }
     });
     let of_process = client_methods().filter(|method| method.behavior.uses == [State::Process]);

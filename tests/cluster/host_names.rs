@@ -3,6 +3,8 @@
 //! `127.1` serves as the host name: the system resolves it to 127.0.0.1 without DNS, and a node does not parse it as an
 //! address.
 
+use std::process::Command;
+
 use rcgen::{CertificateParams, KeyPair};
 use synod::api::{MembersAnswer, Wrote};
 use synod::protocol::faults::CHANGING;
@@ -13,7 +15,7 @@ use tempfile::TempDir;
 use crate::support::http::get;
 use crate::support::nodes::{Nodes, SYNOD, TIMEOUT, address_of, is_listening, serve_command, spawn_node};
 use crate::support::ports::Ports;
-use crate::support::process::Process;
+use crate::support::process::{Process, Ran};
 use crate::support::shell::Shell;
 use crate::support::{until, wait_for};
 
@@ -113,5 +115,23 @@ fn host_names_in_the_certificate_are_accepted() {
     }
     for name in ["node2.example", "lab.example", "a.b.lab.example", "", "[::1]", "evil example", "127.0.0.2"] {
         assert!(!certified.names(name), "{name}");
+    }
+}
+
+#[test]
+fn every_client_names_a_refused_host_and_the_option_that_allows_it() {
+    let nodes = Nodes::production(1);
+    let address = format!("{NAME}:{}", nodes.ports.at(0));
+    let python = format!("import synod; synod.Cluster('{address}').call('status')");
+    let mut interpreter = Command::new("python3");
+    interpreter.args(["-B", "-c", &python]).env("PYTHONPATH", concat!(env!("CARGO_MANIFEST_DIR"), "/client/python"));
+    let rust = synod::client::Client::connect([&address]).and_then(|client| client.get::<String>("key"));
+    for message in [
+        get(nodes.ports.at(0), "/", &[&format!("Host: {address}")]).body,
+        Shell::bare().with(["--connect", &address, "status"]).run("").stderr,
+        rust.unwrap_err().to_string(),
+        Ran::run(&mut interpreter, "").stderr.lines().last().unwrap_or_default().to_owned(),
+    ] {
+        assert!(message.contains(NAME) && message.contains("--host"), "{message}");
     }
 }

@@ -13,7 +13,7 @@ use synod::protocol::types::Instance;
 use synod::rpc::client::{CallError, Calling, Client};
 use synod_api::release::Release;
 
-use crate::cluster::diagnosis::is_closed;
+use crate::cluster::diagnosis::{is_closed, why};
 use crate::cluster::{Cluster, Member, QUICK_TIMEOUT};
 use crate::port::Port;
 
@@ -31,6 +31,8 @@ pub(crate) struct Observation {
     pub(crate) processes: Vec<Process>,
     /// The user-supplied addresses that belong to no member and do not respond.
     pub(crate) silent: Vec<String>,
+    /// Why clients cannot use the running nodes at user-supplied addresses that belong to no member.
+    pub(crate) unusable: Vec<String>,
 }
 
 /// A running node.
@@ -95,12 +97,22 @@ impl Observation {
 
 /// Queries these addresses concurrently, whichever cluster they belong to.
 pub(crate) fn query_all(addresses: &[String], calling: &Calling) -> Vec<Process> {
-    let calling = Calling { timeout: QUICK_TIMEOUT, ..calling.clone() };
-    let query = |address: &String| {
-        let status = Client::calling(address, &calling).call("status", &(Instance::default(),)).ok()?;
-        Some(Process { address: address.clone(), status })
-    };
-    in_parallel(addresses, query).into_iter().flatten().collect()
+    in_parallel(addresses, |address| query_process(address, calling)).into_iter().flatten().collect()
+}
+
+/// Those of these addresses at which no node runs. A node that turns this client away is running.
+pub(super) fn stopped(addresses: &[String], calling: &Calling) -> Vec<String> {
+    let is_stopped = |address: &String| query_process(address, calling).is_err_and(|error| !is_closed(&error));
+    in_parallel(addresses, |address| is_stopped(address).then(|| address.clone())).into_iter().flatten().collect()
+}
+
+fn quick_client(address: &str, calling: &Calling) -> Client {
+    Client::calling(address, &Calling { timeout: QUICK_TIMEOUT, ..calling.clone() })
+}
+
+fn query_process(address: &str, calling: &Calling) -> Result<Process, CallError> {
+    let status = quick_client(address, calling).call("status", &(Instance::default(),))?;
+    Ok(Process { address: address.to_owned(), status })
 }
 
 /// Makes blocking calls with a thread each, or in turn if no threads can be started.
@@ -218,16 +230,31 @@ pub(crate) fn probe(cluster: &Cluster) -> Observation {
     };
     let processes: Vec<Process> = nodes.iter().filter_map(process).collect();
     let cluster_id = processes.iter().find_map(|process| process.status.cluster_id.clone());
-    Observation { nodes, cluster_id, processes, silent: Vec::new() }
+    Observation { nodes, cluster_id, processes, silent: Vec::new(), unusable: Vec::new() }
 }
 
 /// Adds the nodes at the given addresses, and those of other clusters at the members' addresses.
 pub(super) fn add_other_processes(observation: &mut Observation, given: &[String], calling: &Calling) {
     let is_other = |address: &&String| observation.nodes.iter().all(|node| node.address != **address);
     let foreign = observation.nodes.iter().filter(|node| node.is_foreign).map(|node| &node.address);
-    observation.silent = given.iter().filter(is_other).chain(foreign).cloned().collect();
-    for process in query_all(&observation.silent, calling) {
-        observation.silent.retain(|address| *address != process.address);
+    let addresses = Vec::from_iter(given.iter().filter(is_other).chain(foreign).cloned());
+    for (address, process) in addresses.iter().zip(in_parallel(&addresses, |address| query_process(address, calling))) {
+        let process = match process {
+            Ok(process) => process,
+            Err(error) if is_closed(&error) => {
+                observation.unusable.push(why(address, &error, calling));
+                continue;
+            }
+            Err(_) => {
+                observation.silent.push(address.clone());
+                continue;
+            }
+        };
+        let is_learner =
+            !observation.is_foreign(&process) && process.status.log.as_ref().is_some_and(|log| log.learner);
+        if is_learner && let Ok(Err(reason)) = quick_client(address, calling).readiness() {
+            observation.unusable.push(format!("learner {} at {address} is not ready ({reason})", process.status.node));
+        }
         // One node may have several addresses.
         let identity = |status: &NodeStatus| (status.node, status.address.clone(), status.cluster_id.clone());
         if observation.processes.iter().all(|known| identity(&known.status) != identity(&process.status)) {

@@ -6,9 +6,9 @@ use std::fmt;
 
 use serde::Serialize;
 use synod::api::{Problem, Status, StrongStatus};
-use synod::protocol::capacity::{CAPACITIES, Capacity, Usage};
 use synod::node::FreeSpace;
 use synod::node::status::EMPTY_ADVICE;
+use synod::protocol::capacity::{CAPACITIES, Capacity, Usage};
 use synod::protocol::recovery::state::{Corruption, Part};
 use synod_api::release::{Release, UPGRADE_PROCEDURE};
 
@@ -117,7 +117,7 @@ pub(super) fn is_uninitialized(observation: &Observation) -> bool {
         && observation.processes.iter().all(|process| process.status.cluster_id.is_none())
 }
 
-pub(crate) const RULES: [Rule; 38] = [
+pub(crate) const RULES: [Rule; 39] = [
     UNSUPPORTED_RELEASE,
     UNINITIALIZED,
     Rule {
@@ -262,6 +262,13 @@ pub(crate) const RULES: [Rule; 38] = [
         meaning: "a given address is no member's, and does not respond",
         check: |observation| observation.silent.iter().map(|address| format!("{address} does not respond")).collect(),
         advice: "start its node, or remove it from the clients' addresses",
+    },
+    Rule {
+        name: "cannot_serve",
+        severity: Severity::Warning,
+        meaning: "a learner or another node at a given address is running, but refuses this client or is not ready",
+        check: |observation| observation.unusable.clone(),
+        advice: "calls to it fail; read its log, or remove it from the clients' addresses",
     },
     Rule {
         name: "modes_differ",

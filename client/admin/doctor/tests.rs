@@ -46,6 +46,7 @@ fn healthy() -> Observation {
         cluster_id,
         processes: (1..=3).map(process).collect(),
         silent: Vec::new(),
+        unusable: Vec::new(),
     }
 }
 
@@ -184,6 +185,7 @@ fn node(number: u32) -> Node {
         certificate_expiry_s: Some(90 * 86_400),
         register_quorum: None,
         instances: Vec::new(),
+        more: false,
         counters: BTreeMap::new(),
         log: Some(log),
         memory: RecoveryStatus { whole: true, has_state: true, ..RecoveryStatus::default() },
@@ -236,6 +238,7 @@ const CASES: &[Case] = &[
     (|observation| add_problem(observation, "database_missing"), &["database_missing"], "error: its words"),
     (|observation| add_problem(observation, "stale_address"), &["wrong_address"], "warning: its words"),
     (|observation| observation.processes.push(process(4)), &["not_a_member"], "node 4 at 10.0.0.4:7001"),
+    (|observation| observation.unusable.push("a:1 is overloaded".to_owned()), &["cannot_serve"], "a:1 is overloaded"),
     (|observation| observation.silent.push("a:1".to_owned()), &["no_response"], "a:1 does not respond"),
     (|observation| observation.processes[1].status.mode = "lab".to_owned(), &["modes_differ"], "node 2 is a lab node"),
     (

@@ -212,7 +212,7 @@ pub struct Chord {
 impl Chord {
     /// The keys and bytes that count towards the limits.
     pub(super) fn size(&self) -> (usize, usize) {
-self.items.size()
+        self.items.size()
     }
 
     pub(super) const fn numbers_mut(&mut self) -> &mut DurableSequence {

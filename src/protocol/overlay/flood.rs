@@ -199,7 +199,7 @@ enum State {
 impl Flood {
     /// The keys and bytes that count towards the limits.
     pub(super) fn size(&self) -> (usize, usize) {
-self.items.size()
+        self.items.size()
     }
 
     pub(super) const fn numbers_mut(&mut self) -> &mut DurableSequence {

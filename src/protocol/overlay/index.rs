@@ -205,8 +205,8 @@ enum State {
 impl Index {
     /// The keys and bytes that count towards the limits.
     pub(super) fn size(&self) -> (usize, usize) {
-let (own, listed) = (self.items.size(), self.directory.size());
-(own.0.max(listed.0), own.1.max(listed.1))
+        let (own, listed) = (self.items.size(), self.directory.size());
+        (own.0.max(listed.0), own.1.max(listed.1))
     }
 
     pub(super) const fn numbers_mut(&mut self) -> &mut DurableSequence {

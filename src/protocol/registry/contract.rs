@@ -5,8 +5,8 @@ use std::fmt;
 use rand_pcg::Pcg64Mcg;
 
 use super::state::Persistent;
-use crate::capacity::Usage;
 use crate::Out;
+use crate::capacity::Usage;
 use crate::description::Description;
 use crate::quorum::{Configuration, Members};
 use crate::recovery::message::Page;

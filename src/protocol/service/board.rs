@@ -73,7 +73,10 @@ impl journal::Event for BoardEvent {
 
 impl Board {
     pub(super) fn usage(&self, limits: &Limits) -> [Usage; 2] {
-        [capacity::POSTS.usage(self.posts.len(), limits.posts), capacity::POST_BYTES.usage(self.bytes, limits.board_bytes)]
+        [
+            capacity::POSTS.usage(self.posts.len(), limits.posts),
+            capacity::POST_BYTES.usage(self.bytes, limits.board_bytes),
+        ]
     }
 
     pub(super) fn post(

@@ -122,7 +122,10 @@ pub(super) struct Files {
 
 impl Files {
     pub(super) fn usage(&self, limits: &Limits) -> [Usage; 2] {
-        [capacity::FILES.usage(self.files.len(), limits.files), capacity::FILE_BYTES.usage(self.counted, limits.files_bytes)]
+        [
+            capacity::FILES.usage(self.files.len(), limits.files),
+            capacity::FILE_BYTES.usage(self.counted, limits.files_bytes),
+        ]
     }
 
     pub(super) fn create(&mut self, at: Position, name: &str, limits: &Limits) -> Result<Reply, Refusal> {

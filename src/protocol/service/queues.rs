@@ -92,7 +92,10 @@ fn bytes((name, _): &ItemKey, value: &Value) -> u64 {
 
 impl Items {
     pub(super) fn usage(&self, limits: &Limits) -> [Usage; 2] {
-        [capacity::ITEMS.usage(self.rows.len(), limits.items), capacity::ITEM_BYTES.usage(self.index.bytes, limits.items_bytes)]
+        [
+            capacity::ITEMS.usage(self.rows.len(), limits.items),
+            capacity::ITEM_BYTES.usage(self.index.bytes, limits.items_bytes),
+        ]
     }
 
     pub(super) fn put(&mut self, id: u64, name: &Arc<str>, value: &str, limits: &Limits) -> Result<(), Refusal> {

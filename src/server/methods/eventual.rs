@@ -81,7 +81,8 @@ fn list_rows(board: &Board, after: Option<Stamp>, limit: usize, newest: bool) ->
     let posts: &mut dyn Iterator<Item = _> =
         if newest { &mut board.posts(after).rev() } else { &mut board.posts(after) };
     let page = page(posts, |(_, _, text)| text.len() + ROW_BYTES, limit);
-    let mut rows = Vec::from_iter(page.entries.into_iter().map(|(id, by, text)| entry_row(id, by, Some(text.to_string()))));
+    let mut rows =
+        Vec::from_iter(page.entries.into_iter().map(|(id, by, text)| entry_row(id, by, Some(text.to_string()))));
     if newest {
         rows.reverse();
     }

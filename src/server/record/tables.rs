@@ -2,12 +2,12 @@
 
 use synod_api::method::limits::{LIMITS, Limit, Unit};
 use synod_api::method::{MAX_DEADLINE, Role};
-use synod_protocol::faults::FAULTS;
-use synod_protocol::log::members::{MAX_ADDRESS, MAX_MEMBERS};
 use synod_protocol::capacity::{CAPACITIES, Capacity};
+use synod_protocol::faults::FAULTS;
 use synod_protocol::host::{self, Host};
-use synod_protocol::quorum::Members;
+use synod_protocol::log::members::{MAX_ADDRESS, MAX_MEMBERS};
 use synod_protocol::paxos::wire::CALLS;
+use synod_protocol::quorum::Members;
 use synod_protocol::service::kv::history::HistoryLimits;
 use synod_protocol::service::kv::limits::KvLimits;
 use synod_protocol::service::limits::Limits;
@@ -117,7 +117,10 @@ fn capacities() -> String {
         let limit = if what.starts_with("bytes") { bytes(limit) } else { count(limit) };
         format!("| {what} | {limit} | `{metric}` | {remedy} |\n")
     };
-    format!("| what | at most | metric | remedy |\n|---|---|---|---|\n{}", CAPACITIES.iter().map(row).collect::<String>())
+    format!(
+        "| what | at most | metric | remedy |\n|---|---|---|---|\n{}",
+        CAPACITIES.iter().map(row).collect::<String>()
+    )
 }
 
 /// Generates the table of the other limits. The code names every field, so a new limit fails to compile until it has a

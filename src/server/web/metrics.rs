@@ -9,8 +9,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, UNIX_EPOCH};
 
 use rustix::time::{ClockId, clock_gettime};
-use synod_protocol::recovery::state::Corruption;
 use synod_protocol::capacity::{Capacity, Usage};
+use synod_protocol::recovery::state::Corruption;
 use synod_protocol::strong::status::StrongStatus;
 use synod_store::headroom::Headroom;
 
