@@ -9,7 +9,7 @@ pub(crate) mod diagnosis;
 mod error;
 pub(crate) mod failed;
 mod free_ports;
-mod moved;
+pub(crate) mod moved;
 mod processes;
 mod resize;
 pub(crate) mod routes;

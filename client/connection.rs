@@ -22,13 +22,15 @@ pub(crate) use synod_client::environment::{SECRET, secret};
 
 use crate::address::to_called_address;
 use crate::cluster::args::LocalArgs;
-use crate::cluster::{Cluster, ClusterError, TIMEOUT};
+use crate::cluster::{Cluster, ClusterError, TIMEOUT, moved};
+use crate::data_dir::default_data;
 use crate::tls;
 
 /// The address of the first node of the shell's local cluster.
 pub(crate) fn local_address() -> Result<Given<String>, ClusterError> {
     let Some(text) = env::var_os("SYNOD_BASE_PORT").filter(|text| !text.is_empty()) else {
-        return Ok(Given { value: "127.0.0.1:8000".to_owned(), origin: Origin::Default });
+        let port = moved::base_port(&default_data()).map_or(8000, |port| port.node().number());
+        return Ok(Given { value: format!("127.0.0.1:{port}"), origin: Origin::Default });
     };
     match text.to_str().and_then(|text| text.parse::<NonZeroU16>().ok()) {
         Some(port) => Ok(Given { value: format!("127.0.0.1:{port}"), origin: Origin::Environment }),

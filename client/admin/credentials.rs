@@ -156,6 +156,7 @@ Example for a cluster with remote clients:
   synod credentials cluster cluster.secret
   synod credentials add alice --role client
   synod credentials add app --allow 'kv:app/* read,write' --allow 'lock:app read,write'
-  synod serve --id 1 --cluster cluster.toml --credentials credentials.toml --cluster-secret cluster.secret
-and from Python
-  ServerProxy('http://alice:SECRET@10.0.0.1:7001').propose(5)";
+  synod serve --id 1 --cluster cluster.toml --credentials credentials.toml --cluster-secret cluster.secret \\
+      --tls-cert node.pem --tls-key node.key --tls-ca ca.pem
+and from Python, with SSL_CERT_FILE=ca.pem
+  ServerProxy('https://alice:SECRET@10.0.0.1:7001').propose(5)";

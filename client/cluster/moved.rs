@@ -4,7 +4,7 @@
 //! and its data, whether or not the other user's lab still runs.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use log::warn;
 use synod::api::Version;
@@ -16,8 +16,15 @@ use super::free_ports::FreePorts;
 use super::{ClusterError, QUICK_TIMEOUT, address_of};
 use crate::port::Port;
 
+const FILE: &str = "lab.port";
+
 fn file(local: &LocalArgs) -> PathBuf {
-    local.data_dir().path().join("lab.port")
+    local.data_dir().path().join(FILE)
+}
+
+/// The base port to which the lab in this data directory has moved.
+pub(crate) fn base_port(data: &Path) -> Option<Port> {
+    Port::new(fs::read_to_string(data.join(FILE)).ok()?.trim().parse().ok()?)
 }
 
 /// The same options with this base port. The default data directory depends on the ports, so it is fixed here.
@@ -33,8 +40,9 @@ fn has_default_ports(local: &LocalArgs) -> bool {
 
 /// The options of the lab at its present ports.
 pub(super) fn follow(local: &LocalArgs) -> LocalArgs {
-    let recorded = has_default_ports(local).then(|| fs::read_to_string(file(local)).ok()).flatten();
-    let Some(port) = recorded.and_then(|text| Port::new(text.trim().parse().ok()?)) else { return local.clone() };
+    let Some(port) = base_port(local.data_dir().path()).filter(|_| has_default_ports(local)) else {
+        return local.clone();
+    };
     warn!(
         "your lab is on the ports from {port}; delete {} to use those from {}",
         file(local).display(),

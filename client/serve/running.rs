@@ -77,9 +77,14 @@ pub(super) fn run(
     notify(NotifyState::Ready);
     let (data, mut disk, mut expiries) = (super::data_of(args), DiskWatch::new(), RateLimiter::new(DAY));
     let mut credential_checks = RateLimiter::new(Duration::from_secs(1));
+    let mut credential_errors = RateLimiter::new(Duration::from_secs(60));
     while !node.has_ended() {
         if credential_checks.allows(Instant::now()) && node.access().is_outdated() {
-            reload(args, node, None);
+            match reload_credentials(args, node) {
+                Some(Ok(text)) => info!("{text}"),
+                Some(Err(text)) if credential_errors.allows(Instant::now()) => error!("{text}"),
+                _ => {}
+            }
         }
         if let Some(seconds) = certified.map(ServerCertificate::expires_in)
             && let Some(when) = expiry(seconds)
@@ -139,15 +144,19 @@ fn warn_of_expiry(when: &str, has_expired: bool) {
     }
 }
 
+/// Returns the line for the log; `None` if the node has no credentials file.
+fn reload_credentials(args: &ServeArgs, node: &Node) -> Option<Result<String, String>> {
+    let file = args.credentials.as_ref()?;
+    Some(match node.access().reload() {
+        Ok(callers) => Ok(format!("reloaded {}: {} users", file.display(), callers.unwrap_or_default())),
+        Err(why) => Err(format!("{why}; the old credentials stay in use")),
+    })
+}
+
 /// Reloads the credentials and the certificate. If a file is invalid, its old content stays in use.
 fn reload(args: &ServeArgs, node: &Node, tls: Option<&Tls>) -> FileResults {
     let mut outcome = FileResults::new();
-    if let Some(file) = &args.credentials {
-        outcome.push(match node.access().reload() {
-            Ok(callers) => Ok(format!("reloaded {}: {} users", file.display(), callers.unwrap_or_default())),
-            Err(why) => Err(format!("{why}; the old credentials stay in use")),
-        });
-    }
+    outcome.extend(reload_credentials(args, node));
     if let (Some(Tls { certificate, authorities, host }), Some(file)) = (tls, &args.tls_cert) {
         outcome.push(match certificate.reload_for_peers(&authorities.certificates(), host.as_deref()) {
             Ok(()) => Ok(format!(

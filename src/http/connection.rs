@@ -498,6 +498,10 @@ impl Connection {
         let used = incoming.decoder.feed(self.socket.unread(), &mut self.body)?;
         self.socket.consume(used);
         let is_done = incoming.decoder.done();
+        // A proxy may open a new connection for each request of a node.
+        if self.body.capacity() > MAX_IDLE_BUFFER_BYTES && self.charge.is_none() && !self.is_node {
+            self.is_node = self.service.is_from_node(incoming.head.headers());
+        }
         self.charge_body()?;
         if !is_done {
             return self.fill();

@@ -276,6 +276,11 @@ pub trait Service: Send + Sync + 'static {
         false
     }
 
+    /// Whether the head of a request proves that the client is another node, so that its body uses the nodes' budget.
+    fn is_from_node(&self, _headers: Headers<'_>) -> bool {
+        false
+    }
+
     /// Whether a path accepts POSTs. The server responds with 404 for other paths, before it reads the body.
     fn takes(&self, path: &str) -> bool {
         is_for_calls(path)
@@ -369,7 +374,12 @@ impl Server {
         let listener = listener.into();
         listener.prepare()?;
         let local_addr = listener.local_addr()?;
-        options.identifies_users = options.identifies_users && owner::is_known(local_addr);
+        if options.identifies_users && !owner::is_known(local_addr) {
+            options.identifies_users = false;
+            if cfg!(target_os = "linux") {
+                log::warn!("the kernel does not tell who owns a connection, so every local user can call this node");
+            }
+        }
         let connections = Arc::new(ConnectionTable::new(options.max_connections)?);
         let poller = Poller::start(Arc::clone(&connections))?;
         let server = Self { local_addr, connections, poller, accepting: Mutex::new(None) };

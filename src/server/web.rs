@@ -153,6 +153,10 @@ impl http::Service for Web {
         !request.is_of_other_user && self.is_quick_call(request, known)
     }
 
+    fn is_from_node(&self, headers: http::Headers<'_>) -> bool {
+        headers.value("Authorization").is_some_and(|header| self.nodes.handle.access.is_of_node(header))
+    }
+
     fn takes(&self, path: &str) -> bool {
         is_for_calls(path)
             || method_of(path).is_some()

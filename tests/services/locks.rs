@@ -173,6 +173,8 @@ fn a_former_holder_with_the_same_owner_name_can_neither_renew_nor_release() {
     let former = fixture.take("named", "web1");
     fixture.release("named", "web1", former);
     let present = fixture.take("named", "web1");
+    fixture.enqueue(0, "named", "web1", "namesake/1".to_owned(), 100);
+    fixture.enqueue(0, "named", "web2", "other/1".to_owned(), 100);
     let client = fixture.nodes.client(1);
     for method in ["lock.release", "election.resign", "lock.renew"] {
         let refused = fault(client.call::<_, Value>(method, &("named", "web1", former)));
@@ -180,9 +182,8 @@ fn a_former_holder_with_the_same_owner_name_can_neither_renew_nor_release() {
         let refused = fault(client.call::<_, Value>(method, &("named", "web1")));
         assert!(refused.code == -32602 || refused.string.contains("needs the token"), "{method}: {refused}");
     }
-    fixture.enqueue(0, "named", "web1", "waiter/1".to_owned(), 100);
-    let _: Wrote = fixture.nodes.call(1, "lock.release", &("named", "web1"));
-    assert_eq!(fixture.row("named").map(|row| (row.token, row.queue)), Some((present, Vec::new())));
+    let _: Wrote = fixture.nodes.call(1, "lock.release", &("named", "web2"));
+    assert_eq!(fixture.row("named").map(|row| (row.token, row.queue)), Some((present, vec!["web1".to_owned()])));
     assert!(fixture.nodes.call::<LockAnswer>(1, "lock.renew", &("named", "web1", present)).granted);
 }
 

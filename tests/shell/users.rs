@@ -41,6 +41,8 @@ fn the_second_user_gets_a_lab_of_their_own() {
         bob synod -c 'restart --all' -c 'put owner bob' >/dev/null
         ann synod get owner
         bob synod get owner
+        bob synod up --detach >/dev/null
+        bob synod export | grep -o '\"bob\"'
         synod --connect 127.0.0.1:8000 get owner
         bob synod --base-port 8000 get owner || echo refused
         bob curl -sf http://127.0.0.1:8000/livez >/dev/null && echo probed
@@ -48,7 +50,7 @@ fn the_second_user_gets_a_lab_of_their_own() {
         $lab
         bob synod get owner";
     let Some(ran) = run(script) else { return };
-    assert_eq!(ran.success(), ["ann", "bob", "ann", "refused", "probed", "403", "bob"], "{ran:?}");
+    assert_eq!(ran.success(), ["ann", "bob", "\"bob\"", "ann", "refused", "probed", "403", "bob"], "{ran:?}");
     ran.assert_stderr(&["another user's lab has the usual ports", "belongs to another user of this machine"]);
 }
 

@@ -254,7 +254,8 @@ impl Locks {
 
     /// Releases a lock or leaves its queue. Adds the waits that end as a result to `ended`.
     ///
-    /// Without a token, it gives up the calling client's queue position, or else the owner's first one.
+    /// Without a token, it gives up the calling client's queue position, or else the owner's first one. An owner
+    /// that has a grant may mean that grant, so another client's position then stays.
     pub(super) fn release(
         &mut self,
         now: Now,
@@ -263,11 +264,7 @@ impl Locks {
     ) -> Result<Reply, Refusal> {
         let ReleaseTarget { name, owner, token, client, needs_token } = target;
         let (waits_for, waiter): (Arc<str>, Arc<str>) = (Arc::from(name), Arc::from(owner));
-        let held = if needs_token && token.is_none() {
-            Err(self.not_holder(Arc::from(name), owner))
-        } else {
-            self.owned_grant(name, owner, token)
-        };
+        let held = self.owned_grant(name, owner, token);
         let queued = if token.is_some() {
             None
         } else {
@@ -276,6 +273,8 @@ impl Locks {
         };
         if let Some(ticket) = queued {
             self.cancel_waits(now, &[(ticket, waits_for)], ended);
+        } else if needs_token && token.is_none() {
+            return Err(self.not_holder(waits_for, owner));
         } else {
             let (name, grant) = held?;
             self.end_grant(now, &name, grant.token, ended);
@@ -447,13 +446,13 @@ impl Locks {
         alone.or_else(|| self.shared.grants.get(&(Arc::clone(name), token)))
     }
 
-    /// The number of all grants.
     pub(super) fn usage(&self, limits: &Limits) -> [Usage; 4] {
         let [items, item_bytes] = self.shared.items.usage(limits);
         let grants = capacity::GRANTS.usage(self.grant_count(), limits.locks);
         [grants, capacity::WAITERS.usage(self.queue.len(), limits.waiters), items, item_bytes]
     }
 
+    /// The number of all grants.
     fn grant_count(&self) -> u64 {
         self.held.len() + self.shared.grants.len()
     }

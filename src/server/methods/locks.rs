@@ -100,7 +100,7 @@ fn left_queue(reply: Reply) -> Result<Wrote, Fault> {
     match reply {
         Reply::Refused(Refusal::NotHolder { name, owner, holder: Some((holder, _)) }) if holder == owner => {
             Err(NOT_HOLDER.fault(format!(
-                "'{owner}' is not waiting for lock '{name}', and a release needs the token of the grant; nothing was \
+                "'{owner}' holds lock '{name}', but a release needs the token of the grant; nothing was \
                  changed; pass the token that the acquire has returned"
             )))
         }

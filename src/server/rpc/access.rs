@@ -314,8 +314,12 @@ impl Access {
     /// The file cannot be read, or an entry in it is invalid. The previous users then stay valid.
     pub fn reload(&self) -> Result<Option<usize>, AccessError> {
         let Some(file) = &self.file else { return Ok(None) };
-        *self.version.lock() = version_of(file);
-        let new = Users::read(file)?;
+        let (version, new) = (version_of(file), Users::read(file));
+        // A file that could not be read stays outdated, because the cause may pass.
+        if !matches!(new, Err(AccessError::Io { .. })) {
+            *self.version.lock() = version;
+        }
+        let new = new?;
         let count = new.entries.len();
         let mut users = self.users.write();
         for (name, secret) in &*users.verified.read() {
@@ -411,6 +415,12 @@ impl Access {
             return Principal::with_fixed_rights(Grant::All, None, from);
         }
         Principal::with_fixed_rights(Grant::Role(Role::Admin), Some(LOCAL_NAME), from)
+    }
+
+    /// Whether an `Authorization` header has the cluster secret.
+    pub(crate) fn is_of_node(&self, authorization: &str) -> bool {
+        let has_secret = |secret: &str| self.cluster.as_ref().is_some_and(|cluster| cluster.includes(secret));
+        credentials(authorization).is_some_and(|(name, secret)| name == NODE_NAME && has_secret(&secret))
     }
 
     /// The authentication statistics.

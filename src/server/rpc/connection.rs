@@ -588,10 +588,10 @@ impl Thread<'_> {
         let mut state = self.connection.state.lock();
         state.stream = None;
         // A proxy has not forwarded a request that it refuses as too large, so that request is sent again in smaller pieces.
-        let refused_bytes = state.in_flight.front().map_or(0, |request| request.upload.piece_bytes());
+        let oldest_bytes = state.in_flight.front().map_or(0, |request| request.upload.piece_bytes());
         let can_shrink = matches!(read_error, ReadError::TooLarge)
             && self.connection.peer.takes_pieces()
-            && state.piece_size.on_too_large(refused_bytes);
+            && state.piece_size.on_too_large(oldest_bytes);
         let refused = state.in_flight.pop_front_if(|_| can_shrink);
         let is_closed = can_shrink || matches!(read_error, ReadError::Closed(_));
         // The peer's server may have closed an idle connection. The calls in flight are then sent again, in their order
@@ -611,7 +611,7 @@ impl Thread<'_> {
             state.due = true;
         }
         if !is_closed {
-            state.piece_size.on_failure();
+            state.piece_size.on_failure(oldest_bytes);
         }
         drop(state);
         if is_closed && failed.is_empty() {

@@ -457,7 +457,7 @@ fn execute(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipient)
 }
 
 /// Arranges that a wait ends when its caller disconnects. A caller that has only closed its sending side still gets
-/// the result, unless the call had to be cancelled.
+/// the result of a single call, unless that had to be cancelled.
 fn end_with_caller(
     handle: &Arc<Handle>,
     to: &Recipient,
@@ -466,14 +466,15 @@ fn end_with_caller(
 ) {
     let Some(wait) = to.wait else { return };
     let is_cancellable = watcher.lock().is_cancellable();
-    let (own, watcher, end) = (Arc::clone(handle), Arc::clone(watcher), Arc::clone(end));
+    // `end` owns the recipient, which owns this callback. A driver that drops its watches must free all three.
+    let (own, watcher, end) = (Arc::clone(handle), Arc::clone(watcher), Arc::downgrade(end));
     let leave = move || {
         if is_cancellable {
             debug!("a waiting client disconnected from {}", own.node_info.id);
             let plan = watcher.lock().cancel();
             execute(&own, boxed(plan), Recipient::discard());
         }
-        own.end_watch_early(end);
+        end.upgrade().into_iter().for_each(|end| own.end_watch_early(end));
     };
     match &to.caller {
         Some(Destination::Thread(_, Some(slot))) => *slot.lock() = Some(Box::new(leave)),

@@ -36,8 +36,10 @@ impl PieceSize {
         }
     }
 
-    pub(super) fn on_failure(&mut self) {
-        self.bytes = self.bytes.min(INITIAL_BYTES);
+    /// Records a failure while a body of this size was in flight. The link may be too slow for that size.
+    pub(super) fn on_failure(&mut self, bytes: usize) {
+        let smaller = if bytes > MIN_BYTES { (bytes / 2).max(MIN_BYTES) } else { INITIAL_BYTES };
+        self.bytes = self.bytes.min(smaller).min(INITIAL_BYTES);
     }
 
     /// Records that a proxy has refused a body of this size. Returns whether smaller pieces can be tried.
@@ -113,5 +115,14 @@ mod tests {
         size.on_response(1_000_000, ms(10));
         assert_eq!(size.bytes, 25_000);
         assert!(!size.on_too_large(MIN_BYTES));
+    }
+
+    #[test]
+    fn pieces_shrink_until_one_arrives_in_time() {
+        let mut size = PieceSize::default();
+        size.on_failure(100);
+        assert_eq!(size.bytes, INITIAL_BYTES, "a small request shows nothing about the rate");
+        (0..3).for_each(|_| size.on_failure(size.bytes));
+        assert_eq!(size.bytes, MIN_BYTES);
     }
 }
