@@ -437,7 +437,7 @@ fn a_node_notices_that_its_users_were_removed() {
     for (name, secret) in [("alice", &keys.alice), ("root", &keys.root)] {
         let version = || nodes.client_as(0, Some(basic(name, secret))).call::<_, Version>("synod.version", &());
         version().unwrap();
-        credentials(&["remove", name], &keys.path("credentials.toml")).success();
+        credentials(&["remove", name, "--file"], &keys.path("credentials.toml")).success();
         wait_for("the user to lose access", || version().is_err());
         is_401(version());
     }

@@ -128,7 +128,7 @@ fn every_client_names_a_refused_host_and_the_option_that_allows_it() {
     let rust = synod::client::Client::connect([&address]).and_then(|client| client.get::<String>("key"));
     for message in [
         get(nodes.ports.at(0), "/", &[&format!("Host: {address}")]).body,
-        Shell::bare().with(["--connect", &address, "status"]).run("").stderr,
+        Shell::bare().with(["status", "--connect", &address]).run("").stderr,
         rust.unwrap_err().to_string(),
         Ran::run(&mut interpreter, "").stderr.lines().last().unwrap_or_default().to_owned(),
     ] {

@@ -50,7 +50,7 @@ fn the_second_user_gets_a_lab_of_their_own() {
         $lab
         bob synod get owner";
     let Some(ran) = run(script) else { return };
-    assert_eq!(ran.success(), ["ann", "bob", "\"bob\"", "ann", "refused", "probed", "403", "bob"], "{ran:?}");
+    assert_eq!(ran.assert_exit(0), ["ann", "bob", "\"bob\"", "ann", "refused", "probed", "403", "bob"], "{ran:?}");
     ran.assert_stderr(&["another user's lab has the usual ports", "belongs to another user of this machine"]);
 }
 
