@@ -115,8 +115,8 @@ fn the_servers_modules_form_no_cycle() {
 }
 
 /// The modules of the protocols' crate. Each may import only those before it, and [`SHARED`].
-const LAYERS: &str = "config method wire clock quorum description restart_count cluster paxos service log bully \
-                      eventual register overlay tpc registry strong recovery durable answer ask host delivery \
+const LAYERS: &str = "config capacity method wire clock quorum description restart_count cluster paxos service log \
+                      bully eventual register overlay tpc registry strong recovery durable answer ask host delivery \
                       leaderless unreplicated trace mutants";
 /// The modules that any layer may import, even a lower one: those whose types have a variant or field for each
 /// protocol, such as `Message` and `Record`.

@@ -122,8 +122,8 @@ fn repair_loses_no_data_while_the_cluster_heals() {
     assert!(repair.now.is_empty() && repair.forced.iter().any(|step| step.loses_data), "{repair:?}");
     let checks = Vec::from_iter(repair.checks.iter().map(|step| (step.node, &*step.command)));
     assert_eq!(checks, [1, 2].map(|node| (Some(node), "df '/my data' && ls -l '/my data'")));
-    report(&mut observation, 1).before.0 += "synod_paxos_instances 256\n";
-    report(&mut observation, 1).metrics.0 += "synod_paxos_instances 512\n";
+    set(&mut report(&mut observation, 1).before, "synod_paxos_instances", 256);
+    set(&mut report(&mut observation, 1).metrics, "synod_paxos_instances", 512);
     assert_eq!(plan(&observation), Default::default(), "decisions are still arriving");
 }
 

@@ -99,7 +99,7 @@ fn each_failure_reports_address_cause_and_advice() {
         (other_host, &theirs, "an invalid certificate", "a name listed in the certificate"),
         (http_server(401, ""), &plain, "requires authentication (HTTP status 401)", "--user"),
         (http_server(401, ""), &named, "rejected the user name or secret (HTTP status 401)", "SYNOD_SECRET"),
-        (http_server(403, ""), &named, "does not accept this host name (HTTP status 403)", "--listen"),
+        (http_server(403, ""), &named, "does not accept this host name (HTTP status 403)", "--host"),
         (http_server(429, ""), &named, "too many wrong secrets (HTTP status 429)", "retry later"),
         (http_server(503, ""), &named, "is overloaded (HTTP status 503)", "retry"),
         (http_server(404, "<html>"), &plain, "an HTTP server, but not a Synod node (HTTP status 404)", "--connect"),

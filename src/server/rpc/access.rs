@@ -598,11 +598,14 @@ mod tests {
         assert_eq!(access.reload().unwrap(), Some(2));
         assert!(is_served("alice", &new) && !is_served("alice", &alice));
 
-        for broken in ["", "x", "[alice]\nrole = \"king\"\nsecret = \"x\""] {
+        for broken in ["x", "[alice]\nrole = \"king\"\nsecret = \"x\""] {
             fs::write(&file, broken).unwrap();
             assert!(access.reload().is_err(), "{broken}");
             assert!(is_served("alice", &new) && is_served("carol", &carol) && !access.is_open());
         }
+        fs::write(&file, "").unwrap();
+        assert_eq!(access.reload().unwrap(), Some(0));
+        assert!(!is_served("alice", &new) && !access.is_open(), "the last user was removed");
         assert_eq!(Access::open().reload().unwrap(), None);
     }
 

@@ -569,9 +569,9 @@ mod tests {
                 () if outputs.contains(&"next") || outputs.contains(&"last") => Extent::Cursor,
                 () => Extent::Whole,
             };
-            // A post or a change has the type of a row of the list.
-            let is_row = name.starts_with("board.eventual.") && method.role == Role::Client;
-            assert!(result == extent || is_row, "{name}: {outputs:?}");
+            // The result of a change may have such a member for another reason, but is not cut.
+            let is_change = method.role == Role::Client || method.is_audited;
+            assert!(result == extent || is_change && result == Extent::Whole, "{name}: {outputs:?}");
         }
     }
 

@@ -218,7 +218,8 @@ fn no_request_is_written_into_the_middle_of_a_large_one() {
     fixture.send(prepare(1));
     let mut peer = Peer::accept(&listener);
     peer.receive();
-    // The value exceeds the combined socket buffers of both sides.
+    // The value exceeds the combined socket buffers of both sides. The mock peer cannot assemble pieces.
+    fixture.connection.peer.set_takes_pieces(false);
     let (instance, ballot) = (Instance::default(), Ballot { round: 1, node: node(8000) });
     let value = Value::new(&format!("<string>{}</string>", "x".repeat(32 << 20)));
     fixture.send(Message::Paxos(paxos::Message::Accept { instance, ballot, value }));
