@@ -456,14 +456,12 @@ fn execute(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipient)
     }
 }
 
+/// The driver checks it, and the caller's connection may cancel it.
+type SharedWatcher = Arc<Mutex<Box<dyn Watcher<Box<dyn Answer>>>>>;
+
 /// Arranges that a wait ends when its caller disconnects. A caller that has only closed its sending side still gets
 /// the result of a single call, unless that had to be cancelled.
-fn end_with_caller(
-    handle: &Arc<Handle>,
-    to: &Recipient,
-    watcher: &Arc<Mutex<Box<dyn Watcher<Box<dyn Answer>>>>>,
-    end: &Arc<EarlyEnd>,
-) {
+fn end_with_caller(handle: &Arc<Handle>, to: &Recipient, watcher: &SharedWatcher, end: &Arc<EarlyEnd>) {
     let Some(wait) = to.wait else { return };
     let is_cancellable = watcher.lock().is_cancellable();
     // `end` owns the recipient, which owns this callback. A driver that drops its watches must free all three.
