@@ -165,7 +165,8 @@ fn a_follower_drops_no_write_that_it_has_admitted() {
     let follower = cluster.leader(1) % 3 + 1;
     let multicall = |number: usize| {
         let put = |n| json!([format!("{number}/{n}"), n, {"deadline_ms": 30_000}]);
-        let call = |n| json!({"methodName": "kv.put", "params": put(n), "independent": number % 2 == 0});
+        let is_independent = number.is_multiple_of(2);
+        let call = |n| json!({"methodName": "kv.put", "params": put(n), "independent": is_independent});
         let address = cluster.address(follower);
         let request = request(&address, "system.multicall", &(Vec::from_iter((0..1000).map(call)),));
         let mut connection = RawConnection::open(address.parse().unwrap(), MAX_WAIT).unwrap();

@@ -13,7 +13,7 @@ use std::thread;
 
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT};
 use signal_hook::flag;
-use synod::api::{LockAnswer, LockOptions, LockRow, WriteOptions, Wrote};
+use synod::api::{LockAnswer, LockRow, WriteOptions, Wrote};
 use synod::protocol::faults::{NOT_HOLDER, UNAVAILABLE, UNKNOWN};
 use synod::rpc::client::CallError;
 use synod::xmlrpc::Value;
