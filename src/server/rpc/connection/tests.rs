@@ -294,8 +294,9 @@ fn malformed_response_fails_only_its_request() {
     fixture.send(prepare(2));
     assert_eq!(peer.receive(), ["prepare"]);
     peer.0.write_all(b"SMTP ready\r\n\r\n").unwrap();
-    fixture.send(prepare(3));
+    // A request that is pipelined before the node has reconnected would fail with the former stream.
     let mut peer = Peer::accept(&listener);
+    fixture.send(prepare(3));
     assert_eq!(peer.receive(), ["prepare"]);
     peer.respond(&promise());
     fixture.assert_arrivals(1);
