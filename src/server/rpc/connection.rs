@@ -263,7 +263,7 @@ impl PeerConnection {
         let since_previous = state.responded.replace(now).map_or(round_trip, |at| now.saturating_duration_since(at));
         state.piece_size.on_response(request.upload.bytes(), round_trip);
         let is_election = request.messages.iter().all(|outgoing| matches!(outgoing.message, Message::Bully(_)));
-        self.peer.record_round_trip(round_trip, (!is_election).then_some(since_previous));
+        self.peer.record_round_trip(round_trip, since_previous, is_election);
         Some(request)
     }
 

@@ -103,15 +103,17 @@ impl Reachability {
         &self.traffic
     }
 
-    /// Records a call. `since_previous` is the time since the previous response on the call's connection. It is `None` for
-    /// a call of the election, because such a call does not show how long the peer needs for a sync.
-    pub(super) fn record_round_trip(&self, took: Duration, since_previous: Option<Duration>) {
+    /// Records a call. `since_previous` is the time since the previous response on the call's connection. A call of the
+    /// election does not show how long the peer needs for a sync.
+    pub(super) fn record_round_trip(&self, took: Duration, since_previous: Duration, is_election: bool) {
         self.traffic.round_trips.lock().observe(took);
         let (mut timing, now) = (self.timing.lock(), clock::now());
         timing.round_trips.add(took);
         timing.last = Some(now);
-        timing.window.record_round_trip(took, now);
-        since_previous.into_iter().for_each(|since_previous| timing.window.record_service(took, since_previous));
+        timing.window.record_round_trip(took, since_previous < took, now);
+        if !is_election {
+            timing.window.record_service(took, since_previous);
+        }
     }
 
     /// How many requests may be in flight on a connection to the peer.

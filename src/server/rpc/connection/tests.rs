@@ -41,7 +41,7 @@ impl Fixture {
     /// A connection to a peer that is known to be far away, so that several requests may be in flight.
     fn distant(address: String) -> Self {
         let fixture = Self::new(address);
-        fixture.connection.peer.record_round_trip(TIMEOUT, None);
+        fixture.connection.peer.record_round_trip(TIMEOUT, TIMEOUT, true);
         fixture
     }
 

@@ -30,9 +30,14 @@ pub(super) struct Window {
 }
 
 impl Window {
-    /// Records the round trip of any call to the peer.
-    pub(super) fn record_round_trip(&mut self, took: Duration, now: Instant) {
-        if self.period_began.is_none_or(|began| now.saturating_duration_since(began) >= PERIOD) {
+    /// Records the round trip of any call to the peer. `is_pipelined` says that an earlier request was still in flight
+    /// when this one was sent.
+    ///
+    /// A pipelined call starts no period, because it may have waited behind the earlier ones. If that wait counted as the
+    /// network's time, the window would grow, and keep the queue full. This happens at a proxy, which forwards one request
+    /// at a time.
+    pub(super) fn record_round_trip(&mut self, took: Duration, is_pipelined: bool, now: Instant) {
+        if !is_pipelined && self.period_began.is_none_or(|began| now.saturating_duration_since(began) >= PERIOD) {
             (self.period_began, self.shortest) = (Some(now), [self.shortest[1], None]);
         }
         self.shortest[1] = Some(self.shortest[1].map_or(took, |shortest| shortest.min(took)));
@@ -64,10 +69,10 @@ mod tests {
     /// The window after a heartbeat and a few calls that each took `service_us` at the peer.
     fn size_after(network_us: u64, service_us: u64) -> u32 {
         let (mut window, now) = (Window::default(), Instant::now());
-        window.record_round_trip(Duration::from_micros(network_us), now);
+        window.record_round_trip(Duration::from_micros(network_us), false, now);
         for _ in 0..5 {
             let took = Duration::from_micros(network_us + service_us);
-            window.record_round_trip(took, now);
+            window.record_round_trip(took, false, now);
             window.record_service(took, Duration::MAX);
         }
         window.size()
@@ -83,16 +88,28 @@ mod tests {
     #[test]
     fn waiting_behind_an_earlier_request_is_not_service_time() {
         let (mut window, ms) = (Window::default(), Duration::from_millis);
-        window.record_round_trip(ms(2), Instant::now());
+        window.record_round_trip(ms(2), false, Instant::now());
         (3..8).for_each(|took| window.record_service(ms(took), ms(1)));
         assert_eq!(window.size(), 3);
+    }
+
+    #[test]
+    fn a_standing_queue_at_a_proxy_does_not_open_the_window() {
+        let (mut window, start, each) = (Window::default(), Instant::now(), Duration::from_millis(500));
+        window.record_round_trip(each, false, start);
+        for response in 2..100 {
+            let took = each * window.size();
+            window.record_round_trip(took, true, start + each * response);
+            window.record_service(took, each);
+            assert!(response < 3 || window.size() == 2, "a window of {} at response {response}", window.size());
+        }
     }
 
     #[test]
     fn a_longer_route_is_noticed_after_two_periods() {
         let (mut window, start) = (Window::default(), Instant::now());
         let sizes = [(0, 0), (1, 2), (2, 2), (2, 0)].map(|(period, ms)| {
-            window.record_round_trip(Duration::from_millis(ms), start + period * PERIOD);
+            window.record_round_trip(Duration::from_millis(ms), false, start + period * PERIOD);
             window.size()
         });
         assert_eq!(sizes, [1, 1, 5, 1]);
