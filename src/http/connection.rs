@@ -477,7 +477,7 @@ impl Connection {
         self.refusal_form = self.service.refusal_form(&head.path);
         let plan = match head.plan(&self.options, |path| self.service.takes(path)) {
             Err(UNKNOWN_HOST) => {
-                self.refuse_with((self.refusal_form)(UNKNOWN_HOST.status, &head.describe_unknown_host()));
+                self.refuse_with(UNKNOWN_HOST, (self.refusal_form)(UNKNOWN_HOST.status, &head.describe_unknown_host()));
                 return Ok(());
             }
             plan => plan?,
@@ -705,11 +705,11 @@ impl Connection {
 
     /// Queues a refusal, after which the connection is closed.
     pub(super) fn refuse(&mut self, refusal: Refusal) {
-        log::debug!("http: rejected a request from {}: {} {}", self.peer, refusal.status, refusal.why);
-        self.refuse_with(refusal.reply(self.refusal_form));
+        self.refuse_with(refusal, refusal.reply(self.refusal_form));
     }
 
-    fn refuse_with(&mut self, reply: Reply) {
+    fn refuse_with(&mut self, refusal: Refusal, reply: Reply) {
+        log::debug!("http: rejected a request from {}: {} {}", self.peer, refusal.status, refusal.why);
         self.free_body();
         self.reply_options = ReplyOptions { head_only: self.reply_options.head_only, ..REFUSAL };
         self.reply(reply);
