@@ -121,7 +121,7 @@ fn a_downgrade_during_the_directory_check_keeps_the_directory_valid() {
         assert!(is_unchecked(&cluster, 1));
     }
     cluster.program = earlier_binary();
-    cluster.wipe(&[2]);
+    fs::remove_dir_all(cluster.data(2)).unwrap();
     cluster.start(&THREE, &THREE, &[]);
     cluster.wait_until_ready(&THREE);
     assert_eq!(cluster.get(2, "key").as_deref(), Some("before"));
