@@ -472,9 +472,16 @@ impl Cluster {
     /// Connects to a running lab.
     fn join(local: &LocalArgs, first: Port, listening: &[Port]) -> Result<Self, ClusterError> {
         let addresses: Vec<String> = listening.iter().map(|&port| address_of(port)).collect();
+        let taken = |port| {
+            if moved::is_of_other_user(port) {
+                ClusterError::OtherUser { port }
+            } else {
+                ClusterError::PortInUse { port }
+            }
+        };
         let cluster = Self::connect(&addresses, &Calling::plain(TIMEOUT)).map_err(|error| {
             debug!("{error}");
-            ClusterError::PortInUse { port: first }
+            taken(first)
         })?;
         for &port in listening {
             let answer: Result<Version, _> = match cluster.member(port) {
@@ -485,7 +492,7 @@ impl Cluster {
                 |error: &CallError| error.is_other_cluster() || error.is_timeout() && cluster.member(port).is_some();
             if let Some(error) = answer.err().filter(|error| !is_node(error)) {
                 debug!("{port}: {error}");
-                return Err(ClusterError::PortInUse { port });
+                return Err(taken(port));
             }
         }
         let Some(option) = cluster.conflicting_option(local, first) else { return Ok(cluster) };

@@ -14,6 +14,8 @@ pub(crate) enum ClusterError {
          that program"
     )]
     PortInUse { port: Port },
+    #[error("the node on port {port} belongs to another user of this machine; choose other ports with --base-port")]
+    OtherUser { port: Port },
     #[error("{}", describe_failures(.0))]
     NoNode(Vec<String>),
     #[error("{0}")]

@@ -51,13 +51,15 @@ pub(super) fn follow(local: &LocalArgs) -> LocalArgs {
     at(local, port.node().number())
 }
 
-/// Whether the lab must move, because a node on one of its ports serves only another user.
+/// Whether the node on this port serves only another user.
+pub(super) fn is_of_other_user(port: Port) -> bool {
+    let version = Client::new(&address_of(port), QUICK_TIMEOUT).call::<_, Version>("synod.version", &());
+    matches!(version, Err(CallError::Fault(fault)) if fault.string == OTHER_USER)
+}
+
+/// Whether the lab must move, because another user's node has one of its ports.
 pub(super) fn is_needed(local: &LocalArgs, listening: &[Port]) -> bool {
-    let refuses = |port: &Port| {
-        let version = Client::new(&address_of(*port), QUICK_TIMEOUT).call::<_, Version>("synod.version", &());
-        matches!(version, Err(CallError::Fault(fault)) if fault.string == OTHER_USER)
-    };
-    has_default_ports(local) && listening.iter().any(refuses)
+    has_default_ports(local) && listening.iter().copied().any(is_of_other_user)
 }
 
 /// Chooses free ports for the lab, and records them.
