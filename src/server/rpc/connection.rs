@@ -54,6 +54,7 @@ use self::queue::SendQueue;
 pub(super) use self::reachability::Reachability;
 use self::stream::Stream;
 use self::upload::{PieceSize, Upload};
+use self::window::Sample;
 use super::client::{CallError, Calling, Client, PEER_TIMEOUT, decode, status_hint};
 use super::system::Version;
 use super::wire::{self, Envelope, Item};
@@ -261,9 +262,10 @@ impl PeerConnection {
         state.in_flight.front_mut().into_iter().for_each(|next| next.progressed = now);
         let round_trip = now.saturating_duration_since(request.since);
         let since_previous = state.responded.replace(now).map_or(round_trip, |at| now.saturating_duration_since(at));
-        state.piece_size.on_response(request.upload.bytes(), round_trip);
+        let sending_time = request.upload.sending_time(round_trip.min(since_previous), self.peer.network_time());
+        state.piece_size.on_response(request.upload.bytes(), sending_time);
         let is_election = request.messages.iter().all(|outgoing| matches!(outgoing.message, Message::Bully(_)));
-        self.peer.record_round_trip(round_trip, since_previous, is_election);
+        self.peer.record_call(Sample { round_trip, since_previous, may_sync: !is_election });
         Some(request)
     }
 

@@ -566,7 +566,9 @@ mod tests {
             let outputs = members(&answer);
             let extent = match () {
                 () if outputs.contains(&"more") => Extent::Page,
-                () if outputs.contains(&"next") => Extent::Cursor,
+                () if outputs.contains(&"next") || outputs.contains(&"first") && outputs.contains(&"last") => {
+                    Extent::Cursor
+                }
                 () => Extent::Whole,
             };
             // The result of a change may have such a member for another reason, but is not cut.

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use synod_base::clock;
 use synod_protocol::types::NodeId;
 
-use super::window::Window;
+use super::window::{Sample, Window};
 use crate::node::latency::LatencyEstimator;
 use crate::node::rate_limiter::RateLimiter;
 use crate::rpc::client::{PEER_TIMEOUT, Traffic};
@@ -103,17 +103,17 @@ impl Reachability {
         &self.traffic
     }
 
-    /// Records a call. `since_previous` is the time since the previous response on the call's connection. A call of the
-    /// election does not show how long the peer needs for a sync.
-    pub(super) fn record_round_trip(&self, took: Duration, since_previous: Duration, is_election: bool) {
-        self.traffic.round_trips.lock().observe(took);
+    pub(super) fn record_call(&self, sample: Sample) {
+        self.traffic.round_trips.lock().observe(sample.round_trip);
         let (mut timing, now) = (self.timing.lock(), clock::now());
-        timing.round_trips.add(took);
+        timing.round_trips.add(sample.round_trip);
         timing.last = Some(now);
-        timing.window.record_round_trip(took, since_previous < took, now);
-        if !is_election {
-            timing.window.record_service(took, since_previous);
-        }
+        timing.window.record(sample, now);
+    }
+
+    /// The shortest recent round trip.
+    pub(super) fn network_time(&self) -> Duration {
+        self.timing.lock().window.network_time()
     }
 
     /// How many requests may be in flight on a connection to the peer.

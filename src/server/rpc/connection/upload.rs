@@ -27,8 +27,8 @@ impl Default for PieceSize {
 }
 
 impl PieceSize {
-    /// Adapts the size to a request that has got its response. A short burst does not show the rate of a link, so a
-    /// piece is at most twice as large as that request.
+    /// Adapts the size to a request whose bytes took this long to send. A short burst does not show the rate of a link, so
+    /// a piece is at most twice as large as that request.
     pub(super) fn on_response(&mut self, bytes: usize, took: Duration) {
         if bytes >= self.bytes.min(INITIAL_BYTES) {
             let in_time = (bytes as f64 * PIECE_TIME.div_duration_f64(took)) as usize;
@@ -76,6 +76,13 @@ impl Upload {
         self.piece_bytes
     }
 
+    /// The part of `took` that depends on the size of the pieces. Behind a proxy each piece also costs the network's round
+    /// trip, which smaller pieces would only multiply.
+    pub(super) fn sending_time(&self, took: Duration, network_time: Duration) -> Duration {
+        let pieces = self.body.len().div_ceil(self.piece_bytes.max(1));
+        took.saturating_sub(network_time.saturating_mul(pieces.try_into().unwrap_or(u32::MAX)))
+    }
+
     /// Whether the next response is that to a piece, and not yet the result.
     pub(super) const fn awaits_piece(&self) -> bool {
         self.arrived + self.piece_bytes < self.body.len()
@@ -102,6 +109,14 @@ impl Upload {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_distant_node_behind_a_proxy_gets_large_pieces() {
+        let (mut size, round_trip) = (PieceSize::default(), Duration::from_millis(600));
+        let upload = Upload::new(vec![0; 20 * INITIAL_BYTES], Some(&size));
+        size.on_response(upload.bytes(), upload.sending_time(20 * round_trip + PIECE_TIME, round_trip));
+        assert_eq!(size.bytes, MAX_BYTES);
+    }
 
     #[test]
     fn pieces_follow_the_rate_of_the_link_and_the_limit_of_a_proxy() {
