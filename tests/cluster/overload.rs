@@ -142,16 +142,15 @@ fn unfinished_uploads_neither_exhaust_the_memory_nor_keep_other_clients_out() {
         let head =
             request_head("POST", "/RPC2", &[&format!("Host: {address}"), &format!("Content-Length: {}", bytes + 1)]);
         let (unfinished, mut uploads) = (head + &" ".repeat(bytes), Vec::new());
-        for number in 1..=count {
+        // Nothing slow runs in between, so that the first uploads have not timed out when the last ones arrive.
+        for _ in 0..count {
             let mut stream = TcpStream::connect(&address).unwrap();
             // The node may refuse an upload while it is being sent.
             _ = stream.write_all(unfinished.as_bytes());
             uploads.push(stream);
-            if number % (count / 4) == 0 {
-                cluster.call::<Json>(leader, "kv.get", &("ready",)).unwrap();
-                cluster.put(leader, "large", &value);
-            }
         }
+        cluster.call::<Json>(leader, "kv.get", &("ready",)).unwrap();
+        cluster.put(leader, "large", &value);
     }
     assert!(THREE.iter().all(|node| cluster.is_running(*node)), "{}", cluster.read_log(leader));
     assert_eq!(cluster.log_status(leader).epoch, epoch);
