@@ -1,5 +1,6 @@
 //! Nodes call each other through ordinary HTTP proxies: Debian's nginx and HAProxy, and one that frames responses anew.
 
+use std::convert::identity;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::process::{Command, Stdio};
@@ -33,10 +34,11 @@ fn start_proxy(cluster: &Cluster, command: &mut Command, configuration: &str) ->
     proxy
 }
 
-fn nginx(cluster: &Cluster, directives: &str) -> Process {
+/// `route` returns the address by which nginx reaches a node's address.
+fn nginx(cluster: &Cluster, directives: &str, route: fn(String) -> String) -> Process {
     let mut servers = String::new();
     for node in THREE {
-        let (listen, target) = (address_of(cluster.port(node + 3)), cluster.address(node));
+        let (listen, target) = (address_of(cluster.port(node + 3)), route(cluster.address(node)));
         servers += &format!("server {{ listen {listen}; location / {{ proxy_pass http://{target}; }} }}\n");
     }
     let directories =
@@ -92,8 +94,7 @@ fn assert_replicates(cluster: &mut Cluster, bytes: usize) {
 fn a_large_write_crosses_nginx_on_a_slow_link() {
     if runs(NGINX, &["-v"]) {
         let mut cluster = machines();
-        let _nginx = nginx(&cluster, "proxy_http_version 1.1; proxy_request_buffering off;");
-        cluster.proxies.values_mut().for_each(|address| *address = slow_link(address.clone()));
+        let _nginx = nginx(&cluster, "proxy_http_version 1.1; proxy_set_header Connection '';", slow_link);
         assert_replicates(&mut cluster, 100_000);
     }
 }
@@ -103,7 +104,7 @@ fn a_large_write_crosses_nginx_on_a_slow_link() {
 fn a_long_transfer_crosses_a_buffering_nginx() {
     if runs(NGINX, &["-v"]) {
         let mut cluster = machines();
-        let _nginx = nginx(&cluster, "");
+        let _nginx = nginx(&cluster, "", identity);
         cluster.proxies.values_mut().for_each(|address| *address = slow_link(address.clone()));
         assert_replicates(&mut cluster, 600_000);
     }
@@ -114,7 +115,7 @@ fn the_largest_value_passes_the_limits_of_nginx() {
     for directives in ["", "client_max_body_size 10k;", "keepalive_requests 3;"] {
         if runs(NGINX, &["-v"]) {
             let mut cluster = machines();
-            let _nginx = nginx(&cluster, directives);
+            let _nginx = nginx(&cluster, directives, identity);
             assert_replicates(&mut cluster, 1_048_000);
         }
     }
