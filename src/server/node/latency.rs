@@ -10,10 +10,6 @@ pub(crate) struct LatencyEstimator {
 }
 
 impl LatencyEstimator {
-    pub(crate) const fn starting_at(estimate: Duration) -> Self {
-        Self { samples: [estimate; 5], next: 0 }
-    }
-
     pub(crate) const fn add(&mut self, sample: Duration) {
         self.samples[self.next] = sample;
         self.next = (self.next + 1) % self.samples.len();

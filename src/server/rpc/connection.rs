@@ -54,7 +54,6 @@ use self::queue::SendQueue;
 pub(super) use self::reachability::Reachability;
 use self::stream::Stream;
 use self::upload::{PieceSize, Upload};
-use self::window::Sample;
 use super::client::{CallError, Calling, Client, PEER_TIMEOUT, decode, status_hint};
 use super::system::Version;
 use super::wire::{self, Envelope, Item};
@@ -265,7 +264,7 @@ impl PeerConnection {
         let sending_time = request.upload.sending_time(round_trip.min(since_previous), self.peer.network_time());
         state.piece_size.on_response(request.upload.bytes(), sending_time);
         let is_election = request.messages.iter().all(|outgoing| matches!(outgoing.message, Message::Bully(_)));
-        self.peer.record_call(Sample { round_trip, since_previous, may_sync: !is_election });
+        self.peer.record_round_trip(round_trip, (!is_election).then_some(since_previous));
         Some(request)
     }
 

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use synod_base::clock;
 use synod_protocol::types::NodeId;
 
-use super::window::{Sample, Window};
+use super::window::Window;
 use crate::node::latency::LatencyEstimator;
 use crate::node::rate_limiter::RateLimiter;
 use crate::rpc::client::{PEER_TIMEOUT, Traffic};
@@ -103,12 +103,15 @@ impl Reachability {
         &self.traffic
     }
 
-    pub(super) fn record_call(&self, sample: Sample) {
-        self.traffic.round_trips.lock().observe(sample.round_trip);
+    /// Records a call. `since_previous` is the time since the previous response on the call's connection. It is `None` for
+    /// a call of the election, because such a call does not show how long the peer needs for a sync.
+    pub(super) fn record_round_trip(&self, took: Duration, since_previous: Option<Duration>) {
+        self.traffic.round_trips.lock().observe(took);
         let (mut timing, now) = (self.timing.lock(), clock::now());
-        timing.round_trips.add(sample.round_trip);
+        timing.round_trips.add(took);
         timing.last = Some(now);
-        timing.window.record(sample, now);
+        timing.window.record_round_trip(took, now);
+        since_previous.into_iter().for_each(|since_previous| timing.window.record_service(took, since_previous));
     }
 
     /// The shortest recent round trip.

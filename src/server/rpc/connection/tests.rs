@@ -41,8 +41,7 @@ impl Fixture {
     /// A connection to a peer that is known to be far away, so that several requests may be in flight.
     fn distant(address: String) -> Self {
         let fixture = Self::new(address);
-        let overlapping = Sample { round_trip: TIMEOUT, since_previous: Duration::ZERO, may_sync: false };
-        (0..5).for_each(|_| fixture.connection.peer.record_call(overlapping));
+        fixture.connection.peer.record_round_trip(TIMEOUT, None);
         fixture
     }
 
