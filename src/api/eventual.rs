@@ -33,8 +33,8 @@ pub struct EntryRow {
     /// The node that accepted the entry's last operation from a client.
     pub server: u32,
     /// In the last row of a list: whether entries were left out.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub more: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub more: Option<bool>,
 }
 
 method! {

@@ -91,8 +91,8 @@ method! {
 pub struct History {
     pub lines: Vec<String>,
     pub next: u64,
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub more: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub more: Option<bool>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub position: Option<String>,
 }

@@ -157,7 +157,7 @@ fn synod_clients_decode_large_numbers_in_every_field() {
     let answer = Some(AnyWrote::Txn(done));
     assert_round_trip(&OutcomeAnswer { applied: true, answer, fault_code: None, fault_string: None, last: Some(LONG) });
     let entry =
-        EntryRow { id: "7.8000".parse().unwrap(), text: None, author: 8000, clock: LONG, server: 8000, more: false };
+        EntryRow { id: "7.8000".parse().unwrap(), text: None, author: 8000, clock: LONG, server: 8000, more: None };
     assert_round_trip(&entry);
     let event = ChangeRow { what: "posted".to_owned(), counter: LONG, entry };
     assert_round_trip(&Changes { events: vec![event], next: LONG, position: None });

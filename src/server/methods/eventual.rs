@@ -22,7 +22,7 @@ use super::reads::respond_with;
 const ROW_BYTES: usize = 64;
 
 const fn entry_row(id: Stamp, by: Stamp, text: Option<String>) -> EntryRow {
-    EntryRow { id, text, author: id.server.number(), clock: by.clock, server: by.server.number(), more: false }
+    EntryRow { id, text, author: id.server.number(), clock: by.clock, server: by.server.number(), more: None }
 }
 
 impl Method for Post {
@@ -87,7 +87,7 @@ fn list_rows(board: &Board, after: Option<Stamp>, limit: usize, newest: bool) ->
         rows.reverse();
     }
     if let Some(last) = rows.last_mut() {
-        last.more = page.more;
+        last.more = page.more.then_some(true);
     }
     rows
 }

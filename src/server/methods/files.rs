@@ -102,7 +102,7 @@ impl Method for AskHistory {
             let watched = strong.services().files_history(after, Limits::PAGE).map_err(|refusal| refusal.fault())?;
             let line = |(at, event): (Position, FileEvent)| format!("{} {at}", event.command());
             let position = next_position(asked, strong, history, watched.next);
-            let (next, more) = (watched.next, watched.next < strong.services().applied().counter);
+            let (next, more) = (watched.next, (watched.next < strong.services().applied().counter).then_some(true));
             Ok(History { lines: watched.events.into_iter().map(line).collect(), next, more, position })
         })
     }
