@@ -99,6 +99,16 @@ fn a_large_write_crosses_nginx_on_a_slow_link() {
     }
 }
 
+#[test]
+fn a_large_write_crosses_a_streaming_nginx() {
+    if runs(NGINX, &["-v"]) {
+        let mut cluster = machines();
+        let _nginx = nginx(&cluster, "proxy_http_version 1.1; proxy_request_buffering off;", identity);
+        cluster.proxies.values_mut().for_each(|address| *address = slow_link(address.clone()));
+        assert_replicates(&mut cluster, 100_000);
+    }
+}
+
 /// nginx buffers the whole request, and the transfer takes longer than a peer waits without progress.
 #[test]
 fn a_long_transfer_crosses_a_buffering_nginx() {

@@ -185,7 +185,7 @@ fn node(number: u32) -> Node {
         certificate_expiry_s: Some(90 * 86_400),
         register_quorum: None,
         instances: Vec::new(),
-        more: false,
+        more: None,
         counters: BTreeMap::new(),
         log: Some(log),
         memory: RecoveryStatus { whole: true, has_state: true, ..RecoveryStatus::default() },

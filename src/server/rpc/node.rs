@@ -113,8 +113,8 @@ pub struct Status {
     /// The state of the requested instance, or of the first hundred.
     pub instances: Vec<InstanceRow>,
     /// Whether instances were left out of the list.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub more: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub more: Option<bool>,
     /// The size of the learned values, and its limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instance_bytes: Option<ByteUsage>,
@@ -200,7 +200,7 @@ impl Method for AskStatus {
         let rules = caller.rules.cloned();
         Ok(Plan::Wait(Box::new(move || {
             let mut status = status(&handle, snapshot.recv().map_err(|_| stopped())?);
-            status.more &= is_list;
+            status.more = status.more.filter(|_| is_list);
             Ok(match rules {
                 Some(rules) => status.redacted(&rules),
                 None => status,
@@ -286,7 +286,7 @@ fn status(handle: &Handle, snapshot: Snapshot) -> Status {
         uptime_ms: Instant::now().saturating_duration_since(handle.since).as_millis() as u64,
         disk: snapshot.disk.map(str::to_owned),
         certificate_expiry_s: handle.tls.as_ref().map(ServerCertificate::expires_in),
-        more: instances.len() < known,
+        more: (instances.len() < known).then_some(true),
         instances,
         instance_bytes: Some(snapshot.instance_bytes),
         log: snapshot.strong,
