@@ -65,7 +65,7 @@ class FakeNode:
 @contextlib.contextmanager
 def returning(node: FakeNode) -> Iterator[None]:
     """The node starts to listen when it has refused three connections."""
-    connect, attempts = synod._Connection._connect, []
+    connect, attempts = synod._connection.Connection._connect, []
     with contextlib.ExitStack() as stack:
 
         def counted(connection: Any, target: tuple[str, int]) -> None:
@@ -75,7 +75,7 @@ def returning(node: FakeNode) -> Iterator[None]:
                     stack.enter_context(node.listening())
             connect(connection, target)
 
-        with mock.patch.object(synod._Connection, "_connect", counted):
+        with mock.patch.object(synod._connection.Connection, "_connect", counted):
             yield
 
 
@@ -145,7 +145,7 @@ class Numbers(unittest.TestCase):
         instance = {"id": digits, "address": large}
         sent = [{"counter": large, "rows": [{"token": digits, **stored}]}, instance, 1.0]
         wanted = [{"counter": 2**40, "rows": [{"token": 2**60, **stored}]}, instance, 1.0]
-        self.assertEqual(repr(synod._decode(dumps((sent,), methodresponse=True).encode())), repr(wanted))
+        self.assertEqual(repr(synod._values.decode(dumps((sent,), methodresponse=True).encode())), repr(wanted))
 
     def test_they_are_integers_and_cursors_after_a_restore(self) -> None:
         for highest in (2**31, 2**40):

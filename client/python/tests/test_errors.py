@@ -105,16 +105,16 @@ class WithoutNodes(unittest.TestCase):
             self.assertRaises(IndefiniteError, cluster.propose, 5)
 
     def test_a_timeout_does_not_hide_an_earlier_failure(self):
-        node = synod._Address.of("127.0.0.1:7", False)
+        node = synod._settings.Address.of("127.0.0.1:7", False)
 
         def error_after(method, *errors):
-            call = synod._Call(method, ["a"], {})
+            call = synod._calls.Call(method, ["a"], {})
             for error in errors:
                 call.failed(node, error)
             return call.ended()
 
         def unreached(cause):
-            error = synod._Unreached(str(cause))
+            error = synod._connection.Unreached(str(cause))
             error.__cause__ = cause
             return error
 

@@ -75,9 +75,9 @@ class SecuredCluster(unittest.TestCase):
         with self.connect(SYNOD_SECRET=self.secret) as cluster:
             for address in self.nodes.addresses:
                 cluster.call("kv.put", "app/a", 1, node=address)
-            until("a probe", lambda: cluster._probe(cluster._good, cluster._identity).health == synod._CURRENT)
+            until("a probe", lambda: cluster._probe(cluster._good, cluster._identity).health == synod._hedging._CURRENT)
         self.nodes.pause(self.nodes.ports[0])
         self.addCleanup(self.nodes.resume, self.nodes.ports[0])
-        with mock.patch.object(synod, "_ATTEMPT", 30), self.connect(SYNOD_SECRET=self.secret) as cluster:
+        with mock.patch.object(synod._hedging, "ATTEMPT", 30), self.connect(SYNOD_SECRET=self.secret) as cluster:
             cluster.kv.put("app/a", "x" * 500_000)
             self.assertEqual(len(cluster.kv.get("app/a")), 500_000)

@@ -77,12 +77,12 @@ class Outage(unittest.TestCase):
     def test_an_outage_after_a_grant_is_indefinite(self):
         with Nodes(1) as nodes, Cluster(nodes.addresses, timeout=30) as cluster:
             lock = cluster.lock("lock", wait=0)
-            renew = synod._Lease.renew
+            renew = synod._leases.Lease.renew
 
             def crash_and_renew(*args):
                 nodes.kill(nodes.ports[0])
                 cluster.timeout = 0.2
                 renew(*args)
 
-            with mock.patch.object(synod._Lease, "renew", crash_and_renew):
+            with mock.patch.object(synod._leases.Lease, "renew", crash_and_renew):
                 self.assertRaisesRegex(IndefiniteError, "was granted", lock.acquire)

@@ -1,11 +1,11 @@
-"""An acknowledgement or release applies to the grant that its caller was shown, and `close` ends no running block."""
+"""An object has one grant, whichever threads and tasks use it, and `close` ends no running block."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
 import contextvars
-import itertools
+import gc
 import os
 import random
 import sys
@@ -17,10 +17,11 @@ from types import FrameType
 from typing import Any
 from unittest import mock
 
-import synod
 from nodes import until
-from synod import LockBusy, LockLost, SessionLost
 from test_sharing import OneNode, spawn
+
+import synod
+from synod import LockBusy, LockLost, SessionLost
 
 SEED = int(os.environ.get("SYNOD_SEED", "1"))
 
@@ -58,8 +59,7 @@ class Pool(OneNode):
             run(session.open)
             for turn in range(40):
                 lock = rng.choice(locks)
-                # A plain pool's thread that got `LockBusy` is indistinguishable from a rival of the holder.
-                if send == self.to_thread and rng.random() < 0.3:
+                if rng.random() < 0.3:
                     self.assertRaises(LockBusy, run, item.acquire)
                     with cluster.lock("job", 600, wait=0):
                         self.assertRaises(LockBusy, run, rng.choice(locks[:-1]).acquire)
@@ -75,88 +75,107 @@ class Pool(OneNode):
                 self.assertEqual((self.jobs(), cluster.call("lock.list")), (set(), []))
             run(session.close)
 
-    def test_a_plain_pool_acknowledges_no_unseen_job_after_lock_busy(self) -> None:
-        for taker, reader, finisher in itertools.product(range(3), repeat=3):
-            with self.subTest(taker=taker, reader=reader, finisher=finisher):
-                item = self.queue.take(600, wait=0)
-                self.assertRaises(LockBusy, self.submit, 0, item.acquire)
-                job = self.queue.put("job")
-                self.submit(taker, item.acquire)
-                seen = self.submit(reader, partial(getattr, item, "id"))
-                if taker == 0 or 0 not in (reader, finisher):
-                    self.assertEqual(seen, job)
-                else:
-                    self.assertRaises(ValueError, self.submit, finisher, item.ack)
-                    self.assertEqual(item.id, job)
-                    finisher = taker
-                self.submit(finisher, item.ack)
-
-    def test_tasks_that_share_an_item_acknowledge_no_unseen_job(self) -> None:
-        rng, acknowledged = random.Random(SEED), 0
-        for turn in range(40):
+    def test_jobs_that_share_an_item_acknowledge_only_what_they_have_read(self) -> None:
+        rng = random.Random(SEED)
+        for turn in range(20):
             self.queue = self.cluster.queue(f"jobs-{turn}")
             item, jobs, seen = self.queue.take(600, wait=0), {self.queue.put(n) for n in range(6)}, set()
             tasks = [[item.acquire, lambda item=item, seen=seen: seen.add(item.id), item.ack] * 3 for _ in range(2)]
             while tasks:
                 task = rng.choice(tasks)
-                try:
-                    for _ in range(min(len(task), rng.choice([1, 3]))):
-                        self.to_thread(rng.randrange(3), task.pop(0))
-                except ValueError:
-                    task.clear()
+                with contextlib.suppress(ValueError):  # The other task has the item, so this one tries again later.
+                    rng.choice([self.submit, self.to_thread])(rng.randrange(3), task[0])
+                    del task[0]
                 tasks = [task for task in tasks if task]
-            self.assertLessEqual(jobs - self.jobs(), seen, f"seed {SEED}, turn {turn}")
-            acknowledged += len(jobs - self.jobs())
-            self.cluster.close()
-        self.assertGreater(acknowledged, 0)
+            self.assertEqual((seen, self.jobs()), (jobs, set()), f"seed {SEED}, turn {turn}")
 
-    def test_asyncio_sees_each_job_and_releases_after_lock_busy(self) -> None:
-        item, lock = self.queue.take(600), self.cluster.lock("job", 600, wait=0)
-
-        async def main() -> None:
-            asyncio.get_running_loop().set_default_executor(self.threads[0])
-            with self.cluster.lock("job", 600), self.assertRaises(LockBusy):
-                await asyncio.to_thread(lock.acquire)
-            for value, take in enumerate([asyncio.to_thread, asyncio.to_thread, in_loop]):
-                self.queue.put(value)
-                await take(lock.acquire)
-                await take(item.acquire)
-                self.assertEqual(await asyncio.to_thread(lambda: item.value), value)
-                await asyncio.to_thread(item.ack)
-                await asyncio.to_thread(lock.release)
-
-        async def in_loop(step: Callable[[], object]) -> None:
-            step()
-
-        asyncio.run(main())
-        self.assertEqual((self.jobs(), self.cluster.call("lock.list")), (set(), []))
-
-    def test_a_task_releases_in_the_thread_in_which_its_rival_failed(self) -> None:
+    def test_a_block_does_not_take_over_the_grant_of_another_task(self) -> None:
         lock = self.cluster.lock("job", 600, wait=0)
         self.to_thread(0, lock.acquire)
-        self.assertRaises(LockBusy, self.to_thread, 1, lock.acquire)
-        self.to_thread(1, lock.release)
-        self.assertEqual(self.cluster.call("lock.list"), [])
+        self.assertRaises(LockBusy, self.to_thread, 0, lock.__enter__)
+        self.to_thread(0, lock.release)
 
-    def test_an_item_is_not_acknowledged_in_place_of_the_one_that_was_shown(self) -> None:
-        item, ids = self.queue.take(600), [self.queue.put(value) for value in "ab"]
-        with item:
-            pass
-        self.to_thread(0, item.acquire)
-        self.assertEqual(item.value, "a")
-        self.assertRaisesRegex(ValueError, "never read", item.ack)
+    def test_only_a_lock_is_renewed_without_a_reference(self) -> None:
+        self.queue.put("job")
+        self.cluster.lock("job", 3).acquire()
+
+        async def abandon() -> None:
+            await asyncio.to_thread(self.queue.take(3).acquire)
+
+        asyncio.run(abandon())
+        gc.collect()  # PyPy counts no references.
+        with self.queue.take(600, wait=60) as item:
+            self.assertEqual(item.deliveries, 2)
+        self.assertRaises(LockBusy, self.cluster.lock("job", wait=1).acquire)
+
+    def test_a_failed_job_comes_back_when_its_lease_ends(self) -> None:
+        bad, good = self.queue.put("bad"), self.queue.put("good")
+        for ttl, job in [(600, bad), (2, good), (600, good)]:
+            with self.assertRaises(KeyError), self.queue.take(ttl, wait=60) as item:
+                self.assertEqual(item.id, job)
+                raise KeyError
+        self.assertRaisesRegex(synod.QueueEmpty, "is empty", self.queue.take(wait=0).acquire)
         item.release()
-        self.assertEqual(self.jobs(), {ids[1]})
+        with item:
+            self.assertEqual((item.id, item.deliveries), (good, 3))
+            item.release()
+        self.assertEqual(self.jobs(), {bad, good})
 
-    def test_grants_that_nobody_can_release_expire(self) -> None:
-        lock = self.cluster.lock("job", 2, shared=True)
-        for thread in (0, 1):
-            self.submit(thread, lock.acquire)
-        for thread in self.threads:
-            thread.shutdown()
-        self.assertRaisesRegex(ValueError, "several other threads", lock.release)
-        self.assertTrue(lock.is_lost)
-        until("the grants to expire", lambda: not self.cluster.call("lock.list"))
+
+class Tasks(OneNode):
+    def test_cancelled_tasks_leave_nothing_behind(self) -> None:
+        cluster, rng, inside, done = self.cluster, random.Random(SEED), set(), []
+        queue, shared = cluster.queue("jobs"), cluster.lock("job", 600)
+        jobs = [queue.put(number) for number in range(60)]
+        recipes = [lambda: shared, partial(cluster.lock, "job", 600), cluster.election("job", 600).campaign]
+        recipes += [partial(queue.take, 600), partial(cluster.session, 600), partial(cluster.barrier, "pair", 2, 600)]
+
+        async def work(recipe: Any, seconds: float) -> None:
+            async with recipe:
+                is_exclusive = type(recipe) is synod.Lock
+                self.assertFalse(is_exclusive and "job" in inside, f"seed {SEED}")
+                inside.update(["job"] * is_exclusive)
+                try:
+                    await asyncio.sleep(seconds)
+                finally:
+                    inside.difference_update(["job"] * is_exclusive)
+                if isinstance(recipe, synod.Item):
+                    done.append(recipe.id)
+
+        async def main() -> None:
+            # Waiters must not need the executor's only thread.
+            asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(1))
+            for _ in range(8):
+                tasks = [asyncio.create_task(work(rng.choice(recipes)(), rng.choice([0, 0.02, 600]))) for _ in range(7)]
+                for task in rng.sample(tasks, len(tasks)):
+                    await asyncio.sleep(rng.choice([0, 0.002, 0.03]))
+                    for _ in range(rng.choice([1, 2])):
+                        task.cancel()
+                        await asyncio.sleep(0)
+                for result in await asyncio.gather(*tasks, return_exceptions=True):
+                    self.assertIsInstance(result, (type(None), asyncio.CancelledError), f"seed {SEED}")
+                until("every grant to end", lambda: not cluster.call("lock.list"))
+                self.assertEqual(cluster.call("session.list")["entries"], [])
+
+        asyncio.run(main())
+        self.assertEqual([(row["id"], "owner" in row) for row in queue.list()], [(job, False) for job in jobs if job not in done])
+
+    def test_every_recipe_is_an_asynchronous_block(self) -> None:
+        cluster = self.cluster
+        cluster.queue("jobs").put("job")
+
+        async def party() -> None:
+            async with cluster.barrier("pair", 2, 600):
+                pass
+
+        async def main() -> None:
+            async with cluster.session(600) as session, cluster.lock("job", 600, session=session):
+                await asyncio.gather(party(), party())
+                async with cluster.election("boss", 600).campaign("ann"), cluster.queue("jobs").take(600) as item:
+                    self.assertEqual((item.value, cluster.election("boss").leader()), ("job", "ann"))
+
+        asyncio.run(main())
+        self.assertEqual((cluster.call("lock.list"), list(cluster.queue("jobs").list())), ([], []))
 
 
 class Close(OneNode):
@@ -196,7 +215,7 @@ class Close(OneNode):
                 if event == "line" and line not in visited and len(visited) == before:
                     visited.add(line)
                     cluster.close()
-                return trace if line[0] in (synod.__file__, threading.__file__) else None
+                return trace if line[0].startswith((*synod.__path__, threading.__file__)) else None
 
             with contextlib.ExitStack() as stack:
                 stack.callback(locks[1].release)
@@ -206,7 +225,7 @@ class Close(OneNode):
                 cluster.close()
             return len(visited) > before
 
-        with mock.patch.object(synod, "_GRACE", 0.05):
+        with mock.patch.object(synod._cluster, "GRACE", 0.05):
             while spawn(interrupt_one_new_line).result(30):
                 pass
         cluster.close()

@@ -67,7 +67,7 @@ class Identity(unittest.TestCase):
             lock = cluster.lock("job", ttl=600).acquire()
             with self.assertLogs("synod"):
                 replace(nodes, nodes.ports)
-                renewal = synod._Background(target=self.assertRaises, args=(OtherCluster, lock._lease.renew))
+                renewal = synod._router.Background(target=self.assertRaises, args=(OtherCluster, lock._lease.renew))
                 renewal.start()
                 renewal.join()
             self.assertRaises(LockLost, lock.release)

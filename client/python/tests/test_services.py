@@ -161,7 +161,7 @@ class Services(unittest.TestCase):
         rows = self.cluster.call("synod.faults")
         self.assertGreater(len(rows), 30)
         definite = {row["code"] for row in rows if row["definite"]}
-        self.assertEqual(definite, {code for code in synod._DEFINITE if code > 0})
+        self.assertEqual(definite, {code for code in synod._errors.DEFINITE if code > 0})
 
     def test_the_version_is_that_of_the_nodes(self):
         line = f'version = "{synod.__version__}"'

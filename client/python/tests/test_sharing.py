@@ -15,7 +15,7 @@ from unittest import mock
 
 import synod
 from nodes import Nodes, until
-from synod import Cancelled, Cluster, Fenced, LockBusy, LockLost, SessionLost
+from synod import Cancelled, Cluster, LockBusy, LockLost, SessionLost
 
 
 def spawn(work: Callable[..., Any], *args: Any) -> Future[Any]:
@@ -45,43 +45,47 @@ class OneNode(unittest.TestCase):
 
 
 class Threads(OneNode):
-    def test_each_waiter_gets_its_own_grant(self) -> None:
-        def work(lock: synod.Lock, together: threading.Barrier) -> int:
+    def test_threads_that_share_a_lock_take_turns(self) -> None:
+        inside = threading.Lock()
+
+        def work(lock: synod.Lock) -> int:
             with lock:
-                together.wait(60)
-                self.assertLessEqual(len(self.cluster.call("lock.list")), together.parties)
+                self.assertTrue(inside.acquire(blocking=False))
                 self.cluster.kv.put("fenced", 1, fence=lock)
+                inside.release()
                 return lock.token
 
-        for lock, holders in [
-            (self.cluster.lock("job", 600, owner="me"), 1),
-            (self.cluster.election("job", 600).campaign("me"), 1),
-            (self.cluster.lock("job", 600, holders=2), 2),
-            (self.cluster.barrier("job", 2, 600), 2),
-            (self.cluster.lock("job", 600, shared=True), 4),
-        ]:
-            together = threading.Barrier(holders)
-            with self.cluster.lock("job", 600, owner="me"):
-                workers = [spawn(work, lock, together) for _ in range(4)]
-                self.await_waiters(4)
+        locks = [self.cluster.lock("job", 600, **options) for options in ({}, {"holders": 2}, {"shared": True})]
+        for lock in [*locks, self.cluster.election("job", 600).campaign("me")]:
+            workers = [spawn(work, lock) for _ in range(4)]
             self.assertEqual(len({worker.result(60) for worker in workers}), 4)
             self.assertEqual(self.cluster.call("lock.list"), [])
 
-    def test_each_thread_has_its_own_item(self) -> None:
+    def test_a_second_acquisition_waits_for_the_release(self) -> None:
+        lock = self.cluster.lock("job", 600, wait=0.05, shared=True).acquire()
+        token = lock.token
+        self.assertRaisesRegex(LockBusy, "another user of this object", lock.acquire)
+        lock.wait = None
+        second = spawn(lock.acquire)
+        self.assertEqual(([row["token"] for row in self.cluster.call("lock.list")], lock.token), ([token], token))
+        lock.release()
+        self.assertGreater(second.result(60).token, token)
+        third = spawn(lock.acquire)
+        lock.cancel()
+        self.assertRaises(Cancelled, third.result, 60)
+        lock.release()
+
+    def test_a_second_acquisition_of_an_item_or_a_barrier_raises(self) -> None:
         queue = self.cluster.queue("jobs")
-        item, ids = queue.take(600), [queue.put(value) for value in "ab"]
-        with ThreadPoolExecutor(1) as other:
-            with item:
-                other.submit(item.acquire).result()
-                self.assertRaisesRegex(ValueError, "several other threads", spawn(item.ack).result, 60)
-            self.assertEqual((item.value, other.submit(lambda: item.value).result()), ("a", "b"))
-            self.assertEqual([row["id"] for row in queue.list()], ids[1:])
-            other.submit(item.ack).result()
+        ids = [queue.put(value) for value in "ab"]
+        for recipe in (queue.take(600), self.cluster.barrier("phase", 1, 600)):
+            with recipe:
+                self.assertRaisesRegex(ValueError, "already acquired", spawn(recipe.acquire).result, 60)
+        self.assertEqual([(row["id"], row["deliveries"]) for row in queue.list()], [(ids[1], 0)])
 
     def test_another_thread_may_use_and_release_the_grant(self) -> None:
         lock = self.cluster.lock("job", 600)
         self.assertIs(lock.acquire(), lock)
-        self.assertRaisesRegex(ValueError, "already acquired", lock.acquire)
         spawn(lambda: self.cluster.kv.put("key", 1, fence=lock)).result(60)
         self.assertFalse(lock.wait_until_lost(0.01))
         lost = spawn(lock.wait_until_lost)
@@ -92,28 +96,13 @@ class Threads(OneNode):
         lock.release()
         self.assertEqual(self.cluster.call("lock.list"), [])
 
-    def test_a_former_holder_never_uses_the_next_grant(self) -> None:
+    def test_a_block_ends_only_its_own_grant(self) -> None:
         lock = self.cluster.lock("job", 600)
-        with self.assertRaises(LockLost), lock:
-            self.cluster.call("lock.release", "job", lock.owner, lock.token)
-            spawn(lock.acquire).result(60)
-            self.assertRaises(Fenced, self.cluster.kv.put, "key", 1, fence=lock)
-        spawn(lock.release).result(60)
-        with self.assertRaisesRegex(ValueError, "not acquired"), lock:
+        with lock:
             lock.release()
             spawn(lock.acquire).result(60)
-        spawn(lock.release).result(60)
-
-    def test_a_contender_never_borrows_a_grant(self) -> None:
-        lock = self.cluster.lock("job", 600, wait=0)
-        with lock:
-            pass
-        for enter, leave in [(lock.__enter__, lambda: lock.__exit__(None)), (lock.acquire, lock.release)]:
-            spawn(enter).result(60)
-            self.assertRaises(ValueError, self.cluster.kv.put, "key", 1, fence=lock)
-            self.assertRaises(LockBusy, lock.acquire)
-            self.assertRaisesRegex(ValueError, "not acquired", lock.release)
-            spawn(leave).result(60)
+        self.assertEqual([row["token"] for row in self.cluster.call("lock.list")], [lock.token])
+        lock.release()
 
     def test_one_thread_opens_a_session(self) -> None:
         session = self.cluster.session(600)
@@ -166,7 +155,7 @@ class Waits(OneNode):
             leaving, item = spawn(cluster.barrier("phase", 2, 600).acquire), cluster.queue("jobs").take(600)
             staying = admin.barrier("phase", 2, 600).acquire()
             leaving.result(60)
-            failed, is_outage, brief = set(), synod._is_outage, cluster.watch("none", idle=0.1)
+            failed, is_outage, brief = set(), synod._errors.is_outage, cluster.watch("none", idle=0.1)
 
             def record(error: synod.SynodError) -> bool:
                 failed.add(threading.current_thread())
@@ -174,10 +163,13 @@ class Waits(OneNode):
 
             # The barrier is left before the outage, and creates its wait once that is confirmed.
             cluster.timeout = 5
-            with mock.patch.object(synod, "_Wait", wraps=synod._Wait) as wait:
+            with mock.patch.object(synod._barriers, "Wait", wraps=synod._waits.Wait) as wait:
                 waits = [spawn(leaving.result().release)]
                 until("the barrier's wait", lambda: wait.called)
-            with mock.patch.object(synod, "_is_outage", record), mock.patch.object(synod, "_POLL", 0.1):
+            with contextlib.ExitStack() as patches:
+                patches.enter_context(mock.patch.object(synod._waits, "is_outage", record))
+                for module in (synod._elections, synod._watches):
+                    patches.enter_context(mock.patch.object(module, "POLL", 0.1))
                 self.nodes.kill(port)
                 waits += [spawn(next, leaders), spawn(next, instances), spawn(lambda: item.acquire().value)]
                 waits += [spawn(lambda: next(cluster.watch("ready", existing=True)).key)]
@@ -194,7 +186,7 @@ class Waits(OneNode):
 
     def test_every_recipe_can_be_cancelled(self) -> None:
         cluster, cancel = self.cluster, threading.Event()
-        with cluster.session(600) as session, cluster.lock("job", 600), mock.patch.object(synod, "_PLACE", 600):
+        with cluster.session(600) as session, cluster.lock("job", 600), mock.patch.object(synod._locks, "_PLACE", 600):
             locks = [cluster.lock("job", session=session), cluster.barrier("phase", 2), cluster.queue("jobs").take()]
             streams = [cluster.election("job").observe(cancel=cancel), cluster.service("web").watch(cancel=cancel)]
             watch = cluster.watch("none")
@@ -211,11 +203,11 @@ class Waits(OneNode):
     def test_a_session_keeps_nothing_that_was_abandoned(self) -> None:
         with self.cluster.session(600) as session:
             lock = self.cluster.lock("job", 600, session=session)
-            with mock.patch.object(synod._Lease, "renew", side_effect=KeyboardInterrupt):
+            with mock.patch.object(synod._leases.Lease, "renew", side_effect=KeyboardInterrupt):
                 self.assertRaises(KeyboardInterrupt, lock.acquire)
             until("the release after an interrupt", lambda: not self.cluster.call("lock.list"))
             with self.assertRaises(LockLost), lock:
-                lock._lease.until = synod._lease_time()
+                lock._lease.until = synod._timing.lease_time()
             until("the release of a lost lock", lambda: not self.cluster.call("lock.list"))
             lock.acquire()
             self.nodes.kill(self.nodes.ports[0])

@@ -18,7 +18,7 @@ from test_errors import Listener, says_nothing
 class Outcomes(unittest.TestCase):
     def test_an_incomplete_request_is_definite(self) -> None:
         for error in (ConnectionResetError("reset"), TimeoutError("timed out")):
-            with Listener(says_nothing) as node, mock.patch.object(synod._Connection, "wait_for", side_effect=error):
+            with Listener(says_nothing) as node, mock.patch.object(synod._connection.Connection, "wait_for", side_effect=error):
                 self.assertRaises(Unavailable, Cluster(node.address, timeout=0.3).kv.put, "key", 1)
 
     def test_a_refusal_is_definite_without_its_body(self) -> None:
@@ -53,7 +53,7 @@ class Outcomes(unittest.TestCase):
 
 class Members(unittest.TestCase):
     def test_a_node_that_timed_out_is_tried_last(self) -> None:
-        with socket.create_server(("127.0.0.1", 0)) as hung, mock.patch.object(synod._Hedge, "check", return_value=1):
+        with socket.create_server(("127.0.0.1", 0)) as hung, mock.patch.object(synod._hedging.Hedge, "check", return_value=1):
             addresses = [f"127.0.0.1:{port}" for port in (hung.getsockname()[1], *free_ports(1))]
             cluster = Cluster(addresses, timeout=1)
             self.assertRaises(Unavailable, cluster.kv.get, "color")
@@ -62,11 +62,11 @@ class Members(unittest.TestCase):
     def test_a_poll_leaves_a_node_whose_probe_fails_at_once(self) -> None:
         cluster = Cluster([f"127.0.0.1:{port}" for port in free_ports(2)])
         removed, member = cluster._given
-        probes = [mock.Mock(health=synod._RESPONSIVE, is_done=True), mock.Mock(health=synod._SILENT, is_done=False)]
-        with mock.patch.object(cluster, "_probe", side_effect=probes), mock.patch.object(synod, "_PROBE_INTERVAL", 600):
-            hedge = synod._Hedge(cluster, removed, cluster._identity, 0)
+        probes = [mock.Mock(health=synod._hedging._RESPONSIVE, is_done=True), mock.Mock(health=synod._hedging._SILENT, is_done=False)]
+        with mock.patch.object(cluster, "_probe", side_effect=probes), mock.patch.object(synod._hedging, "_PROBE_INTERVAL", 600):
+            hedge = synod._hedging.Hedge(cluster, removed, cluster._identity, 0)
             hedge.check()
-            probes[1].health = synod._CURRENT
+            probes[1].health = synod._hedging._CURRENT
             hedge.check()
             self.assertRaises(socket.timeout, hedge.check)
         self.assertEqual(hedge.winner, member)
@@ -75,8 +75,8 @@ class Members(unittest.TestCase):
         node, other = map(FakeNode, free_ports(2))
         with node.listening(), mock.patch.multiple(synod, _REFRESH=0, _IDLE_REFRESH=0.05), Cluster(node.address) as cluster:
             cluster.kv.get("color")
-            lease = synod._Lease(cluster, 3600)
-            lease.until = synod._lease_time() + lease.ttl
+            lease = synod._leases.Lease(cluster, 3600)
+            lease.until = synod._timing.lease_time() + lease.ttl
             lease.begin()
             node.member = other.address
             until("the new member", lambda: list(map(str, cluster._members)) == [node.member])

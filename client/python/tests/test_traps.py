@@ -1,7 +1,6 @@
 """What did not happen does not look like success, and what has ended leaves nothing behind."""
 
 import os
-import pickle
 import pydoc
 import subprocess
 import sys
@@ -18,8 +17,8 @@ from types import SimpleNamespace
 from unittest import mock
 
 import synod
-from nodes import SYNOD, Nodes, free_ports, until
-from synod import Cancelled, Cluster, DefiniteError, Fenced, LockBusy, Unavailable
+from nodes import SYNOD, Nodes, until
+from synod import Cancelled, Cluster, DefiniteError, Fenced, LockBusy
 
 MINUTE = timedelta(minutes=1)
 
@@ -39,37 +38,22 @@ class Traps(unittest.TestCase):
     def assert_no_thread(self):
         self.assertEqual(set(threading.enumerate()) - self.threads, set())
 
-    def test_a_recipe_that_was_never_entered_raises_or_warns(self):
+    def test_a_recipe_that_was_never_entered_raises(self):
         cluster = self.cluster
         rival, item = cluster.election("boss").campaign("b", wait=0), cluster.queue("q").take()
-        for recipe in [rival, item]:
+        for recipe in [rival, item, cluster.lock("l"), cluster.barrier("b", 2), cluster.session()]:
             self.assertRaisesRegex(ValueError, "use 'with'", bool, recipe)
-        for recipe in [cluster.lock("l"), cluster.barrier("b", 2), cluster.session()]:
-            with self.assertWarnsRegex(RuntimeWarning, "use 'with'") as caught:
-                self.assertTrue(bool(recipe))
-            self.assertEqual(caught.filename, __file__)
         self.assertRaisesRegex(ValueError, "use 'with'", lambda: item.value)
         with cluster.election("boss", MINUTE).campaign("a") as leadership:
             self.assertRaises(LockBusy, rival.acquire)
             self.assertEqual((bool(leadership), bool(rival)), (True, False))
 
-    def test_a_failed_comparison_is_false_and_any_decision_is_true(self):
+    def test_a_failed_comparison_is_false_and_a_decision_is_no_condition(self):
         claims = [self.cluster.kv.txn([{"key": "t", "exists": False}], [{"put": "t", "value": 1}]) for _ in "ab"]
         proposals = [self.cluster.propose("a", "truth"), *self.cluster.propose_many({"truth": "b"})]
-        self.assertEqual(list(map(bool, claims + proposals)), [True, False, True, True])
+        self.assertEqual(list(map(bool, claims)), [True, False])
+        self.assertRaisesRegex(ValueError, "decision.outcome == 'yours'", bool, proposals[1])
         self.assertEqual([decision.outcome for decision in proposals], ["yours", "another's"])
-
-    def test_an_error_is_false_as_a_result_and_true_once_raised(self):
-        with Cluster([f"127.0.0.1:{port}" for port in free_ports(2)]) as down, ThreadPoolExecutor() as pool:
-            results = down.kv.put_many({"a": 1, "b": None}) + down.propose_many({"a": 1})
-            self.assertEqual(list(map(bool, results + pickle.loads(pickle.dumps(results)))), [False] * 6)
-
-            def check():
-                raise results[0]
-
-            raised = pool.submit(check)
-            self.assertTrue(pickle.loads(pickle.dumps(raised.exception())))
-            self.assertRaises(Unavailable, raised.result)
 
     def test_with_takes_over_what_was_just_acquired(self):
         lock = self.cluster.lock("twice", MINUTE, wait=0)
@@ -188,9 +172,12 @@ class Traps(unittest.TestCase):
         ]:
             self.cluster.kv.put("record", {"held": value})
             self.assertEqual(self.cluster.kv.get("record"), {"held": read})
-        self.assertWarnsRegex(RuntimeWarning, "label", self.cluster.kv.put, "record", labelled(dict))
-        self.assertWarnsRegex(RuntimeWarning, "label", self.cluster.kv.put, "record", labelled(dict, __slots__=("label",)))
-        self.assertWarns(RuntimeWarning, self.cluster.kv.put, "record", ConfigParser())
+        for value in [labelled(dict), labelled(dict, __slots__=("label",)), labelled(str, "a"), [labelled(list)]]:
+            self.assertRaisesRegex(TypeError, "losing its attributes .'label'", self.cluster.kv.put, "record", value)
+        self.assertRaises(TypeError, self.cluster.kv.put, "record", ConfigParser())
+        slotted = labelled(object, __slots__=("label", "__dict__"))
+        for slotted.label in (None, {1}):
+            self.assertRaises(TypeError, self.cluster.kv.put, "record", slotted)
 
     def test_an_exception_may_refer_to_its_record_or_wrap_many_others(self):
         job, record, wrapped, read = SimpleNamespace(), {}, ValueError(float("nan")), {"args": ["nan"]}
@@ -210,7 +197,8 @@ class Traps(unittest.TestCase):
         with mock.patch.dict(os.environ, SYNOD_CONNECT=self.nodes.addresses[0], SYNOD_LOCK="job", SYNOD_LOCK_TOKEN="1"):
             with Cluster.from_env() as stale, stale.lock("own", MINUTE) as own:
                 self.assertRaises(Fenced, stale.files.create, "f")
-                self.assertIsInstance(stale.kv.put_many({"inherited": 2})[0], Fenced)
+                self.assertRaises(Fenced, stale.kv.put_many, {"inherited": 2})
+                self.assertRaises(Fenced, stale.queue("inherited").put, 1)
                 stale.kv.put("inherited", 3, fence=own.token)
             os.environ["SYNOD_LOCK_TOKEN"] = "one"
             self.assertRaises(ValueError, Cluster.from_env)

@@ -84,8 +84,8 @@ class Task(threading.Thread):
 
     def put_many(self, prefix: str, puts: str, keys: str, size: str) -> None:
         pairs = [(f"{prefix}{n % int(keys)}", str(n) + "x" * int(size)) for n in range(int(puts))]
-        for result in self.cluster.kv.put_many(pairs):
-            if not result:
+        for result in self.cluster.kv.put_many(pairs, return_exceptions=True):
+            if isinstance(result, synod.SynodError):
                 raise result
 
     def report(self, **report: Any) -> None:
@@ -124,19 +124,19 @@ def shared_grant() -> None:
 
 def retry_under_new_id() -> None:
     """Each attempt to write a key or a file has its own request ID."""
-    encode = synod._encode
+    encode = synod._calls.encode
 
     def with_new_id(method: str, args: list[Any]) -> bytes:
         if method in ("kv.put", "files.append"):
             args = [*args[:-1], {**args[-1], "request": f"{uuid.uuid4().hex}/1"}]
         return encode(method, args)
 
-    synod._encode = with_new_id
+    synod._calls.encode = with_new_id
 
 
 def indefinite_called_definite() -> None:
     """A write whose response is lost raises Unavailable."""
-    synod.IndefiniteError = synod.Unavailable
+    synod._calls.IndefiniteError = synod.Unavailable
 
 
 def main() -> None:

@@ -1,0 +1,64 @@
+"""Grants of locks and items, and the `with` blocks that the calling thread or task is in."""
+
+from __future__ import annotations
+
+import threading
+import weakref
+from contextvars import ContextVar
+from typing import TYPE_CHECKING, Any
+
+from ._calls import Client
+from ._leases import Lease
+
+if TYPE_CHECKING:
+    from ._locks import Lock
+
+# The grants of the blocks that enclose the running code, outermost first. A task inherits those of its creator.
+BLOCKS: ContextVar[tuple[Grant, ...]] = ContextVar("synod.blocks", default=())
+_CALLER: ContextVar[tuple[threading.Thread]] = ContextVar("synod.caller")
+
+
+def caller() -> object:
+    """The identity of the calling thread in its context. Each `asyncio.to_thread` call has a new one, even in a reused thread."""
+    known = _CALLER.get(None)
+    if known is None or known[0] is not threading.current_thread():
+        known = (threading.current_thread(),)
+        _CALLER.set(known)
+    return known
+
+
+class Grant(Lease):
+    """One acquisition through a lock object, from its first request."""
+
+    def __init__(self, holder: Lock, session: Lease | None = None) -> None:
+        super().__init__(holder._cluster, holder.ttl, session)
+        self.name, self.fences_block = holder.name, holder._fences_block
+        # Weak, because the renewal thread must not keep an item alive.
+        self.holder, self._outlives_holder = weakref.ref(holder), holder._outlives_object
+        self.caller = caller()
+        # The queue knows a client by the name of its requests.
+        self.client = Client("")
+        # Whether the cluster may have a queue position or a grant for that name.
+        self.may_exist = False
+        self.has_ended_block = False
+        self.item: dict[str, Any] | None = None
+        # The object's mutex, until the next acquisition may begin.
+        self.turns: list[threading.Lock] = []
+        self._ending = threading.Lock()
+
+    def is_needed(self) -> bool:
+        return (self._outlives_holder or self.holder() is not None) and super().is_needed()
+
+    def take_token(self) -> int | None:
+        """Returns the token to the one caller that may end this grant, and None to all others."""
+        if self.number is None or not self._ending.acquire(blocking=False):
+            return None
+        token, self.number = self.number, None
+        return token
+
+    def pass_turn(self) -> None:
+        """Lets the object's next acquisition begin. Only the first call has an effect."""
+        try:
+            self.turns.pop().release()
+        except IndexError:
+            pass
