@@ -4,40 +4,31 @@
 //! The file's default context applies only when no address is given, because its user and CA are meant for its own
 //! nodes.
 
-pub(crate) mod file;
 mod inherited;
 #[cfg(test)]
 mod tests;
 
 use std::env;
-use std::num::NonZeroU16;
 use std::path::PathBuf;
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command, FromArgMatches};
-use file::ContextFile;
 use synod::rpc::access::basic;
 use synod::rpc::client::{Calling, Identity};
+use synod_client::environment::contexts::ContextFile;
+use synod_client::environment::lab;
 pub(crate) use synod_client::environment::{SECRET, secret};
 
-use crate::address::to_called_address;
 use crate::cluster::args::LocalArgs;
-use crate::cluster::{Cluster, ClusterError, TIMEOUT, moved};
-use crate::data_dir::default_data;
+use crate::cluster::{Cluster, ClusterError, TIMEOUT};
 use crate::tls;
+use synod_client::environment::address::to_called_address;
 
 /// The address of the first node of the shell's local cluster.
 pub(crate) fn local_address() -> Result<Given<String>, ClusterError> {
-    let Some(text) = env::var_os("SYNOD_BASE_PORT").filter(|text| !text.is_empty()) else {
-        let port = moved::base_port(&default_data()).map_or(8000, |port| port.node().number());
-        return Ok(Given { value: format!("127.0.0.1:{port}"), origin: Origin::Default });
-    };
-    match text.to_str().and_then(|text| text.parse::<NonZeroU16>().ok()) {
-        Some(port) => Ok(Given { value: format!("127.0.0.1:{port}"), origin: Origin::Environment }),
-        None => Err(ClusterError::Settings(
-            "SYNOD_BASE_PORT names no lab; set it to the port of the lab's first node, or use --connect".to_owned(),
-        )),
-    }
+    let is_set = env::var_os("SYNOD_BASE_PORT").is_some_and(|text| !text.is_empty());
+    let origin = if is_set { Origin::Environment } else { Origin::Default };
+    Ok(Given { value: lab::first_address().map_err(ClusterError::Settings)?, origin })
 }
 
 /// A setting's value and its origin.

@@ -2,20 +2,16 @@
 
 use std::env;
 use std::fmt::Display;
-use std::fs::{self, Permissions};
+use std::fs::{self, File, Permissions};
 use std::io;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::LazyLock;
 
 use log::warn;
 use rustix::fs::{Access, Mode, access};
 use rustix::process::umask;
-use serde::Deserialize;
 use synod::store::journal;
-
-/// The default directory in a checkout. Early releases used it everywhere.
-const LOCAL_DATA: &str = "data";
+use synod_client::environment::lab::{LOCAL_DATA, default_data};
 
 /// A data directory, and how it was chosen.
 #[derive(Debug)]
@@ -67,43 +63,19 @@ pub(crate) fn is_node_dir(dir: &Path) -> bool {
     ["node.db", "seal"].iter().any(|name| dir.join(name).is_file())
 }
 
-/// The default parent of the data directories: `data` in a checkout of this project, and otherwise `synod` in
-/// [`state_home`]. Without a home directory it is always `data`.
-pub(crate) fn default_data() -> PathBuf {
-    // Cached, because clap evaluates it for each subcommand that has the option.
-    static FOUND: LazyLock<PathBuf> = LazyLock::new(|| {
-        let here = || PathBuf::from(LOCAL_DATA);
-        if is_checkout(Path::new("")) { here() } else { state_home().map_or_else(here, |home| home.join("synod")) }
-    });
-    FOUND.clone()
-}
-
-/// Whether a directory has the manifest of this project.
-fn is_checkout(dir: &Path) -> bool {
-    #[derive(Deserialize)]
-    struct Manifest {
-        package: Package,
-    }
-    #[derive(Deserialize)]
-    struct Package {
-        name: String,
-    }
-    let manifest = fs::read_to_string(dir.join("Cargo.toml")).ok();
-    let manifest: Option<Manifest> = manifest.and_then(|text| toml::from_str(&text).ok());
-    manifest.is_some_and(|manifest| manifest.package.name == env!("CARGO_PKG_NAME"))
-}
-
-/// The user's state directory: `$XDG_STATE_HOME`, or `~/.local/state`.
-pub(crate) fn state_home() -> Option<PathBuf> {
-    let configured = env::var_os("XDG_STATE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
-    let home =
-        || Some(PathBuf::from(env::var_os("HOME").filter(|home| !home.is_empty())?).join(".local").join("state"));
-    configured.or_else(home)
-}
-
 /// Sets the umask, so that new directories have mode 0700 and new files 0600.
 pub(crate) fn keep_private() {
     umask(Mode::RWXG | Mode::RWXO);
+}
+
+/// Creates or empties a file for stored values, which only its owner may read.
+pub(crate) fn create_private(path: &Path) -> io::Result<File> {
+    let file = File::options().write(true).create(true).truncate(true).mode(0o600).open(path)?;
+    // An existing file keeps its mode. Devices, pipes and the files of other users cannot be changed.
+    if file.metadata()?.is_file() {
+        _ = file.set_permissions(Permissions::from_mode(0o600));
+    }
+    Ok(file)
 }
 
 /// Creates a state directory if needed, checks that it is writable, and restricts it to its owner. `option` is the
@@ -226,20 +198,5 @@ mod tests {
         set("", 0o755);
         make(dir.path(), "--data").unwrap();
         assert_eq!(mode(""), 0o755);
-    }
-
-    #[test]
-    fn checkout_detection_requires_this_projects_manifest() {
-        let dir = TempDir::new().unwrap();
-        assert!(!is_checkout(dir.path()));
-        for (manifest, expected) in [
-            ("[package]\nname = \"synod\"\nversion = \"9.9.9\"", true),
-            ("[package]\nname = \"other\"\n[dependencies]\nsynod = \"1\"", false),
-            ("[workspace]\nmembers = [\"synod\"]", false),
-            ("name = ", false),
-        ] {
-            fs::write(dir.path().join("Cargo.toml"), manifest).unwrap();
-            assert_eq!(is_checkout(dir.path()), expected, "{manifest}");
-        }
     }
 }

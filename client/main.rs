@@ -11,7 +11,6 @@
 //! Each of these defines its own arguments, and [`args`] lists them. The other modules are shared and import none of
 //! them: [`connection`] finds the running cluster that options name, and [`cluster`] starts and calls nodes.
 
-mod address;
 mod admin;
 mod args;
 mod bench;
@@ -78,7 +77,11 @@ fn run(args: &Args) -> ExitCode {
     } else {
         logging::start(args.verbose, quiet, matches!(args.action, Some(Action::Up(_))));
     }
-    args::variables::warn_of_unknown(Args::command);
+    if let Err(why) = args::variables::check_unknown(Args::command) {
+        _ = writeln!(output::stderr(), "error: {why}; nothing was done");
+        logging::finish();
+        return Status::Usage.into();
+    }
     let status = match &args.action {
         None => repl::run(&args.shell),
         Some(Action::Serve(args)) => serve::serve(args),

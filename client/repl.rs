@@ -24,17 +24,20 @@ use command::table::Subcommand;
 use command::{Command, UsageError, Work, table};
 use lab::Lab;
 use names::Names;
-use shell::{Executor, Source};
+use shell::{Executor, Need, Source};
+use signals::SignalGuard;
 
 use crate::cluster::Cluster;
 use crate::cluster::args::LocalArgs;
 use crate::cluster::failed::Failed;
 use crate::connection::{ConnectArgs, Connection};
 use crate::console::{Console, Printer, SourceLocation};
+use crate::interrupt;
 use crate::output::{self, Output};
 use crate::port::Port;
 use crate::status::Status;
-use crate::{data_dir, interrupt};
+
+const NO_LAB_FOR_PROGRAMS: &str = "a command that runs a program never starts one";
 
 /// How the shell runs.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
@@ -76,7 +79,7 @@ pub(crate) struct ShellArgs {
 pub(crate) fn run(args: &ShellArgs) -> Status {
     let mut console = Console::new(args.output);
     // Open the script before starting any node, so that no nodes are started if the script is missing.
-    let source = args.subcommand.parse().and_then(|command| match command {
+    let source = args.subcommand.parse().and_then(table::checked).and_then(|command| match command {
         Some(command) => Ok(Source::Command(command)),
         None => Source::choose(&args.command, args.file.as_deref()),
     });
@@ -100,12 +103,21 @@ pub(crate) fn run(args: &ShellArgs) -> Status {
 fn run_source(args: &ShellArgs, source: Source, console: Console, interrupted: &Arc<AtomicBool>) -> Status {
     let connection = Connection::find(&args.connection, true);
     let resolved = connection.as_ref().ok().cloned().unwrap_or_default();
-    let cluster = connection.and_then(|connection| match connection.addresses()? {
-        Some(addresses) => Cluster::connect(addresses, &connection.calling()?),
-        None if source.needs_nodes(&args.command, args.file.as_deref(), args.keep_going) => {
-            Cluster::open(&args.local, !args.no_start, matches!(source, Source::Command(_)) || !args.command.is_empty())
+    // A program under the lock of a private lab excludes nobody. Only a prompt, or a script whose options ask for a lab,
+    // is no cron job that has lost its SYNOD_CONNECT.
+    let is_command = matches!(source, Source::Command(_));
+    let wants_lab = matches!(source, Source::Terminal) || args.connection.is_local && !is_command;
+    let cluster = connection.and_then(|connection| {
+        if let Some(addresses) = connection.addresses()? {
+            return Cluster::connect(addresses, &connection.calling()?);
         }
-        None => Ok(Cluster::unstarted(&args.local)),
+        let forbidden = match source.first_need(&args.command, args.file.as_deref(), args.keep_going) {
+            Need::Nothing => return Ok(Cluster::unstarted(&args.local)),
+            _ if args.no_start => Some("--no-start forbids starting one"),
+            Need::Program if !wants_lab => Some(NO_LAB_FOR_PROGRAMS),
+            Need::Nodes | Need::Program => None,
+        };
+        Cluster::open(&args.local, forbidden, is_command || !args.command.is_empty())
     });
     let script_on_stdin = matches!(&source, Source::Lines(_, name) if name == Source::STDIN);
     let mut lab = match Lab::open(cluster, console, interrupted.clone(), script_on_stdin) {
@@ -114,7 +126,11 @@ fn run_source(args: &ShellArgs, source: Source, console: Console, interrupted: &
         Err(status) => return status,
     };
     lab.connection = resolved;
+    lab.runs_programs = wants_lab || !lab.cluster.is_own();
     if matches!(source, Source::Terminal) {
+        // The guard restores the terminal if a signal ends the shell.
+        lab.guard =
+            SignalGuard::new(interrupted).inspect_err(|error| log::warn!("cannot handle signals: {error}")).ok();
         let greeting = greeting(&lab.cluster, lab.connection.context.as_ref().map(|context| &*context.value));
         greeting.into_iter().for_each(|line| lab.console.say(line));
     } else {
@@ -165,7 +181,7 @@ fn greeting(cluster: &Cluster, context: Option<&str>) -> Vec<String> {
 
 /// The history file, if there is a prompt and a home directory.
 fn history_file() -> Option<PathBuf> {
-    let home = data_dir::state_home()?;
+    let home = synod_client::environment::lab::state_home()?;
     if !io::stdin().is_terminal() {
         return None;
     }
@@ -177,9 +193,19 @@ fn history_file() -> Option<PathBuf> {
 
 impl Executor for Lab {
     fn run(&mut self, command: &Command) -> Status {
-        let (named, command) = (command.on, command.reading_for(&self.cluster));
-        if let Some(port) = named.filter(|_| command.on.is_none() && !self.cluster.is_production()) {
-            self.console.warn(&format!("there is no node {port}, so 'on {port}' is data; to confirm, use quotes"));
+        let command = match command.reading_for(&self.cluster) {
+            Ok(command) => command,
+            Err(error) => {
+                self.report_usage(&error);
+                return Status::Usage;
+            }
+        };
+        if command.runs_program && !self.runs_programs {
+            let text = format!(
+                "no lab was running, and {NO_LAB_FOR_PROGRAMS}; select a cluster with --connect, or run 'synod up'"
+            );
+            let status = self.fail(&Failed::new(Status::Unavailable, text));
+            return self.console.end(&command.to_string(), status);
         }
         self.console.yields_stdout = command.runs_program;
         for port in self.cluster.reap() {
@@ -199,11 +225,6 @@ impl Executor for Lab {
         if let Some(port) = command.ambiguous_node.filter(|port| self.cluster.member(*port).is_some()) {
             self.console
                 .warn(&format!("'on {port}' selects node {port} and is not stored; quotes show where the text ends"));
-        }
-        for warning in &command.warnings {
-            if warning.node.is_none_or(|port| self.cluster.member(port).is_some()) {
-                self.console.warn(&warning.text);
-            }
         }
         self.begin_operation(command);
         let ended = match &command.work {

@@ -131,10 +131,7 @@ fn check(name: &str, script: &str) {
 }
 
 fn current() -> Subject {
-    Subject {
-        binary: SYNOD.into(),
-        python_client: Path::new(env!("CARGO_MANIFEST_DIR")).join("client/python/synod.py"),
-    }
+    Subject { binary: SYNOD.into(), python_client: Path::new(env!("CARGO_MANIFEST_DIR")).join("client/python/synod") }
 }
 
 /// The word at `index` of each action that starts with `verb`.

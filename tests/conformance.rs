@@ -3,6 +3,7 @@
 //! | rule | scenarios |
 //! |---|---|
 //! | Two callers never hold one grant of a lock, and a holder learns when it has lost its lock. | [`grants`] |
+//! | A paused holder writes nothing once the next holder has begun. | [`pauses`] |
 //! | A wait lasts through outages until the user's deadline, reports them, and can be cancelled. | [`waits`] |
 //! | Threads and guards share what is known of the nodes. Every call ends. | [`failover`] |
 //! | The member list stays current, and a node that cannot serve is skipped. | [`members`] |
@@ -24,6 +25,7 @@ mod members;
 mod multicalls;
 mod network;
 mod outcomes;
+mod pauses;
 mod programs;
 mod setup;
 mod waits;

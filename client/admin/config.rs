@@ -10,13 +10,13 @@ use synod::protocol::types::NodeId;
 
 use crate::cluster::ClusterError;
 use crate::cluster::args::LocalArgs;
-use crate::connection::file::{Context, ContextFile};
 use crate::connection::{ConnectArgs, Connection, Given, Origin, SECRET, secret};
 use crate::console::Console;
 use crate::output::Output;
 use crate::serve::args::ServeArgs;
 use crate::serve::data_of;
 use crate::status::Status;
+use synod_client::environment::contexts::{Context, ContextFile};
 
 /// Whose settings to show.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]

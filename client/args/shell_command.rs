@@ -25,9 +25,9 @@ pub(super) fn extract(program: &Command, arguments: &mut Vec<OsString>) -> Resul
             arguments.extend(["help".into(), words.swap_remove(0)]);
             return Ok(Subcommand::default());
         } else if let Some(width) = option_width(program, &argument) {
-            removed.push((words.len(), argument.to_string_lossy().into_owned()));
-            arguments.push(argument);
-            arguments.extend(rest.by_ref().take(width - 1));
+            let option = Vec::from_iter([argument].into_iter().chain(rest.by_ref().take(width - 1)));
+            removed.push((words.len(), option.join(OsStr::new(" ")).to_string_lossy().into_owned()));
+            arguments.extend(option);
         } else if argument == "--" {
             words.push(argument);
             words.extend(rest.by_ref());

@@ -4,10 +4,10 @@
 //! so that a variable meant for a node or a shell cannot change what a benchmark measures.
 
 use std::env;
-use std::ffi::OsString;
 
 use clap::builder::BoolishValueParser;
 use clap::{Arg, ArgAction, Command};
+use synod_client::environment;
 
 const PREFIX: &str = "SYNOD_";
 
@@ -103,21 +103,20 @@ const NON_OPTION_VARIABLES: [&str; 11] = [
     "MUTANT",
 ];
 
-/// Warns of variables that look like settings, but that no command reads.
-pub(crate) fn warn_of_unknown(command: impl FnOnce() -> Command) {
-    let suspect = |(name, value): (OsString, OsString)| {
-        let name = name.to_str()?.strip_prefix(PREFIX)?;
-        (!value.is_empty() && !is_foreign(name, &value.to_string_lossy())).then(|| name.to_owned())
-    };
-    let names: Vec<String> = env::vars_os().filter_map(suspect).collect();
+/// Refuses a variable that is a near miss of a known one, because the command would run without that setting. Warns of
+/// other variables that look like settings, but that no command reads.
+pub(crate) fn check_unknown(command: impl FnOnce() -> Command) -> Result<(), String> {
+    let own = environment::variables().filter(|(name, value)| !is_foreign(name, value));
+    let names: Vec<String> = own.map(|(name, _)| name).collect();
     if names.is_empty() {
-        return;
+        return Ok(());
     }
     let mut known: Vec<String> = NON_OPTION_VARIABLES.map(str::to_owned).into();
     each_option(&command(), "", &mut |arg, _| {
         known.extend(arg.get_env().and_then(|name| name.to_str()?.strip_prefix(PREFIX)).map(str::to_owned));
     });
     for name in names.iter().filter(|name| !known.contains(name)) {
+        environment::refuse_near_miss(name, &known)?;
         let similarities = known.iter().map(|known| (strsim::jaro_winkler(known, &name.to_uppercase()), known));
         let hint = match similarities.max_by(|one, other| one.0.total_cmp(&other.0)) {
             Some((0.8.., nearest)) => format!("did you mean {PREFIX}{nearest}?"),
@@ -125,6 +124,7 @@ pub(crate) fn warn_of_unknown(command: impl FnOnce() -> Command) {
         };
         log::warn!("ignoring the unknown environment variable {PREFIX}{}; {hint}", name.escape_debug());
     }
+    Ok(())
 }
 
 /// Whether a variable is one of the test suite's, or one that Kubernetes sets for a service whose name starts with `synod`.

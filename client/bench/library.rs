@@ -12,14 +12,14 @@ use super::args::Workload;
 use super::client::PAUSE;
 use super::failure::{Failure, Interrupted};
 use super::measured::{Measurements, Window};
-use super::workload::{Plan, Verdict};
+use super::workload::{KEY_PREFIX, Plan, Verdict};
 
 /// Runs the load, and returns the merged measurements of all clients.
 pub(super) fn run(client: &Client, plan: &Plan<'_>, interrupted: &AtomicBool) -> Result<Measurements, Failure> {
     let (window, value) = (Window::from_now(plan.args), &plan.value());
     let run_client = |number: u32| {
         let (mut measured, mut random) = (Measurements::new()?, Pcg64Mcg::seed_from_u64(number.into()));
-        let mut key = || format!("bench/{:08}", random.random_range(0..plan.args.keys));
+        let mut key = || format!("{KEY_PREFIX}{:08}", random.random_range(0..plan.args.keys));
         for sequence in (1_u64..).take_while(|_| Instant::now() < window.end) {
             interrupted.check()?;
             let since = Instant::now();

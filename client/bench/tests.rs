@@ -116,7 +116,7 @@ fn generated_keys_cover_exactly_the_key_space() {
         assert_eq!((method.as_str(), params.len(), params[1].as_str()), ("kv.put", 2, "abcdefghij"));
         keys.insert(params[0].clone());
     }
-    assert_eq!(keys, (0..5).map(|key| format!("bench/{key:08}")).collect());
+    assert_eq!(keys, (0..5).map(|key| format!("bench/.synod/{key:08}")).collect());
 }
 
 #[test]

@@ -18,6 +18,8 @@ use super::args::{LoadArgs, Target, Workload};
 use super::failure::Failure;
 use super::template::{BLANK, NUMBERS, Template};
 
+/// All runs share their keys, so that they do not fill the cluster. No user has this prefix by chance.
+pub(super) const KEY_PREFIX: &str = "bench/.synod/";
 /// The benchmark fills at most 1/N of the total size limit for files, to leave space for the cluster's other users.
 const SHARE_OF_FILES: u64 = 2;
 /// The files per client. The oldest is deleted before another is created.
@@ -102,7 +104,7 @@ pub(super) fn letters(bytes: usize) -> String {
 }
 
 fn key() -> String {
-    format!("bench/{BLANK}")
+    format!("{KEY_PREFIX}{BLANK}")
 }
 
 /// A single call, or a multicall with this many copies of it.

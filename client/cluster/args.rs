@@ -6,8 +6,9 @@ use clap::ArgMatches;
 use clap::parser::ValueSource;
 
 use clap::builder::{PathBufValueParser, TypedValueParser as _};
+use synod_client::environment::lab::default_data;
 
-use crate::data_dir::{DataDir, default_data};
+use crate::data_dir::DataDir;
 use crate::port::Port;
 
 /// The highest `--nodes`.

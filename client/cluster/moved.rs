@@ -4,27 +4,21 @@
 //! and its data, whether or not the other user's lab still runs.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use log::warn;
 use synod::api::Version;
 use synod::rpc::access::OTHER_USER;
 use synod::rpc::client::{CallError, Client};
+use synod_client::environment::lab::{PORT_FILE, recorded_port};
 
 use super::args::LocalArgs;
 use super::free_ports::FreePorts;
 use super::{ClusterError, QUICK_TIMEOUT, address_of};
 use crate::port::Port;
 
-const FILE: &str = "lab.port";
-
 fn file(local: &LocalArgs) -> PathBuf {
-    local.data_dir().path().join(FILE)
-}
-
-/// The base port to which the lab in this data directory has moved.
-pub(crate) fn base_port(data: &Path) -> Option<Port> {
-    Port::new(fs::read_to_string(data.join(FILE)).ok()?.trim().parse().ok()?)
+    local.data_dir().path().join(PORT_FILE)
 }
 
 /// The same options with this base port. The default data directory depends on the ports, so it is fixed here.
@@ -40,7 +34,8 @@ fn has_default_ports(local: &LocalArgs) -> bool {
 
 /// The options of the lab at its present ports.
 pub(super) fn follow(local: &LocalArgs) -> LocalArgs {
-    let Some(port) = base_port(local.data_dir().path()).filter(|_| has_default_ports(local)) else {
+    let recorded = recorded_port(local.data_dir().path()).and_then(|port| Port::new(port.into()));
+    let Some(port) = recorded.filter(|_| has_default_ports(local)) else {
         return local.clone();
     };
     warn!(

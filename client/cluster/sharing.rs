@@ -67,40 +67,40 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Connects to the nodes on these ports. If nothing listens there, starts them or fails. `is_brief` says that the
-    /// shell has its commands from the command line.
-    pub(crate) fn open(local: &LocalArgs, may_start: bool, is_brief: bool) -> Result<Self, ClusterError> {
+    /// Connects to the nodes on these ports. If nothing listens there, starts them, unless `forbidden` gives a reason
+    /// not to. `is_brief` says that the shell has its commands from the command line.
+    pub(crate) fn open(local: &LocalArgs, forbidden: Option<&str>, is_brief: bool) -> Result<Self, ClusterError> {
+        let may_start = forbidden.is_none();
         if local.base_port == 0 && may_start {
             return Self::start_on_free_ports(local);
         }
         let current = moved::follow(local);
-        match Self::open_at(&current, may_start, is_brief) {
+        match Self::open_at(&current, forbidden, is_brief) {
             Err(_) if may_start && moved::is_needed(local, &Self::listening(&current)) => {
-                Self::open_at(&moved::choose(local)?, may_start, is_brief)
+                Self::open_at(&moved::choose(local)?, forbidden, is_brief)
             }
             opened => opened,
         }
     }
 
-    fn open_at(local: &LocalArgs, may_start: bool, is_brief: bool) -> Result<Self, ClusterError> {
-        let creates = may_start && Self::listening(local).is_empty();
+    fn open_at(local: &LocalArgs, forbidden: Option<&str>, is_brief: bool) -> Result<Self, ClusterError> {
+        let creates = forbidden.is_none() && Self::listening(local).is_empty();
         let start = lock(local, "start", creates, File::try_lock)?;
         let users = lock(local, "users", creates, File::try_lock_shared)?;
         let listening = Self::listening(local);
         let mut cluster = if let Some(&first) = listening.first() {
             drop(start);
             Self::join(local, first, &listening)?
-        } else if may_start {
+        } else if let Some(why) = forbidden {
+            return Err(ClusterError::NotOurs(format!(
+                "no lab runs on port {}, and {why}; select a cluster with --connect or --context, or run 'synod up'",
+                local.base_port
+            )));
+        } else {
             let set_flags = |flags| _ = users.as_ref().map(|file| fcntl_setfd(file, flags));
             set_flags(FdFlags::empty());
             mark(start.as_ref(), is_brief);
             Self::start_lab(local).inspect(|_| set_flags(FdFlags::CLOEXEC))?
-        } else {
-            return Err(ClusterError::NotOurs(format!(
-                "no lab runs on port {}, and --no-start forbids starting one; select a cluster with --connect or \
-                 --context, or run 'synod up'",
-                local.base_port
-            )));
         };
         cluster.users = users;
         Ok(cluster)

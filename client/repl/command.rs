@@ -8,6 +8,7 @@
 //! are case-insensitive; values are kept as typed. No input makes the parser panic.
 
 mod arguments;
+mod doubts;
 mod failures;
 pub(crate) mod lab;
 mod manual;
@@ -23,19 +24,18 @@ mod tests;
 pub(crate) mod traces;
 pub(crate) mod usage;
 mod values;
-mod warnings;
 pub(crate) mod words;
 
 use std::fmt;
 use std::time::Duration;
 
 use arguments::Arguments;
+use doubts::Doubt;
 use notation::Notation;
 pub(crate) use usage::UsageError;
 use usage::shown;
 pub(crate) use values::Literal;
 use values::{and, word_of};
-use warnings::Warning;
 use words::Word;
 
 use crate::cluster::Cluster;
@@ -171,8 +171,8 @@ pub(crate) struct Command {
     pub(crate) reads_stdin: bool,
     /// Whether it has a program after `--`.
     pub(crate) runs_program: bool,
-    /// Warnings about likely mistakes in the typed line. They are printed before the command runs.
-    pub(crate) warnings: Vec<Warning>,
+    /// Likely mistakes in the typed line. The shell refuses the line if one of them applies.
+    doubts: Vec<Doubt>,
     /// See [`Definition::takes_node`].
     pub(crate) on: Option<Port>,
     /// The node of a final `on <port>` that the user may have meant as data. The shell warns that these words select a
@@ -242,17 +242,36 @@ impl Command {
             needs_nodes,
             reads_stdin: false,
             runs_program: false,
-            warnings: Vec::new(),
+            doubts: Vec::new(),
             on: None,
             ambiguous_node: None,
             as_data: None,
         }
     }
 
-    /// The reading to run. Words that may be data select only a lab's node: production IDs such as 1 are common in text.
-    pub(crate) fn reading_for(&self, cluster: &Cluster) -> &Self {
-        let is_lab_node = !cluster.is_production() && self.on.is_some_and(|port| cluster.member(port).is_some());
-        self.as_data.as_deref().filter(|_| !is_lab_node).unwrap_or(self)
+    /// The reading to run, or the error for a line that may mean something else. Words that may be data select only a
+    /// lab's node: production IDs such as 1 are common in text.
+    pub(crate) fn reading_for(&self, cluster: &Cluster) -> Result<&Self, UsageError> {
+        let is_member = |port| cluster.member(port).is_some();
+        let reading = match (self.as_data.as_deref(), self.on) {
+            (Some(as_data), _) if cluster.is_production() => as_data,
+            (Some(as_data), Some(port)) if !is_member(port) => {
+                let hint = format!("to keep the text: {as_data}\n'status' lists the nodes");
+                return Err(UsageError::new(format!("there is no node {port}; nothing was done"), hint));
+            }
+            _ => self,
+        };
+        reading
+            .doubts
+            .iter()
+            .find(|doubt| doubt.node.is_none_or(is_member))
+            .map_or(Ok(reading), |doubt| Err(doubt.error()))
+    }
+
+    /// The error for a line that may mean something else, whichever nodes the cluster has.
+    pub(crate) fn check(&self) -> Result<(), UsageError> {
+        let reading = self.as_data.as_deref().unwrap_or(self);
+        reading.doubts.iter().find(|doubt| doubt.node.is_none()).map_or(Ok(()), |doubt| Err(doubt.error()))
     }
 
     /// Overrides whether nodes are required; a trace from a file needs none.

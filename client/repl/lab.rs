@@ -50,6 +50,8 @@ pub(crate) struct Lab {
     pub(crate) script_on_stdin: bool,
     /// Defers fatal signals, so that the shell outlives the programs that it runs.
     pub(crate) guard: Option<SignalGuard>,
+    /// False in a lab that this shell has started by default.
+    pub(crate) runs_programs: bool,
     /// The fatal signal that was deferred, if any.
     pub(crate) ended_by: Option<u8>,
     /// The fencing tokens of the locks that this shell has acquired, by lock and owner.
@@ -88,6 +90,7 @@ impl Lab {
                 caller,
                 script_on_stdin,
                 guard: None,
+                runs_programs: true,
                 ended_by: None,
                 tokens: BTreeMap::new(),
                 ballots: Ballots::default(),

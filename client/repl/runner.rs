@@ -2,7 +2,8 @@
 //!
 //! If the shell receives a fatal signal or loses its lock, the program and its descendants get SIGTERM, then SIGKILL after
 //! a grace period. A SIGINT that did not come from the terminal is forwarded, and counts as a fatal signal if the program
-//! outlives the grace period. If the shell is killed, its [`supervisor`] kills them.
+//! outlives the grace period. If the shell is killed, its [`supervisor`] kills them. The supervisor also kills them before
+//! the lock can expire, even if the shell is stopped.
 
 mod process_tree;
 pub(crate) mod supervisor;
@@ -16,6 +17,7 @@ use process_tree::ProcessTree;
 use rustix::process::{Signal, getpid};
 use signal_hook::low_level::signal_name;
 use supervisor::{Event, Job, Supervisor};
+use synod_client::lease;
 
 use crate::cluster::failed::{Ended, Failed};
 use crate::console::one_line;
@@ -51,6 +53,24 @@ impl<'a> Program<'a> {
     }
 }
 
+/// For how long a program may run.
+pub(crate) trait Permission {
+    /// A message, once the program must be stopped.
+    fn why_stop(&self) -> Option<String> {
+        None
+    }
+
+    /// The time on the lease clock at which the program is killed, unless a later call returns a later one.
+    fn kill_at(&self) -> Option<Duration> {
+        None
+    }
+}
+
+/// The permission to run for any time.
+pub(crate) struct Unlimited;
+
+impl Permission for Unlimited {}
+
 /// Runs one program any number of times.
 pub(crate) struct Runner<'a> {
     program: &'a Program<'a>,
@@ -80,7 +100,7 @@ impl Lab {
         let ended = command(self, &mut runner);
         if self.is_interrupted() {
             // Earlier runs may have left descendants.
-            _ = runner.wait(self, Some(Ok(0)), &|| None);
+            _ = runner.wait(self, Some(Ok(0)), &Unlimited);
         }
         drop(runner);
         self.ended_by = self.guard.as_ref().and_then(SignalGuard::restore);
@@ -104,15 +124,15 @@ fn unsupervised(error: std::io::Error) -> Failed {
 
 impl Runner<'_> {
     /// Runs the program, and returns its exit code. Without `input` it reads the shell's stdin, unless that holds the
-    /// script. If `why_stop` returns a message, that is reported and the program is stopped.
+    /// script. When `permission` ends, its message is reported and the program is stopped.
     pub(crate) fn run(
         &mut self,
         lab: &mut Lab,
         variables: &[(&str, &str)],
         input: Option<Vec<u8>>,
-        why_stop: &dyn Fn() -> Option<String>,
+        permission: &dyn Permission,
     ) -> Result<u8, Failed> {
-        if let Some(why) = why_stop() {
+        if let Some(why) = permission.why_stop() {
             return Err(Failed::refused(format!("{why}; nothing was run")));
         }
         if std::mem::replace(&mut self.has_run, true) {
@@ -125,7 +145,8 @@ impl Runner<'_> {
         let members = if is_direct { lab.caller.addresses() } else { Vec::new() };
         let variables = variables.iter().map(|&(name, value)| (name, Some(value.into())));
         let variables = variables.chain(lab.connection.variables(&members));
-        self.supervisor.send(&Job {
+        self.supervisor.set_deadline(permission.kill_at());
+        self.supervisor.run(Job {
             program: home::expand(self.program.name).into(),
             arguments: self.program.arguments.to_vec(),
             variables: variables.map(|(name, value)| (name.to_owned(), value)).collect(),
@@ -133,7 +154,7 @@ impl Runner<'_> {
             spares_daemons: self.tree.spares_daemons,
         });
         let ended = self.on_event(self.supervisor.events.recv().ok());
-        self.wait(lab, ended, why_stop)
+        self.wait(lab, ended, permission)
     }
 
     /// Returns the program's result if it has ended. No event means that the supervisor is gone.
@@ -155,7 +176,7 @@ impl Runner<'_> {
         &mut self,
         lab: &mut Lab,
         mut ended: Option<Result<u8, Failed>>,
-        why_stop: &dyn Fn() -> Option<String>,
+        permission: &dyn Permission,
     ) -> Result<u8, Failed> {
         let Program { signal, grace, lock, .. } = *self.program;
         let (mut forwarded, mut stopping): (Option<Instant>, Option<Instant>) = (None, None);
@@ -164,7 +185,8 @@ impl Runner<'_> {
         // A Ctrl-C from before the program's start has not reached it.
         let mut is_missed = ended.is_none() && lab.is_interrupted() && lab.ending_signal().is_none();
         loop {
-            if !must_stop && let Some(why) = why_stop() {
+            self.supervisor.set_deadline(permission.kill_at());
+            if !must_stop && let Some(why) = permission.why_stop() {
                 must_stop = true;
                 lab.console.error(&format!("{why}; sending {} to the program", self.program.signal_name()));
             }
@@ -208,7 +230,9 @@ impl Runner<'_> {
                 reported = true;
                 lab.console.tell(format!("The program exited; holding lock '{name}' for {left} of its descendants."));
             }
-            thread::sleep(if stopping.is_some() { POLL } else { DESCENDANT_POLL });
+            // A renewal must reach the supervisor well before its deadline.
+            let pause = permission.kill_at().map_or(DESCENDANT_POLL, |at| at.saturating_sub(lease::now()) / 8);
+            thread::sleep(if stopping.is_some() { POLL } else { pause.clamp(POLL, DESCENDANT_POLL) });
         }
     }
 }

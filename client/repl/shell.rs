@@ -70,6 +70,25 @@ pub(crate) trait Executor {
     }
 }
 
+/// What a command needs of a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Need {
+    Nothing,
+    Nodes,
+    /// Nodes on whose behalf it runs a program.
+    Program,
+}
+
+impl Need {
+    const fn of(command: &Command) -> Self {
+        match (command.needs_nodes, command.runs_program) {
+            (false, _) => Self::Nothing,
+            (true, false) => Self::Nodes,
+            (true, true) => Self::Program,
+        }
+    }
+}
+
 /// The source of input lines.
 pub(crate) enum Source {
     /// The prompt.
@@ -86,16 +105,16 @@ impl Source {
     /// The name of the `-c` commands in messages.
     const OPTION: &'static str = "-c";
 
-    /// Whether any command from this source needs running nodes. A prompt or a pipe cannot be read ahead, so such a
-    /// source always counts as needing nodes.
-    pub(crate) fn needs_nodes(&self, commands: &[String], file: Option<&Path>, keep_going: bool) -> bool {
+    /// What the first command that needs a cluster needs. A prompt or a pipe cannot be read ahead, so such a source
+    /// always counts as needing nodes.
+    pub(crate) fn first_need(&self, commands: &[String], file: Option<&Path>, keep_going: bool) -> Need {
         if let Self::Command(command) = self {
-            return command.needs_nodes;
+            return Need::of(command);
         }
         let can_reread = !commands.is_empty() || file.is_some_and(|file| file != "-" && home::expand(file).is_file());
         match can_reread.then(|| Self::choose(commands, file)) {
-            Some(Ok(Self::Lines(mut reader, _))) => script::needs_nodes(&mut *reader, keep_going),
-            _ => true,
+            Some(Ok(Self::Lines(mut reader, _))) => script::first_need(&mut *reader, keep_going),
+            _ => Need::Nodes,
         }
     }
 
@@ -204,7 +223,7 @@ impl Session<'_> {
             }
             _ => self.add_to_history(line),
         }
-        match table::parse(line) {
+        match table::parse_checked(line) {
             Ok(None) => Step::Ran(None),
             Ok(Some(command)) => {
                 if let Some((file, line)) = location.filter(|(name, _)| ![Source::STDIN, Source::OPTION].contains(name))

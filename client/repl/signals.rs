@@ -1,15 +1,18 @@
-//! Defers the signals that would end the shell during a command that runs a program.
+//! The signals that end the shell. They first restore the terminal, and are deferred during a command that runs a program.
 
 use std::io::{self, IsTerminal};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::thread;
 
+use rustix::process::getpgrp;
+use rustix::termios::{OptionalActions, Termios, tcgetattr, tcgetpgrp, tcsetattr};
 use signal_hook::consts::{
     SIGABRT, SIGALRM, SIGHUP, SIGINT, SIGPROF, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGVTALRM, SIGXCPU, SIGXFSZ,
 };
-use signal_hook::flag;
-use signal_hook::iterator::SignalsInfo;
 use signal_hook::iterator::exfiltrator::WithRawSiginfo;
+use signal_hook::iterator::{Signals, SignalsInfo};
+use signal_hook::{flag, low_level};
 
 use crate::process::Source;
 
@@ -39,7 +42,8 @@ fn fatal_on_linux() -> impl Iterator<Item = i32> {
     std::iter::empty()
 }
 
-/// Handlers for the fatal signals. They keep the default action, except during a command that runs a program.
+/// Handlers for the fatal signals. They restore the terminal and end the process, except during a command that runs a
+/// program.
 pub(crate) struct SignalGuard {
     by_default: Arc<AtomicBool>,
     /// The last signal received; 0 for none.
@@ -58,18 +62,20 @@ impl SignalGuard {
         let ignored = Source::NATIVE.ignored_signals();
         // An ignored signal stays ignored, as `nohup` requires.
         let counts = |signal: &i32| ignored & (1 << (signal - 1)) == 0;
-        for signal in FATAL.into_iter().filter(counts) {
-            flag::register_conditional_default(signal, guard.by_default.clone())?;
-            guard.record(signal, cancelled)?;
-        }
-        for signal in fatal_on_linux().filter(counts) {
-            // For these signals, signal-hook does not know the default action or wrongly considers it harmless. So the
-            // handler exits with the code that shells report for death by that signal.
-            match flag::register_conditional_shutdown(signal, 128 + signal, guard.by_default.clone()) {
-                Ok(_) => guard.record(signal, cancelled)?,
+        let mut fatal = Signals::new::<_, i32>([])?;
+        for signal in FATAL.into_iter().chain(fatal_on_linux()).filter(counts) {
+            match fatal.add_signal(signal) {
+                Ok(()) => guard.record(signal, cancelled)?,
                 Err(error) => log::debug!("cannot install a handler for signal {signal}: {error}"),
             }
         }
+        let (by_default, modes) = (guard.by_default.clone(), tcgetattr(io::stdin()).ok());
+        thread::Builder::new().name("signals".to_owned()).spawn(move || {
+            if let Some(signal) = fatal.forever().find(|_| by_default.load(Ordering::SeqCst)) {
+                modes.iter().for_each(restore_terminal);
+                terminate(signal);
+            }
+        })?;
         Ok(guard)
     }
 
@@ -101,4 +107,25 @@ impl SignalGuard {
     pub(super) fn seen(&self) -> Option<u8> {
         u8::try_from(self.seen.load(Ordering::SeqCst)).ok().filter(|signal| *signal > 0)
     }
+}
+
+/// Undoes the line editor's raw mode and bracketed paste.
+fn restore_terminal(modes: &Termios) {
+    let stdin = io::stdin();
+    // The terminal belongs to the foreground job.
+    let is_foreground = tcgetpgrp(&stdin).is_ok_and(|group| group == getpgrp());
+    if is_foreground && tcgetattr(&stdin).is_ok_and(|now| now.local_modes != modes.local_modes) {
+        _ = tcsetattr(&stdin, OptionalActions::Now, modes);
+        // Not through `io::stdout`, whose lock the main thread may hold.
+        _ = rustix::io::write(io::stdout(), b"\x1b[?2004l\n");
+    }
+}
+
+fn terminate(signal: i32) -> ! {
+    // For the other signals, signal-hook does not know the default action or wrongly considers it harmless. So the
+    // process exits with the code that shells report for death by that signal.
+    if FATAL.contains(&signal) {
+        _ = low_level::emulate_default_handler(signal);
+    }
+    low_level::exit(128 + signal)
 }

@@ -8,7 +8,7 @@ use synod::rpc::client::UNIX;
 use synod::server::DecidedFormat;
 
 use super::cluster_file::{ID_OF_ZERO, Listed, members_in};
-use crate::address::{to_address, to_listen_address, to_number};
+use synod_client::environment::address::{to_address, to_listen_address, to_number};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum FormatArg {

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use synod::protocol::types::NodeId;
 use toml::Spanned;
 
-use crate::address::{to_address, to_number};
+use synod_client::environment::address::{to_address, to_number};
 
 const COLUMNS: &str = "NUMBER IP SERVER_PORT LEADER_PORT CLIENT_PORT";
 

@@ -6,7 +6,7 @@ use synod_xmlrpc::{Fault, any_u64, string_or_u64};
 use crate::acl::{Concerns as _, Object, Space, Use};
 use crate::locks::LockAnswer;
 use crate::method::Options;
-use crate::method::limits::Checker;
+use crate::method::limits::{Checker, Unit};
 use crate::txn::TxnAnswer;
 use crate::types::Value;
 
@@ -23,6 +23,9 @@ pub struct WriteOptions {
     /// The lock that the token must hold.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lock: Option<String>,
+    /// Further fences besides `token`: the write is refused unless all of them hold.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub fences: Vec<FenceRow>,
     /// The session to which the key or lock is bound.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub session: Option<u64>,
@@ -37,15 +40,28 @@ pub struct WriteOptions {
     pub deadline_ms: Option<u32>,
 }
 
+/// A fencing token, with the lock that it must hold.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct FenceRow {
+    /// The lock.
+    pub lock: String,
+    /// The token of the grant.
+    pub token: u64,
+}
+
 impl Options for WriteOptions {
     fn check(&self, checker: Checker) -> Result<(), Fault> {
+        checker.size("fences", self.fences.len(), Unit::Elements)?;
+        self.fences.iter().try_for_each(|fence| checker.size("lock", fence.lock.len(), Unit::Bytes))?;
         checker.strings(&[("request", &self.request), ("lock", &self.lock)])
     }
 
     /// For access control, a write with a fencing token counts as a read of the lock, because its result reveals
     /// whether the token still holds the lock.
     fn objects(&self) -> Vec<Object<'_>> {
-        self.lock.iter().flat_map(|lock| lock.objects(Space::Lock, Use::Read)).collect()
+        let locks = self.lock.iter().chain(self.fences.iter().map(|fence| &fence.lock));
+        locks.flat_map(|lock| lock.objects(Space::Lock, Use::Read)).collect()
     }
 }
 

@@ -20,7 +20,8 @@ method! {
 
 method! {
     /// Appends a line to a file. Returns message, epoch and `counter`. Additional options of kv and files writes: token
-    /// (int) and lock (string): the write is rejected unless this fencing token still holds the lock.
+    /// (int) and lock (string): the write is rejected unless this fencing token still holds the lock. With
+    /// fences (array of structs of lock and token), these further tokens must hold their locks too.
     writes(Files name) "files.append" as Append(name: String, line: String; options: WriteOptions) -> Wrote
     where uses(Log), batch(Append), runs(Bounded), result(Whole)
 }

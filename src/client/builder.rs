@@ -4,6 +4,8 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::environment::address::to_called_address;
+use crate::environment::contexts::Context;
 use crate::environment::{self, Fence};
 use crate::failover::{DEADLINE, RESPONSE_TIMEOUT};
 use crate::node::{Authorities, Calling, Identity, basic};
@@ -28,23 +30,18 @@ impl Builder {
         Self { addresses, authorization: None, tls_ca: None, client_cert: None, deadline: DEADLINE, fence: None }
     }
 
-    /// Takes the settings from the variables of the `synod` program: `SYNOD_CONNECT` (by default `127.0.0.1:8000`),
-    /// `SYNOD_USER` with `SYNOD_SECRET` or `SYNOD_SECRET_FILE`, `SYNOD_TLS_CA` and `SYNOD_CLIENT_CERT`. In a program that
-    /// `synod lock` runs, writes are fenced by that lock.
+    /// Selects the cluster that the `synod` program selects: that of `SYNOD_CONNECT`, else of `SYNOD_CONTEXT` or the
+    /// default context, else the local lab, whose ports begin at `SYNOD_BASE_PORT`. `SYNOD_USER` with `SYNOD_SECRET` or
+    /// `SYNOD_SECRET_FILE`, `SYNOD_TLS_CA` and `SYNOD_CLIENT_CERT` apply too. In a program that `synod lock` runs, writes
+    /// are fenced by that lock.
     ///
     /// # Errors
-    /// A variable is invalid, or the secret cannot be read.
+    /// A variable is invalid or misspelt, or the context file or the secret cannot be read.
     pub fn from_env() -> Result<Self> {
         let read = || {
-            let variable = |name| environment::variable(name).map(|value| value.filter(|value| !value.is_empty()));
-            let addresses = variable("SYNOD_CONNECT")?.unwrap_or_else(|| "127.0.0.1:8000".to_owned());
-            let builder = Self {
-                tls_ca: variable("SYNOD_TLS_CA")?.map(PathBuf::from),
-                client_cert: variable("SYNOD_CLIENT_CERT")?.map(PathBuf::from),
-                fence: environment::fence()?,
-                ..Self::new(addresses.split(',').map(str::trim))
-            };
-            Ok::<_, String>(match variable("SYNOD_USER")? {
+            let Context { connect, user, tls_ca, client_cert } = environment::selected()?;
+            let builder = Self { tls_ca, client_cert, fence: environment::fence()?, ..Self::new(connect) };
+            Ok::<_, String>(match user {
                 Some(user) => builder.credentials(&user, &environment::secret()?.unwrap_or_default()),
                 None => builder,
             })
@@ -83,9 +80,13 @@ impl Builder {
         if addresses.is_empty() {
             return Err(Error::invalid_input("no address was given"));
         }
-        if let Some(url) = addresses.iter().find(|address| address.contains("://")) {
-            return Err(Error::invalid_input(format_args!("expected HOST:PORT, not the URL {url:?}")));
-        }
+        let check = |address: &String| {
+            // What precedes an `@` may be a secret.
+            let shown = address.rsplit('@').next().unwrap_or_default();
+            to_called_address(address)
+                .map_err(|why| Error::invalid_input(format_args!("invalid address {shown:?}: {why}")))
+        };
+        let addresses = addresses.iter().map(check).collect::<Result<_>>()?;
         if client_cert.is_some() && tls_ca.is_none() {
             return Err(Error::invalid_input("a client certificate requires TLS; set the CA file"));
         }

@@ -15,7 +15,7 @@ use synod_xmlrpc::{Shape, Value, to_exact_value, to_value};
 use crate::client::{Caller, millis};
 use crate::failover::{ATTEMPT, Effect};
 use crate::lock_wait::{self, WAITER_TTL};
-use crate::{Client, Error, ErrorKind, Result};
+use crate::{Client, Error, ErrorKind, Result, value};
 
 /// A call, prepared for retries.
 struct Call<'a> {
@@ -54,12 +54,15 @@ impl Client {
             Err(error) => return Err(Error::invalid_input(format_args!("cannot encode the parameters: {error}"))),
         };
         let mut call = Call::new(self, method, definition(method), params)?;
-        T::deserialize(call.run(self)?).map_err(|error| {
+        value::deserialize(call.run(self)?).map_err(|error| {
             let kind = if call.effect == Effect::Read { ErrorKind::WrongType } else { ErrorKind::OutcomeUnknown };
             Error::new(kind, format_args!("{method} was executed, but its result has another type: {error}"))
         })
     }
 }
+
+/// The prefixes of the writes to keys, files and queues, which take a fencing token.
+const FENCED: [&str; 4] = ["kv.", "files.", "queue.put", "service.register"];
 
 /// The definition of a protocol's method; `None` for the methods of the server itself.
 #[inline] // Only programs that use it compile the definitions.
@@ -120,6 +123,7 @@ impl<'a> Call<'a> {
         };
         let names = parameters.iter().map(|parameter| parameter.name).chain(std::iter::repeat(""));
         let mut params: Vec<_> = names.zip(params).collect();
+        params.iter_mut().for_each(|(name, param)| value::remove_nil(name, param, false));
         if effect == Effect::Unrepeatable || !option_names.contains(&"deadline_ms") {
             return Ok(Self { method, effect, params, options: None });
         }
@@ -137,7 +141,7 @@ impl<'a> Call<'a> {
                 "{method} takes {count} parameters and a struct of options"
             )));
         };
-        let is_fenced = role == Some(Role::Client) && ["kv.", "files."].iter().any(|it| method.starts_with(it));
+        let is_fenced = role == Some(Role::Client) && FENCED.iter().any(|it| method.starts_with(it));
         if let Some(fence) = client.fence.as_ref().filter(|_| is_fenced && !options.contains_key("token")) {
             options.insert("token".to_owned(), Value::Int(fence.token.cast_signed()));
             options.extend(fence.lock.clone().map(|lock| ("lock".to_owned(), Value::String(lock))));

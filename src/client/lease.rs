@@ -93,6 +93,17 @@ impl Lease {
         state.why_lost.clone().map_or(Ok(remaining), Err)
     }
 
+    /// The value of [`now`] from which the cluster may let the lease expire.
+    pub fn expiry(&self) -> Duration {
+        self.state.lock().renewed_at.saturating_add(self.ttl)
+    }
+
+    /// Makes the lease count as lost, and so ends its renewals.
+    pub fn give_up(&self, why: String) {
+        self.state.lock().why_lost.get_or_insert(why);
+        self.ended.notify_all();
+    }
+
     /// Waits for up to `timeout`, and returns whether the lease is lost.
     pub(crate) fn wait_until_lost(&self, timeout: Duration) -> bool {
         let began = Instant::now();

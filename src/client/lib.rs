@@ -28,11 +28,12 @@
 //!
 //! Values are serde types, laid out as by `serde_json`: an enum variant with data is a struct with one member, and an
 //! integer map key is a string. [`Bytes`] is `<base64>`. A value reads back equal, or its write fails with
-//! [`ErrorKind::InvalidInput`]. XML-RPC has no null, so only a struct's field may be `None`; the field is left out.
-//! The exceptions come from serde attributes, which a serializer cannot see:
+//! [`ErrorKind::InvalidInput`]. XML-RPC has no null, so only a struct's field may be `None`. The field is left out, and
+//! the member `$none` lists its name, so that it reads back as `None` even if it has a `default`. The exceptions come
+//! from serde attributes, which a serializer cannot see:
 //!
-//! - A `None` field with a `default` reads back as that default. With `deserialize_with` it needs a `default`.
-//! - A `None` is dropped from a map that is flattened, or serialized without a length.
+//! - A field that `skip_serializing_if` leaves out reads back as its `default`, even if it was `None`.
+//! - A member of your own that is named `$none` and lists strings is read as that list.
 //! - Under `flatten`, `tag` and `untagged`, reading an integer key can fail with [`ErrorKind::WrongType`].
 //! - An `untagged` enum reads back as the first variant that fits.
 //!

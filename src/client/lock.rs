@@ -116,7 +116,7 @@ impl Lock {
         self.grant.token
     }
 
-    /// A client whose writes to keys and files fail with [`ErrorKind::Expired`] once this grant has ended.
+    /// A client whose writes to keys, files and queues fail with [`ErrorKind::Expired`] once this grant has ended.
     #[must_use]
     pub const fn fenced(&self) -> &Client {
         &self.fenced

@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
@@ -48,7 +49,7 @@ impl Recorder {
     /// # Errors
     /// The file exists, or cannot be created.
     pub fn to_file(path: &Path) -> io::Result<Self> {
-        let mut file = BufWriter::new(File::create_new(path)?);
+        let mut file = BufWriter::new(File::options().write(true).create_new(true).mode(0o600).open(path)?);
         writeln!(file, "{}", first_line())?;
         let recorder = Self::new();
         recorder.kept.lock().file = Some(file);

@@ -18,8 +18,8 @@ pub use self::recorder::{Change, Recorder, interleave};
 pub use self::replay::{Moment, election_messages, explain, moments, narrate};
 pub use self::state::{Entry, Line, Lock, NodeState, ObjectNames, Objects, Post, Progress, Role};
 
-/// The name of the file, the register and the lock that the scenarios use.
-pub const NAME: &str = "stage";
+/// The name of the file, the register and the lock that the scenarios use. No user has it by chance.
+pub const NAME: &str = "synod.stage";
 
 /// A teaching topic, which is one view of the stage page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -85,7 +85,7 @@ use std::sync::Arc;
 
 use acceptors::Acceptors;
 use board::{Board, BoardEvent, Post};
-use command::{Action, Command, Lease, RequestKey, V6, V11, V12, V13, fingerprint};
+use command::{Action, Command, Decoded, Lease, RequestKey, V6, V11, V12, V13, fingerprint};
 use dedup::{ClientTable, Request, RequestStatus};
 use files::{FileEvent, FileInfo, FileText, Files};
 use instances::InstancePolicy;
@@ -178,13 +178,14 @@ impl Services {
         if bytes.is_empty() {
             return Reply::Ticked;
         }
-        let (command, action_bytes) = match Command::decode_parts(bytes) {
-            Ok(parts) => parts,
+        let decoded = match Command::decode_parts(bytes) {
+            Ok(decoded) => decoded,
             Err(malformed) => {
                 log::warn!("entry {at} is refused: {malformed}");
                 return Reply::Refused(Refusal::Malformed);
             }
         };
+        let command = &decoded.command;
         self.state.time_ms = self.state.time_ms.max(command.time_ms);
         self.state.kv.history.advance_time(self.state.time_ms, &self.limits);
         self.raise_version(command::version(bytes));
@@ -201,7 +202,7 @@ impl Services {
         // Updates the cached replies of ended waits before deduplication, because this entry may retry a lock request
         // whose wait has just ended.
         self.complete_waits(&mut ended, notices);
-        let reply = self.apply_once(&command, action_bytes, &mut ended, notices);
+        let reply = self.apply_once(&decoded, &mut ended, notices);
         self.complete_waits(&mut ended, notices);
         if self.version() >= V6 {
             self.state.dedup.evict(at, &self.state.locks, &self.limits);
@@ -235,19 +236,13 @@ impl Services {
     }
 
     /// Applies a command at most once per request ID.
-    fn apply_once(
-        &mut self,
-        command: &Command<'_>,
-        action_bytes: &[u8],
-        ended: &mut Vec<EndedWait>,
-        notices: &mut Vec<Notice>,
-    ) -> Reply {
-        let Some(request) = &command.request else { return self.execute(command, ended, notices) };
-        let fingerprint = fingerprint(action_bytes);
+    fn apply_once(&mut self, decoded: &Decoded<'_>, ended: &mut Vec<EndedWait>, notices: &mut Vec<Notice>) -> Reply {
+        let Some(request) = &decoded.command.request else { return self.execute(decoded, ended, notices) };
+        let fingerprint = fingerprint(decoded.action_bytes);
         match self.state.dedup.classify(request, fingerprint) {
             RequestStatus::Duplicate(reply) => reply,
             RequestStatus::New => {
-                let reply = self.execute(command, ended, notices);
+                let reply = self.execute(decoded, ended, notices);
                 // No reply is cached for an invalid client name. A retry needs no cached reply, because it is refused
                 // for the same reason.
                 if self.limits.name(reply::Resource::Client, request.client).is_ok() {
@@ -263,9 +258,11 @@ impl Services {
         }
     }
 
-    fn execute(&mut self, command: &Command<'_>, ended: &mut Vec<EndedWait>, notices: &mut Vec<Notice>) -> Reply {
+    fn execute(&mut self, decoded: &Decoded<'_>, ended: &mut Vec<EndedWait>, notices: &mut Vec<Notice>) -> Reply {
+        let Decoded { command, further_fences, .. } = decoded;
         let checked = command.check(&self.limits);
-        checked.and_then(|()| self.execute_checked(command, ended, notices)).unwrap_or_else(Reply::Refused)
+        let fenced = checked.and_then(|()| further_fences.iter().try_for_each(|fence| self.state.locks.check(fence)));
+        fenced.and_then(|()| self.execute_checked(command, ended, notices)).unwrap_or_else(Reply::Refused)
     }
 
     /// Applies a command, or one operation of a transaction. The command must have passed [`Command::check`].

@@ -150,7 +150,7 @@ pub fn to_value<T: Serialize + ?Sized>(value: &T) -> Result<Value, EncodeError> 
     read_back(&fragment(value, 0, Nil::Allowed)?)
 }
 
-/// Like [`to_value`], but accepts `None` only as a struct's field, where a reader restores it.
+/// Like [`to_value`], but accepts `None` only as a struct's field, which becomes nil.
 ///
 /// # Errors
 ///

@@ -24,7 +24,7 @@ pub(super) enum Nil {
     Allowed,
     /// Only `None` as a member, which is left out.
     OnlyMembers,
-    /// Only `None` directly in a struct's field. A reader could not restore a map's entry or a `Some(None)`.
+    /// Only `None` directly in a struct's field, which becomes `<nil/>`. A reader could not restore a map's entry or a `Some(None)`.
     OnlyFields,
 }
 
@@ -248,7 +248,9 @@ impl<'e, 'o> Serializer for Inner<'e, 'o> {
     }
 
     fn serialize_none(self) -> Written {
-        if self.member {
+        if self.member && self.encoder.nil == Nil::OnlyFields {
+            self.encoder.tagged("<nil/>", |_| {}, "")
+        } else if self.member {
             self.encoder.absent = true;
             Ok(())
         } else {

@@ -285,6 +285,29 @@ fn a_program_that_reads_the_environment() {
 }
 
 #[test]
+fn the_environment_selects_the_cluster_that_the_shell_selects() {
+    let (nodes, home) = (Nodes::lab(1), TempDir::new().unwrap());
+    let (port, address) = (nodes.ports.first().to_string(), address_of(nodes.ports.first()));
+    let run =
+        |variables: &[(&str, &str)]| Ran::run(program().env("HOME", home.path()).envs(variables.iter().copied()), "");
+    run(&[("SYNOD_BASE_PORT", &port)]).assert_exit(0);
+    for (name, value, message) in [
+        ("SYNOD_CONECT", &*address, "write SYNOD_CONNECT"),
+        ("SYNOD_CONTEXT", "test", "unknown context 'test'"),
+        ("SYNOD_CONNECT", &format!("{address}/staging"), "invalid address"),
+        ("SYNOD_CONNECT", &format!("ann@{address}"), "no user name"),
+    ] {
+        run(&[("SYNOD_BASE_PORT", &port), (name, value)]).assert_stderr(&[message]);
+    }
+    let directory = home.path().join(".config/synod");
+    std::fs::create_dir_all(&directory).unwrap();
+    let file = format!("context = 'test'\n[contexts.test]\nconnect = ['{address}']\n");
+    std::fs::write(directory.join("config.toml"), file).unwrap();
+    run(&[("SYNOD_BASE_PORT", "0")]).assert_exit(0);
+    assert_eq!(Client::connect([address]).unwrap().get::<i64>("runs").unwrap().unwrap().value, 2);
+}
+
+#[test]
 fn tls_and_credentials_come_from_the_builder_or_the_environment() {
     let dir = TempDir::new().unwrap();
     let run = |line: &str| {

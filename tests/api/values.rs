@@ -118,7 +118,7 @@ fn a_value_round_trips_or_is_refused() {
 }
 
 #[test]
-fn a_none_field_is_left_out_whatever_its_attributes() {
+fn a_none_field_reads_back_as_none_and_a_missing_one_as_its_default() {
     #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
     struct Settings {
         #[serde(default = "three")]
@@ -134,8 +134,13 @@ fn a_none_field_is_left_out_whatever_its_attributes() {
         Some(3)
     }
     let nodes = Nodes::production(1);
-    let expected = Settings { retries: three(), ..Settings::default() };
-    assert_eq!(read_back(&connect(&nodes), &Settings::default()), Some(expected));
+    let client = connect(&nodes);
+    assert_eq!(read_back(&client, &Settings::default()), Some(Settings::default()));
+    assert_eq!(read::<BTreeMap<String, u8>>(&client, "k"), BTreeMap::new(), "a type without None has no such fields");
+    let _: Json = client.call("kv.put", &("called", Settings::default())).unwrap();
+    assert_eq!(read::<Settings>(&client, "called"), Settings::default());
+    client.put("older", &Inner::default()).unwrap();
+    assert_eq!(read::<Settings>(&client, "older"), Settings { retries: three(), ..Settings::default() });
 }
 
 /// Writes `python`, and checks the values of all three clients. `repr` distinguishes 5.0 from 5, and `True` from 1.
@@ -151,7 +156,7 @@ value = [
     {"Text": [" <a>\r\n", "\xe9"]},
     {"Bytes": b"\0\xff"},
     {"ByNumber": [{"-7": "Empty"}, {}]},
-    {"Fields": {"wrapped": False}},
+    {"Fields": {"$none": ["plain", "twice"], "wrapped": False}},
 ]
 with Cluster(sys.argv[2], timeout=60) as cluster:
     cluster.kv.put("python", value)
@@ -171,7 +176,7 @@ fn each_client_reads_what_the_others_wrote() {
         (Data::ByNumber([(-7, Data::Empty)].into(), [].into()), json!({"ByNumber": [{"-7": "Empty"}, {}]})),
         (
             Data::Fields { plain: None, twice: None, wrapped: Newtype(Some(false)) },
-            json!({"Fields": {"wrapped": false}}),
+            json!({"Fields": {"$none": ["plain", "twice"], "wrapped": false}}),
         ),
     ]
     .into_iter()

@@ -154,7 +154,7 @@ impl<'a> Driver<'a> {
                 json!({})
             }
             "exists" => json!(self.dir.path().join(rest).exists()),
-            "python" => surface::python(&fs::read_to_string(&self.subject.python_client).unwrap()),
+            "python" => surface::python(&self.subject.python_client),
             _ => request(verb, rest, step),
         }
     }

@@ -1,6 +1,8 @@
 //! Extracts the declared interface from text: `--help`, a metrics scrape, method signatures and the Python client.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::Path;
 
 use regex::Regex;
 use serde_json::{Map, Value as Json};
@@ -82,8 +84,11 @@ pub(super) fn signatures(signatures: &Json) -> Json {
 
 /// The public names of a Python module: `__all__`, each class with its bases and attributes, and each function with
 /// its parameters. A positional parameter has its index, as in `0:key`; `ttl=` has a default.
-pub(super) fn python(source: &str) -> Json {
-    let code = Regex::new(r#"(?s)""".*?""""#).unwrap().replace_all(source, "");
+pub(super) fn python(package: &Path) -> Json {
+    let files = fs::read_dir(package).unwrap().map(|entry| entry.unwrap().path());
+    let modules = files.filter(|file| file.extension().is_some_and(|extension| extension == "py"));
+    let source: String = modules.map(|file| fs::read_to_string(file).unwrap()).collect();
+    let code = Regex::new(r#"(?s)""".*?""""#).unwrap().replace_all(&source, "");
     let item = Regex::new(concat!(
         r"(?m)^class (?<class>\w+)(?:\((?<bases>.*)\))?:",
         r"|^(?<indent> {4})?def (?<function>\w+)\((?<parameters>(?s:.*?))\)(?: -> [^\n]*)?:",
@@ -92,14 +97,15 @@ pub(super) fn python(source: &str) -> Json {
     ));
     let is_public = |name: &str| !name.starts_with('_') || name.ends_with("__");
     let mut found: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    let exported =
-        code.lines().filter(|line| line.starts_with("__all__")).flat_map(|line| line.split('"').skip(1).step_by(2));
-    found.insert("__all__".to_owned(), exported.map(str::to_owned).collect());
+    let lists = Regex::new(r"(?m)^__all__ \+?= \[[^\]]*").unwrap();
+    let exported: Vec<&str> =
+        lists.find_iter(&code).flat_map(|list| list.as_str().split('"').skip(1).step_by(2)).collect();
+    found.insert("__all__".to_owned(), exported.iter().map(|&name| name.to_owned()).collect());
     let mut class: Option<String> = None;
     for parts in item.unwrap().captures_iter(&code) {
         let part = |name| parts.name(name).map(|part| part.as_str());
         if let Some(name) = part("class") {
-            class = is_public(name).then(|| name.to_owned());
+            class = exported.contains(&name).then(|| name.to_owned());
             let bases = part("bases").into_iter().flat_map(|bases| bases.split(", ")).filter(|base| is_public(base));
             found.extend(class.clone().map(|class| (class, bases.map(|base| format!("({base})")).collect())));
         } else if let Some(name) = part("function") {
@@ -107,7 +113,7 @@ pub(super) fn python(source: &str) -> Json {
                 Some(_) => class.as_ref().map(|class| format!("{class}.{name}")),
                 None => {
                     class = None;
-                    Some(name.to_owned())
+                    exported.contains(&name).then(|| name.to_owned())
                 }
             };
             found.extend(path.filter(|_| is_public(name)).map(|path| (path, parameters(&parts["parameters"]))));

@@ -8,7 +8,9 @@ import os
 import pty
 import select
 import signal
+import socket
 import sys
+import termios
 import time
 
 PROGRAM, PORT, DATA, STATE = sys.argv[1:]
@@ -62,6 +64,18 @@ class Shell:
         except OSError:
             pass
         return os.waitstatus_to_exitcode(os.waitpid(self.pid, 0)[1])
+
+
+def wait_until_stopped():
+    """The nodes of a shell that a signal has ended stop a moment later."""
+    deadline = time.monotonic() + 60
+    for port in range(int(PORT), int(PORT) + 5):
+        while True:
+            with socket.socket() as probe:
+                if probe.connect_ex(("127.0.0.1", port)):
+                    break
+            assert time.monotonic() < deadline, f"node {port} outlives its shell"
+            time.sleep(0.01)
 
 
 responded = f"Node {PORT} responded: "
@@ -190,4 +204,15 @@ finally:
         os.kill(shell.pid, signal.SIGKILL)
     except ProcessLookupError:
         pass
+
+# A signal at the prompt restores the terminal.
+for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1):
+    shell = Shell()
+    shell.until("synod> ")
+    assert not termios.tcgetattr(shell.terminal)[3] & termios.ICANON
+    os.kill(shell.pid, number)
+    shell.until("\x1b[?2004l")
+    assert termios.tcgetattr(shell.terminal)[3] & termios.ICANON, number
+    assert shell.ended() == -number
+    wait_until_stopped()
 print("ok")

@@ -74,6 +74,9 @@ pub(super) fn recognize(text: &str, given: Option<Format>) -> Result<(Format, Re
     let Some((_, first)) = values.next().transpose()? else { return Ok(lines) };
     let second = values.next().transpose()?;
     let is_array = first.starts_with('[');
+    if let Some(message) = unsupported(if is_array { json::elements(first).next().unwrap_or("") } else { first }) {
+        return Err(format!("the input is {message}"));
+    }
     if !is_array && !is_etcd_response(first) {
         let names = || json::members(first).map(|(name, _)| name);
         if given.is_none_or(|format| format == Format::Synod) && second.is_none() && !is_like_a_line(names) {
@@ -94,6 +97,29 @@ pub(super) fn recognize(text: &str, given: Option<Format>) -> Result<(Format, Re
         None | Some(Format::Etcd) => Ok((Format::Etcd, Records::Array(etcd_keys(first, given.is_some())?))),
         Some(other) => Err(format!("the input is an export of etcd, not of {other}; omit --format")),
     }
+}
+
+/// Well-known JSON that cannot be imported: the members of its first object, and its name with advice.
+const UNSUPPORTED: [(&[&str], &str); 4] = [
+    (&["Key", "Value", "Flags"], "a response of Consul's HTTP API (/v1/kv); use the output of 'consul kv export'"),
+    (
+        &["action", "node"],
+        "a response of etcd's v2 API (/v2/keys); convert it with \"jq -c '.node | recurse(.nodes[]?) | select(.dir | \
+         not) | {key, value}'\"",
+    ),
+    (
+        &["apiVersion", "kind"],
+        "a Kubernetes object; for the entries of a ConfigMap, pipe it through \"jq -c '.data | to_entries[]'\"",
+    ),
+    (
+        &["request_id", "lease_id", "data"],
+        "a response of Vault; for the entries of a secret, pipe it through \"jq -c '.data.data // .data | to_entries[]'\"",
+    ),
+];
+
+fn unsupported(object: &str) -> Option<&'static str> {
+    let has = |wanted: &&str| object.starts_with('{') && json::members(object).any(|(name, _)| name == *wanted);
+    UNSUPPORTED.iter().find(|(members, _)| members.iter().all(has)).map(|(_, message)| *message)
 }
 
 fn is_etcd_response(object: &str) -> bool {

@@ -160,7 +160,7 @@ def raise_for_errors(results: Iterable[T | SynodError]) -> list[T]:
     """Returns the results of `put_many` or `propose_many` if all calls succeeded, and otherwise raises as these methods do.
 
     If no call had an effect, the error has the class of the first one. Otherwise it is an `IndefiniteError`. Its attribute
-    `results` has the result or the error of each call.
+    `results` has the result or the error of each call, and its `request` is None unless a write's outcome is unknown.
     """
     rows = list(results)
     errors = [row for row in rows if isinstance(row, SynodError)]

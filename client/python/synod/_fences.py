@@ -36,9 +36,9 @@ def with_fences(
     if method in FENCED:
         if "token" not in options:
             options.update(cluster._inherited_fence)
-        for grant in BLOCKS.get():
-            token = grant.number
-            if token is not None and grant.fences_block and not grant.is_inherited and _is_of(cluster, grant, timeout):
+        for block in BLOCKS.get():
+            grant, token = block.grant, block.token()
+            if token is not None and _is_of(cluster, grant, timeout):
                 _check_cluster(grant)
                 _add(options, {"token": token, "lock": grant.name})
                 grants.append(grant)

@@ -13,8 +13,8 @@ from ._leases import Lease
 if TYPE_CHECKING:
     from ._locks import Lock
 
-# The grants of the blocks that enclose the running code, outermost first. A task inherits those of its creator.
-BLOCKS: ContextVar[tuple[Grant, ...]] = ContextVar("synod.blocks", default=())
+# The blocks that enclose the running code, outermost first. A task and a `to_thread` call inherit those of their creator.
+BLOCKS: ContextVar[tuple[Block, ...]] = ContextVar("synod.blocks", default=())
 _CALLER: ContextVar[tuple[threading.Thread]] = ContextVar("synod.caller")
 
 
@@ -40,7 +40,6 @@ class Grant(Lease):
         self.client = Client("")
         # Whether the cluster may have a queue position or a grant for that name.
         self.may_exist = False
-        self.has_ended_block = False
         self.item: dict[str, Any] | None = None
         # The object's mutex, until the next acquisition may begin.
         self.turns: list[threading.Lock] = []
@@ -62,3 +61,26 @@ class Grant(Lease):
             self.turns.pop().release()
         except IndexError:
             pass
+
+
+class Block:
+    """A `with` or `async with` block of a lock object. `task` is the task of the latter."""
+
+    def __init__(self, grant: Grant, task: object = None) -> None:
+        self.grant, self.task, self._caller = grant, task, caller()
+        self.has_ended = False
+        self._failed_token: int | None = None
+
+    def end(self, has_failed: bool) -> None:
+        self.has_ended = True
+        if has_failed or self.grant.lapse():
+            self._failed_token = self.grant.number
+
+    def token(self) -> int | None:
+        """The token that fences the calling code's writes, if there is one.
+
+        A block that raises or is cancelled may leave a `to_thread` call running. That call still acts for the holder.
+        """
+        if not self.grant.fences_block or self.grant.is_inherited:
+            return None
+        return self.grant.number or (None if self._caller is caller() else self._failed_token)

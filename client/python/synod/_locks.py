@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING, Any
 
 from ._arguments import Duration, expect, to_ms, to_seconds
 from ._errors import DefiniteError, Fenced, IndefiniteError, LockBusy, LockLost, OtherCluster, SynodError, Unavailable, is_outage
-from ._grants import BLOCKS, Grant, caller
+from ._grants import BLOCKS, Block, Grant, caller
 from ._leases import Renewed
 from ._router import Background
 from ._settings import own_name
-from ._tasks import is_cancellation, run_step
+from ._tasks import current_task, is_cancellation, run_step
 from ._timing import GRACE, PAUSE
 from ._waits import Wait, Waiter
 from ._writes import with_life
@@ -77,6 +77,7 @@ class Lock(Renewed):
         # By process ID, because a fork may copy a mutex while it is held.
         self._turns: dict[int, threading.Lock] = {}
         self._grant = Grant(self)
+        self._block: Block | None = None
 
     def __repr__(self) -> str:
         return f"{type(self).__name__}({self.name!r}, token={self._grant.number})"
@@ -118,7 +119,11 @@ class Lock(Renewed):
 
         Raises `LockBusy` when the time to wait is over, or `Unavailable` or `IndefiniteError` during an outage.
         """
-        self._acquire()
+        grant = self._acquire()
+        # A block that has released its grant continues with this one.
+        if block := self._enclosing_block():
+            grant.enter_block()
+            block.grant = grant
         return self
 
     def _acquire(self, task_cancel: threading.Event | None = None) -> Grant:
@@ -154,14 +159,18 @@ class Lock(Renewed):
         is_free = turn.acquire(blocking=False)
         if not is_free and not self._takes_turns:
             raise ValueError(f"{self!r} is already acquired; create another object for each job or party")
-        if not is_free and self._grant.number is not None and self._grant.has_block and self._grant.caller is caller():
-            raise ValueError(f"lock {self.name!r} is already acquired by the enclosing block, and is not reentrant")
+        held = self._grant
+        if not is_free and held.number is not None and held.caller is caller() and (held.has_block or held.loss()):
+            raise self._not_reentrant()
         while not is_free:
             wait.check()
             if not wait.left():
                 raise self._in_vain("another user of this object")
             is_free = turn.acquire(timeout=min(_TURN_TICK, wait.left()))
         grant.turns.append(turn)
+
+    def _not_reentrant(self) -> ValueError:
+        return ValueError(f"{self!r} is already acquired by this caller, and is not reentrant: release it first")
 
     def _in_vain(self, holder: str) -> LockBusy:
         return LockBusy(f"lock {self.name!r} is still held by {holder} after {self.wait} s; retry")
@@ -276,36 +285,42 @@ class Lock(Renewed):
         # In `with lock.acquire():` the caller holds it already.
         if grant.number is None or grant.caller is not caller() or grant.is_inherited or grant.has_block:
             grant = self._acquire()
-        self._enter_block(grant)
+        self._enter_block(Block(grant))
         return self
 
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        self._end_block(self._leave_block(), kind, threading.Event())
+        self._end_block(self._leave_block(kind), kind, threading.Event())
 
     async def __aenter__(self) -> Self:
-        cancel = threading.Event()
-        self._enter_block(await run_step(lambda: self._acquire(cancel), cancel, self._release))
+        held, block, cancel = self._grant, self._enclosing_block(), threading.Event()
+        is_own = block.task is current_task() if block and block.grant is held else held.caller is caller() and not held.has_block
+        if held.number is not None and is_own:
+            raise self._not_reentrant()
+        self._enter_block(Block(await run_step(lambda: self._acquire(cancel), cancel, self._release), current_task()))
         return self
 
     async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        grant, cancel = self._leave_block(), threading.Event()
+        grant, cancel = self._leave_block(kind), threading.Event()
         if is_cancellation(kind):
             cancel.set()
         await run_step(lambda: self._end_block(grant, kind, cancel), cancel)
 
-    def _enter_block(self, grant: Grant) -> None:
-        grant.enter_block()
-        BLOCKS.set((*BLOCKS.get(), grant))
+    def _enter_block(self, block: Block) -> None:
+        block.grant.enter_block()
+        self._block = block
+        BLOCKS.set((*BLOCKS.get(), block))
 
-    def _leave_block(self) -> Grant:
+    def _enclosing_block(self) -> Block | None:
+        own = [block for block in BLOCKS.get() if block.grant.holder() is self and not block.has_ended]
+        return own[-1] if own else None
+
+    def _leave_block(self, kind: type[BaseException] | None) -> Grant:
         """Returns the grant of the block that ends. The block may have released it, and the object may have another."""
-        blocks = BLOCKS.get()
-        own = [grant for grant in blocks if grant.holder() is self and not grant.has_ended_block]
         # A block can end in another thread than it began in, as a generator's does.
-        grant = own[-1] if own else self._grant
-        grant.has_ended_block = True
-        BLOCKS.set(tuple(other for other in blocks if not other.has_ended_block))
-        return grant
+        block = self._enclosing_block() or self._block or Block(self._grant)
+        block.end(has_failed=kind is not None)
+        BLOCKS.set(tuple(other for other in BLOCKS.get() if not other.has_ended))
+        return block.grant
 
     def _end_block(self, grant: Grant, kind: type[BaseException] | None, task_cancel: threading.Event) -> None:
         if grant.number is None or grant.is_inherited:

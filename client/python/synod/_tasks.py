@@ -34,11 +34,19 @@ async def _run_to_end(step: Callable[[], T], cancel: threading.Event | None) -> 
     """Returns the finished step, and the task's cancellation if one arrived meanwhile."""
     # Imported here, because this takes longer than importing the whole client.
     import asyncio
-    from concurrent.futures import ThreadPoolExecutor
+    from concurrent.futures import Future
 
-    executor = ThreadPoolExecutor(1)
-    outcome = asyncio.get_running_loop().run_in_executor(executor, step)
-    executor.shutdown(wait=False)
+    result: Future[T] = Future()
+
+    def run() -> None:
+        try:
+            result.set_result(step())
+        except BaseException as error:  # noqa: BLE001
+            result.set_exception(error)
+
+    # A daemon, so that a wait whose loop has stopped does not keep the program from exiting.
+    threading.Thread(target=run, daemon=True).start()
+    outcome = asyncio.wrap_future(result)
     cancellation = None
     while not outcome.done():
         try:
@@ -48,6 +56,12 @@ async def _run_to_end(step: Callable[[], T], cancel: threading.Event | None) -> 
             if cancel:
                 cancel.set()
     return outcome, cancellation
+
+
+def current_task() -> object:
+    import asyncio
+
+    return asyncio.current_task()
 
 
 def is_cancellation(kind: type[BaseException] | None) -> bool:

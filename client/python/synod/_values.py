@@ -113,13 +113,12 @@ class _Encoders(dict[Any, Any]):
         base = next(base for base in kind.__mro__ if base in self)
 
         def encode(marshaller: Any, value: object, write: Any) -> None:
-            # The private attributes of these only repeat the value.
-            is_known = isinstance(value, (Enum, _TruncatedDate))
             # On PyPy the base's own contents are slots too.
             slots = _slots(value) if any(vars(each).get("__slots__") for each in kind.__mro__) else {}
             names = _data_attributes(value) + [name for name in slots if not hasattr(base, name) and not callable(slots[name])]
-            if dropped := [name for name in names if not (is_known and name.startswith("_"))]:
-                raise _would_lose(value, dropped)
+            # The attributes of these follow from the value.
+            if names and not isinstance(value, (Enum, _TruncatedDate)):
+                raise _would_lose(value, names)
             self[base](marshaller, value, write)
 
         return self[base] if base is object else encode

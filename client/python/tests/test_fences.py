@@ -5,7 +5,9 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import contextvars
+import threading
 from collections.abc import Callable
+from concurrent.futures import Future
 
 from nodes import Nodes
 from test_sharing import OneNode, spawn
@@ -71,6 +73,38 @@ class Blocks(OneNode):
             self.cluster.board.post("a post takes no fence")
             self.assertRaises(LockLost, lock.release)
             self.assertEqual(self.cluster.kv.put("key", 2), 2)
+
+    def test_a_block_continues_with_the_grant_that_it_acquires_again(self) -> None:
+        with self.cluster.lock("job", 600) as lock:
+            lock.release()
+            lock.acquire()
+        self.assertEqual(self.cluster.call("lock.list"), [])
+        with self.assertRaises(LockLost), lock:
+            lock.release()
+            self.lose(lock.acquire())
+            self.assertRaises(Fenced, self.cluster.kv.put, "key", 1)
+
+    def test_a_thread_that_outlives_its_cancelled_block_stays_fenced(self) -> None:
+        is_released, late = threading.Event(), Future()
+
+        def work(started: Callable[[], object]) -> None:
+            started()
+            is_released.wait(60)
+            late.set_result(spawn(contextvars.copy_context().run, self.cluster.kv.put, "key", "old").exception(60))
+
+        async def hold() -> None:
+            loop, task = asyncio.get_running_loop(), asyncio.current_task()
+            try:
+                async with self.cluster.lock("job", 600) as lock:
+                    with self.assertRaisesRegex(ValueError, "not reentrant"):
+                        await lock.__aenter__()
+                    await asyncio.to_thread(work, lambda: loop.call_soon_threadsafe(task.cancel))
+            except asyncio.CancelledError:
+                await asyncio.to_thread(self.cluster.kv.put, "key", "new")
+                is_released.set()
+
+        asyncio.run(hold())
+        self.assertEqual((type(late.result(60)), self.cluster.kv.get("key")), (Fenced, "new"))
 
     def test_a_block_fences_its_task_and_not_the_others(self) -> None:
         async def other(is_lost: asyncio.Event) -> int:

@@ -1,18 +1,20 @@
 //! Reads a command's arguments word by word, and builds the usage errors.
 //!
 //! A bare word that looks like an option is never taken for a name or a value: it is an option of the command, or an
-//! error. Quotes make it data, and so does an earlier `--`. Bare words that resemble other syntax are data, and cause
-//! [`warnings`], except in prose.
+//! error. Quotes make it data, and so does an earlier `--`. Bare words that resemble other syntax cause
+//! [doubts](super::doubts), except in prose.
+
+mod checks;
 
 use std::time::Duration;
 
 use synod::xmlrpc::without_point;
 
-use super::warnings::{self, Role, Warning};
+use super::doubts::{Doubt, Role};
 use super::words::{self, Shape, Word, Words, is_option, is_short_option};
 use super::{Command, Definition, Ended, Lab, Literal, Port, UsageError, shown, word_of};
-use crate::address::to_number;
 use crate::duration;
+use synod_client::environment::address::to_number;
 
 /// The default limit on a duration argument: one day.
 pub(super) const MAX_TIME: Duration = Duration::from_secs(86_400);
@@ -32,8 +34,8 @@ pub(crate) struct Arguments<'a> {
     pub(super) reads_stdin: bool,
     /// See [`Command::runs_program`].
     pub(super) runs_program: bool,
-    /// See [`Command::warnings`].
-    pub(super) warnings: Vec<Warning>,
+    /// See [`Command::doubts`].
+    pub(super) doubts: Vec<Doubt>,
     /// See [`Command::ambiguous_node`].
     pub(super) ambiguous_node: Option<Port>,
 }
@@ -53,7 +55,7 @@ impl<'a> Arguments<'a> {
             is_past_options: false,
             reads_stdin: false,
             runs_program: false,
-            warnings: Vec::new(),
+            doubts: Vec::new(),
             ambiguous_node: None,
         }
     }
@@ -155,9 +157,10 @@ impl<'a> Arguments<'a> {
         self.skip_separator();
         let word = self.word(what)?;
         self.reject_options([word.raw].into_iter())?;
+        self.check_escapes(word, what);
         match word.shape {
             Shape::Bare => {
-                self.check_syntax(word.raw, what, role);
+                self.check_syntax(word.span(), what, role);
                 Ok(Literal::bare(word.raw))
             }
             Shape::Quoted => words::unquote(word.raw).map(|text| Literal::Text(text.into_owned())).map_err(|escape| {
@@ -203,11 +206,8 @@ impl<'a> Arguments<'a> {
         }
         self.rest_as(what, |words, rest, what| {
             // After several words, `on <port>` is more likely the end of a sentence.
-            let node = split_node(rest).filter(|(value, _)| !value.contains(char::is_whitespace));
-            if let Some((_, port)) = node.filter(|_| !words.is_past_options) {
-                let confirm = words.how_to_confirm(rest);
-                let text = format!("'on {port}' is part of the {what}, and selects no node; {confirm}");
-                words.warnings.push(Warning { text, node: Some(port) });
+            if let Some((value, port)) = split_node(rest).filter(|(value, _)| !value.contains(char::is_whitespace)) {
+                words.doubt_node(rest, value, port, what);
             }
             words.bare_value(rest, what)
         })
@@ -228,8 +228,8 @@ impl<'a> Arguments<'a> {
             }
             return Ok(value);
         }
-        let (start, rest) = (self.offset(), self.rest());
-        self.check_free_text(rest, start, what);
+        let rest = self.rest();
+        self.check_free_text(rest, what);
         bare(self, rest, what)
     }
 
@@ -239,85 +239,12 @@ impl<'a> Arguments<'a> {
         if self.words.at_quote() {
             return Ok((self.value(what)?, self.on_node()?));
         }
-        let (start, rest) = (self.offset(), self.rest());
+        let rest = self.rest();
         let (text, on) = split_node(rest).unzip();
         let text = text.unwrap_or(rest);
         self.ambiguous_node = on;
-        self.check_free_text(text, start, what);
+        self.check_free_text(text, what);
         Ok((bare(self, text, what)?, on))
-    }
-
-    /// Where the next word starts in the line.
-    pub(super) fn offset(&self) -> usize {
-        self.peek().map_or(0, |word| word.start)
-    }
-
-    pub(super) fn warn(&mut self, text: String) {
-        self.warnings.push(Warning { text, node: None });
-    }
-
-    /// Advice on how to silence a warning about `text`. At the prompt, the user can quote the text. A subcommand needs
-    /// `--` instead, because the user's shell removes quotes.
-    pub(super) fn how_to_confirm(&self, text: &str) -> String {
-        match self.is_subcommand {
-            true => "to confirm, put '--' before the arguments".to_owned(),
-            false => format!("to confirm, write {}", warnings::quoted(text)),
-        }
-    }
-
-    /// Warns if the next word is unquoted and probably not meant as a `what`. `resembles` returns the advice, if any.
-    pub(super) fn check_role(&mut self, what: &str, resembles: impl FnOnce(&str) -> Option<String>) {
-        let Some(word) = self.peek().filter(|word| word.shape == Shape::Bare && !self.is_past_options) else { return };
-        if let Some(advice) = resembles(word.raw) {
-            self.warn(format!("'{}' is the {what}: {advice}; {}", shown(word.raw), self.how_to_confirm(word.raw)));
-        }
-    }
-
-    /// Warns of the first word of the unquoted `text` that resembles syntax.
-    fn check_syntax(&mut self, text: &str, what: &str, first: Role) {
-        let words: Vec<&str> = text.split_whitespace().collect();
-        let found = words.iter().enumerate().find_map(|(at, word)| {
-            let role = if at == 0 { first } else { Role::Continuation };
-            let next = words.get(at + 1).copied();
-            // Do not warn about shell syntax in a subcommand: the user must have quoted it, or the system shell would
-            // have handled it.
-            let shell = warnings::shell_syntax(word, next, role).filter(|_| !self.is_subcommand);
-            let is_confirmed = self.is_past_options && (self.is_subcommand || role != Role::Argument);
-            let foreign = warnings::foreign_syntax(word, next, role).filter(|_| !is_confirmed);
-            Some((shown(word), shell.or(foreign)?))
-        });
-        if let Some((word, advice)) = found {
-            let relation = if words.len() > 1 { "part of" } else { "taken literally as" };
-            self.warn(format!("'{word}' is {relation} the {what}: {advice}; {}", self.how_to_confirm(text)));
-        }
-    }
-
-    /// Warns of options that were removed from the unquoted `text`, which starts at the offset `start`.
-    pub(super) fn check_free_text(&mut self, text: &str, start: usize, what: &str) {
-        let end = start + text.len();
-        for &(offset, option) in self.removed {
-            // Do not warn about a long option directly before or after the value, which is normal usage. A short option
-            // such as `-v` there may be part of a command line that the user wants to store.
-            let dropped = if is_option(option) { start + 1..end } else { start..end + 2 };
-            if dropped.contains(&offset) {
-                self.warn(format!(
-                    "'{}' is an option of synod and not part of the {what}; put '--' before the {what} to include it, \
-                     or put the option before the command",
-                    shown(option)
-                ));
-            }
-        }
-    }
-
-    /// Like [`Self::skip_separator`], but warns if no option-like word follows: the `--` may have been meant as text.
-    pub(super) fn skip_separator_before_text(&mut self, what: &str) {
-        let (was_past_options, with_separator) = (self.is_past_options, self.words.rest().trim());
-        self.skip_separator();
-        let is_needed = self.words.rest().split_whitespace().any(|word| word.starts_with('-'));
-        if self.is_past_options && !(was_past_options || is_needed || self.is_subcommand || self.words.at_quote()) {
-            let quoted = warnings::quoted(with_separator);
-            self.warn(format!("'--' ends the options and is not part of the {what}; write {quoted} to include it"));
-        }
     }
 
     /// `on <port>`, the port alone, or nothing.
@@ -347,7 +274,7 @@ impl<'a> Arguments<'a> {
     /// An unquoted value of any number of words, none of which looks like an option.
     pub(super) fn bare_value(&mut self, text: &str, what: &str) -> Result<Literal, UsageError> {
         self.reject_options(text.split_whitespace())?;
-        self.check_syntax(text, what, Role::Value);
+        self.check_syntax(self.span_of(text), what, Role::Value);
         self.bare_text(text, what)
     }
 

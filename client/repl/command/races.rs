@@ -18,13 +18,13 @@ use synod::protocol::paxos::methods::committed;
 use synod::protocol::types::Instance;
 use synod::store::decided_files::Line;
 
-use crate::address::to_number;
 use crate::console::Console;
 use crate::repl::command::{
     Arguments, Command, Ended, Failed, Lab, Literal, Notation, Port, Status, Typed, UsageError, and, shown,
 };
 use crate::repl::shell::pause;
 use crate::value::typed;
+use synod_client::environment::address::to_number;
 
 /// The longest time between two steps.
 const MAX_PACE: Duration = Duration::from_secs(10);

@@ -111,6 +111,6 @@ fn wrote_key(lab: &mut Lab, key: &str, value: &Literal, done: &Answered<Wrote>) 
     let version = done.answer.version.unwrap_or(0);
     put_wrote(&mut lab.console, done);
     lab.console.put("version", json!(version));
-    let (key, value, position) = (one_line(key), value.summary(), log_position(&done.answer));
-    lab.console.say_good(format!("Key '{key}' is {value} (version {version}; {position})."));
+    let (key, value, position) = (super::values::in_quotes(key), value.summary(), log_position(&done.answer));
+    lab.console.say_good(format!("Key {key} is {value} (version {version}; {position})."));
 }

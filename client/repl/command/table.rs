@@ -104,6 +104,15 @@ pub(crate) fn parse(line: &str) -> Result<Option<Command>, UsageError> {
     parse_line(line, None)
 }
 
+/// Like [`parse`], but refuses a line that may mean something else.
+pub(crate) fn parse_checked(line: &str) -> Result<Option<Command>, UsageError> {
+    checked(parse(line)?)
+}
+
+pub(crate) fn checked(command: Option<Command>) -> Result<Option<Command>, UsageError> {
+    command.iter().try_for_each(Command::check).map(|()| command)
+}
+
 /// A command whose words the user's own shell has already split and unquoted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Subcommand {
@@ -168,8 +177,8 @@ fn parse_arguments(mut words: Arguments<'_>) -> Result<Command, UsageError> {
     let definition = words.definition;
     let command = (definition.parse)(&mut words)?;
     words.end(&format!("for '{}'", definition.name()))?;
-    let Arguments { reads_stdin, runs_program, warnings, ambiguous_node, .. } = words;
-    Ok(Command { reads_stdin, runs_program, warnings, ambiguous_node, ..command })
+    let Arguments { reads_stdin, runs_program, doubts, ambiguous_node, .. } = words;
+    Ok(Command { reads_stdin, runs_program, doubts, ambiguous_node, ..command })
 }
 
 /// The command whose name or alias is `word`, ignoring case.

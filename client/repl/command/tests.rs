@@ -1,11 +1,11 @@
 //! Parser tests: [`lines`] covers valid lines, [`mistakes`] invalid ones, and [`guide`] the guide's examples.
 
+mod doubts;
 mod guide;
 mod lines;
 mod mistakes;
 mod nodes;
 mod options;
-mod warnings;
 
 use std::assert_matches;
 
@@ -16,11 +16,11 @@ use super::table::{COMMANDS, find, parse};
 use super::words::quote;
 use super::*;
 
-/// The command without its warnings and second reading, which depend on how it was typed.
+/// The command without its doubts and second reading, which depend on how it was typed.
 #[track_caller]
 fn parsed(line: &str) -> Command {
     match parse(line) {
-        Ok(Some(command)) => Command { warnings: Vec::new(), as_data: None, ..command },
+        Ok(Some(command)) => Command { doubts: Vec::new(), as_data: None, ..command },
         other => panic!("{line:?}: {other:?}"),
     }
 }
@@ -321,7 +321,7 @@ proptest! {
     fn almost_valid_lines_round_trip_or_fail_with_a_message(line in near_misses()) {
         match parse(&line) {
             Ok(Some(command)) => {
-                let command = Command { warnings: Vec::new(), as_data: None, ..command };
+                let command = Command { doubts: Vec::new(), as_data: None, ..command };
                 prop_assert_eq!(format!("{:?}", parsed(&command.to_string())), format!("{command:?}"));
             }
             Ok(None) => {}

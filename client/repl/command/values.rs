@@ -6,6 +6,7 @@ use std::time::Duration;
 use synod::protocol::types::Value;
 use synod::xmlrpc::{self, to_fragment};
 
+use super::doubts::needs_quotes;
 use super::words::{is_option, is_short_option, quote};
 use crate::cluster::failed::Failed;
 use crate::console::one_line;
@@ -48,7 +49,9 @@ impl Literal {
         match self {
             Self::File(path) if path != "-" => format!("set from {}", one_line(path)),
             Self::File(_) | Self::Piped => "set from stdin".to_owned(),
-            typed => format!("'{}'", one_line(&typed.clone().into_text())),
+            Self::Int(number) => format!("'{number}'"),
+            Self::Text(text) if matches!(Self::bare(text), Self::Int(_)) => format!("the string '{text}'"),
+            Self::Text(text) => in_quotes(text),
         }
     }
 
@@ -76,9 +79,7 @@ impl fmt::Display for Literal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Int(number) => number.fmt(f),
-            Self::Text(text)
-                if is_bare(text) && !is_option(text) && text != "--" && matches!(Self::bare(text), Self::Text(_)) =>
-            {
+            Self::Text(text) if is_plain(text) && !is_option(text) && matches!(Self::bare(text), Self::Text(_)) => {
                 f.write_str(text)
             }
             Self::Text(text) => f.write_str(&quote(text)),
@@ -88,9 +89,24 @@ impl fmt::Display for Literal {
     }
 }
 
+/// `text` in a confirmation. In single quotes a backslash is a backslash, as in the shell's input.
+pub(super) fn in_quotes(text: &str) -> String {
+    if !text.contains(char::is_control) {
+        return format!("'{text}'");
+    }
+    let escapes = [('\n', "\\n is a line feed"), ('\t', "\\t is a tab"), ('\r', "\\r is a carriage return")];
+    let mut meanings = escapes.iter().filter(|(c, _)| text.contains(*c)).map(|(_, meaning)| *meaning);
+    format!("{} [{}]", one_line(&quote(text)), meanings.next().unwrap_or("with escapes"))
+}
+
 /// Whether `text`, typed without quotes, is one word.
 pub(super) fn is_bare(text: &str) -> bool {
     !text.is_empty() && !text.starts_with(['"', '\'']) && !text.contains(|c: char| c.is_whitespace() || c.is_control())
+}
+
+/// Whether `text`, typed without quotes, is one word that nobody could take for syntax.
+fn is_plain(text: &str) -> bool {
+    is_bare(text) && text != "--" && !needs_quotes(text)
 }
 
 /// Spells a string argument as one word, quoted if needed. Digits need no quotes here.
@@ -100,7 +116,7 @@ pub(crate) fn word_of(text: &str) -> String {
 
 /// Like [`word_of`], after `--`, where nothing is an option.
 fn argument_of(text: &str) -> String {
-    if is_bare(text) && text != "--" { text.to_owned() } else { quote(text) }
+    if is_plain(text) { text.to_owned() } else { quote(text) }
 }
 
 /// Formats a program as ` -- program argument…`; empty if there is no program.

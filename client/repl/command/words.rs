@@ -4,6 +4,7 @@
 //! at the start of a word: `it's` is a plain word.
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 /// The quoting of a word.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +30,11 @@ pub(crate) struct Word<'a> {
 }
 
 impl Word<'_> {
+    /// Its bytes in the line.
+    pub(crate) const fn span(&self) -> Range<usize> {
+        self.start..self.start + self.raw.len()
+    }
+
     /// Whether this is the bare word `keyword`, ignoring case.
     pub(crate) fn is(&self, keyword: &str) -> bool {
         self.shape == Shape::Bare && self.raw.eq_ignore_ascii_case(keyword)
@@ -57,6 +63,11 @@ impl<'a> Words<'a> {
     /// Starts at the beginning of `line`.
     pub(crate) fn new(line: &'a str) -> Self {
         Self { line, at: 0, quotes: true }
+    }
+
+    /// The whole line.
+    pub(crate) const fn line(&self) -> &'a str {
+        self.line
     }
 
     /// Disables quoting for the remaining words: inside a bare value of several words a quote is a plain character.

@@ -1,5 +1,5 @@
 //! The process between the shell and one run of a program. It starts the program, reaps its orphans, and kills them all if
-//! the shell dies. It exits after the last of them.
+//! the shell dies or misses its deadline. It exits after the last of them.
 //!
 //! Its stdin is a socket, which the kernel closes however the shell exits. The shell passes its own stdin through it,
 //! and then both exchange lines of JSON. When the shell no longer needs the supervisor, it kills the supervisor, so the
@@ -31,6 +31,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use signal_hook::consts::SIGCHLD;
 use signal_hook::iterator::Signals;
+use synod_client::lease;
 
 use super::POLL;
 use super::process_tree::ProcessTree;
@@ -57,6 +58,14 @@ pub(super) struct Job {
     pub(super) spares_daemons: bool,
 }
 
+/// What the shell tells its supervisor.
+#[derive(Serialize, Deserialize)]
+enum Order {
+    Run(Job),
+    /// Sets the time on the lease clock at which the job is killed.
+    KillAt(Duration),
+}
+
 /// The progress of a job.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Event {
@@ -69,6 +78,7 @@ pub(super) enum Event {
 pub(super) struct Supervisor {
     process: Child,
     socket: UnixStream,
+    kill_at: Option<Duration>,
     pub(super) events: Receiver<Event>,
 }
 
@@ -84,7 +94,7 @@ impl Supervisor {
         if is_json {
             command.stdout(io::stderr());
         }
-        Ok(Self { process: command.spawn()?, socket, events })
+        Ok(Self { process: command.spawn()?, socket, kill_at: None, events })
     }
 
     pub(super) fn id(&self) -> i32 {
@@ -95,8 +105,17 @@ impl Supervisor {
         matches!(self.process.try_wait(), Ok(None))
     }
 
-    pub(super) fn send(&self, job: &Job) {
-        send(&self.socket, job);
+    pub(super) fn run(&self, job: Job) {
+        send(&self.socket, &Order::Run(job));
+    }
+
+    /// Sends the time at which to kill the job, if it has changed.
+    pub(super) fn set_deadline(&mut self, kill_at: Option<Duration>) {
+        if let Some(at) = kill_at
+            && self.kill_at.replace(at) != Some(at)
+        {
+            send(&self.socket, &Order::KillAt(at));
+        }
     }
 }
 
@@ -110,7 +129,7 @@ impl Drop for Supervisor {
 }
 
 enum Wakeup {
-    Job(Job),
+    Order(Order),
     ChildExited,
     ShellExited,
 }
@@ -124,10 +143,12 @@ pub(crate) fn run() -> io::Result<()> {
     guard.defer();
     let (wakeups, mut tree) = (wakeups(&socket)?, ProcessTree::new(Processes::default(), shell));
     let (mut program, mut has_relayed, mut has_run) = (None, false, false);
+    let mut kill_at = Duration::MAX;
     loop {
-        match wakeups.recv_timeout(SIGNAL_POLL) {
+        match wakeups.recv_timeout(kill_at.saturating_sub(lease::now()).clamp(POLL, SIGNAL_POLL)) {
             Ok(Wakeup::ShellExited) => break,
-            Ok(Wakeup::Job(job)) => {
+            Ok(Wakeup::Order(Order::KillAt(at))) => kill_at = at,
+            Ok(Wakeup::Order(Order::Run(job))) => {
                 tree.spares_daemons = job.spares_daemons;
                 let started = job.spawn(&stdin).inspect(|id| program = Some(*id));
                 _ = setsid();
@@ -150,6 +171,9 @@ pub(crate) fn run() -> io::Result<()> {
             reaped = wait(WaitOptions::NOHANG);
         }
         tree.set_program(program);
+        if has_run && lease::now() >= kill_at {
+            tree.signal(Signal::KILL, &mut BTreeSet::new());
+        }
         if has_run && reaped.is_err() && tree.descendants().is_empty() {
             return Ok(());
         }
@@ -170,7 +194,7 @@ fn wakeups(socket: &UnixStream) -> io::Result<Receiver<Wakeup>> {
     let (sender, wakeups) = channel();
     let (mut exits, on_exit) = (Signals::new([SIGCHLD])?, sender.clone());
     thread::Builder::new().spawn(move || exits.forever().for_each(|_| _ = on_exit.send(Wakeup::ChildExited)))?;
-    let jobs = messages(socket.try_clone()?).map(Wakeup::Job).chain([Wakeup::ShellExited]);
+    let jobs = messages(socket.try_clone()?).map(Wakeup::Order).chain([Wakeup::ShellExited]);
     thread::Builder::new().spawn(move || jobs.for_each(|job| _ = sender.send(job)))?;
     Ok(wakeups)
 }

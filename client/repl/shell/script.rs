@@ -2,7 +2,7 @@
 
 use std::io::{self, BufRead, Read};
 
-use super::{MAX_LINE, Session, Step, not_utf8, too_long};
+use super::{MAX_LINE, Need, Session, Step, not_utf8, too_long};
 use crate::repl::command::{UsageError, Work, table};
 use crate::status::Status;
 
@@ -36,18 +36,18 @@ pub(super) fn run(mut session: Session<'_>, reader: &mut dyn BufRead, name: &str
     first_failure.unwrap_or(Status::Done)
 }
 
-/// Whether the script reaches a command that needs nodes. Reading stops as soon as the answer is known.
-pub(super) fn needs_nodes(reader: &mut dyn BufRead, keep_going: bool) -> bool {
+/// The need of the script's first command that has one. Reading stops as soon as the answer is known.
+pub(super) fn first_need(reader: &mut dyn BufRead, keep_going: bool) -> Need {
     let mut lines = Lines::new(synod_base::text::stream(reader));
     while let Ok(Some(line)) = lines.read() {
-        match line.and_then(|line| table::parse(&line)) {
-            Ok(Some(command)) if command.needs_nodes => return true,
+        match line.and_then(|line| table::parse_checked(&line)) {
+            Ok(Some(command)) if command.needs_nodes => return Need::of(&command),
             Ok(Some(command)) if matches!(command.work, Work::Leave) => break,
             Err(_) if !keep_going => break,
             _ => {}
         }
     }
-    false
+    Need::Nothing
 }
 
 /// Splits a script into lines, and holds at most [`MAX_LINE`] bytes of one.

@@ -206,7 +206,7 @@ fn a_line_that_ends_with_ctrl_c_does_not_run() {
 #[test]
 fn an_endless_line_is_refused() {
     let endless = || BufReader::new(io::repeat(b'x'));
-    assert!(!script::needs_nodes(&mut endless(), false));
+    assert_eq!(script::first_need(&mut endless(), false), Need::Nothing);
     let source = Source::Lines(Box::new(endless()), "s".to_owned());
     assert_eq!(run(source, &mut Recorder::default(), false, None, &AtomicBool::new(false)), Status::Usage);
 }
@@ -214,13 +214,15 @@ fn an_endless_line_is_refused() {
 #[test]
 fn script_needs_nodes_only_if_a_reachable_command_does() {
     for (script, keep_going, expected) in [
-        ("help\rstatus", false, true),
-        ("help\n# status", false, false),
-        ("exit\nstatus", true, false),
-        ("nonsense\nstatus", false, false),
-        ("nonsense\nstatus", true, true),
+        ("help\rstatus", false, Need::Nodes),
+        ("help\n# status", false, Need::Nothing),
+        ("exit\nstatus", true, Need::Nothing),
+        ("nonsense\nstatus", false, Need::Nothing),
+        ("nonsense\nstatus", true, Need::Nodes),
+        ("put n 5 # note", false, Need::Nothing),
+        ("help\nlock a -- true", false, Need::Program),
     ] {
-        assert_eq!(script::needs_nodes(&mut script.as_bytes(), keep_going), expected, "{script}");
+        assert_eq!(script::first_need(&mut script.as_bytes(), keep_going), expected, "{script}");
     }
 }
 

@@ -91,6 +91,7 @@ pub const LIMITS: &[Limit] = &[
     // These limits are higher than that of a key, because clients build a range bound by appending to a key.
     bytes(&[], &["prefix", "also", "after", "from", "until"], "a prefix or bound", 2 * KEY_BYTES),
     ANY_STRING,
+    elements(&[], &["fences"], "a list of fences", LOWEST),
     elements(&["kv.watch"], &["also"], "a list of prefixes", 256),
     elements(&["bully.mode"], &["suspects"], "a list of nodes", LOWEST),
     elements(&["kv.txn"], &["compare", "then", "otherwise"], "a transaction list", TXN_ELEMENTS),

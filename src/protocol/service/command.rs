@@ -7,7 +7,8 @@
 //! | 1 | the version of this format that introduced the action, unless `raise` has changed it; at most [`VERSION`] |
 //! | 8 | the log time that the leader proposes, little-endian; `stamp` writes it in place |
 //! | … | postcard: the author and the request |
-//! | … | postcard: the [`Action`], until the end |
+//! | … | postcard: the [`Action`] |
+//! | … | from version 14, postcard: each further [`Fence`] of a write that has several, until the end |
 //!
 //! Encoding copies strings once, and decoding borrows them. The action is encoded separately, because the hash of its
 //! bytes distinguishes a retry from a different call with the same request ID.
@@ -34,7 +35,9 @@ use crate::types::NodeId;
 use crate::values::MAX_VALUE_BYTES;
 
 /// The newest version of this format that this program knows. It also knows all earlier ones.
-pub const VERSION: u8 = 13;
+pub const VERSION: u8 = 14;
+/// The version from which a write may have several fences: see [`add_fences`]. It adds no action.
+const V14: u8 = 14;
 /// The version from which a release without a token ends no grant. It adds no action.
 pub(super) const V13: u8 = 13;
 /// The version that adds [`Action::Skip`], and records the ID of the last item.
@@ -103,6 +106,15 @@ pub struct Command<'a> {
     pub author: u32,
     /// The write.
     pub action: Action<'a>,
+}
+
+/// A decoded log entry.
+pub(crate) struct Decoded<'a> {
+    pub(crate) command: Command<'a>,
+    /// The fences that must hold besides that of the action.
+    pub(crate) further_fences: Vec<Fence<'a>>,
+    /// The encoded action, with the further fences.
+    pub(super) action_bytes: &'a [u8],
 }
 
 /// One write. The order of the variants is part of the format.
@@ -470,16 +482,16 @@ impl<'a> Command<'a> {
     /// # Errors
     /// The bytes are not exactly one command of this version.
     pub fn decode(bytes: &'a [u8]) -> Result<Self, Malformed> {
-        Self::decode_parts(bytes).map(|(command, _)| command)
+        Self::decode_parts(bytes).map(|decoded| decoded.command)
     }
 
-    /// Like [`Command::decode`], and also returns the bytes of the action.
-    pub(super) fn decode_parts(bytes: &'a [u8]) -> Result<(Self, &'a [u8]), Malformed> {
+    /// Like [`Command::decode`], with the other parts of the entry.
+    pub(crate) fn decode_parts(bytes: &'a [u8]) -> Result<Decoded<'a>, Malformed> {
         let other = || Malformed::Version { found: bytes.first().map_or_else(|| "none".into(), u8::to_string) };
         let (&version, rest) = bytes.split_first().filter(|(version, _)| **version <= VERSION).ok_or_else(other)?;
         let (time, rest) = rest.split_first_chunk().ok_or(Undecodable::Truncated)?;
         let ((author, request), action_bytes) = decode::take(rest)?;
-        let (action, trailing): (Action<'_>, _) = decode::take(action_bytes)?;
+        let (action, mut trailing): (Action<'_>, _) = decode::take(action_bytes)?;
         // The version must match the action, or nodes of different versions would disagree about the entry. The
         // exception is `KvLimit`, which some earlier releases wrote as version 1.
         let is_early = version == FIRST && matches!(action, Action::KvLimit { .. });
@@ -487,10 +499,17 @@ impl<'a> Command<'a> {
         if action.version() != version && !is_early && !is_raised {
             return Err(other());
         }
-        if !trailing.is_empty() {
-            return Err(Malformed::Trailing(trailing.len()));
+        let mut further_fences = Vec::new();
+        while !trailing.is_empty() {
+            if version < V14 || action.fence().is_none() {
+                return Err(Malformed::Trailing(trailing.len()));
+            }
+            let (fence, rest) = decode::take(trailing)?;
+            further_fences.push(fence);
+            trailing = rest;
         }
-        Ok((Self { request, time_ms: u64::from_le_bytes(*time), author, action }, action_bytes))
+        let command = Self { request, time_ms: u64::from_le_bytes(*time), author, action };
+        Ok(Decoded { command, further_fences, action_bytes })
     }
 
     /// Runs the checks that need no state: the validity of names and the length of strings. The node that receives a
@@ -503,6 +522,17 @@ impl<'a> Command<'a> {
             limits.name(Resource::Client, request.client)?;
         }
         self.action.check(limits)
+    }
+}
+
+/// Adds fences to an encoded command whose action has one already. The write is refused unless all of them hold.
+pub fn add_fences(bytes: &mut Vec<u8>, fences: &[Fence<'_>]) {
+    for fence in fences {
+        // As in `encode`, a failure would leave an entry that does nothing.
+        if postcard::to_extend(fence, &mut *bytes).is_err() {
+            return bytes.clear();
+        }
+        bytes[0] = bytes[0].max(V14);
     }
 }
 

@@ -4,7 +4,7 @@
 //! [`Action::LockTake`] and [`Action::KvIncr`]. Deduplication compares the ID and a hash of the action, so a retry must
 //! enter the log in the form of its first attempt.
 
-use super::command::{Action, Command, RequestKey, fingerprint};
+use super::command::{Action, Command, Decoded, RequestKey, fingerprint};
 use super::request::unscoped;
 
 /// The first command version without a legacy form.
@@ -24,9 +24,9 @@ pub(crate) struct LastRequest {
 impl LastRequest {
     /// The request of an encoded command, if this client made it.
     pub(crate) fn of(command: &[u8], client: &str) -> Option<Self> {
-        let (command, action) = Command::decode_parts(command).ok()?;
+        let Decoded { command, action_bytes, .. } = Command::decode_parts(command).ok()?;
         let request = command.request.filter(|request| request.client == client)?;
-        Some(Self { sequence: request.sequence, fingerprint: fingerprint(action), may_be_legacy: true })
+        Some(Self { sequence: request.sequence, fingerprint: fingerprint(action_bytes), may_be_legacy: true })
     }
 }
 

@@ -7,7 +7,7 @@ mod scripts;
 use proptest::prelude::*;
 
 use super::Services;
-use super::command::{Action, Command, Fence, Lease, RequestKey, SessionKey, raise, stamp};
+use super::command::{Action, Command, Fence, Lease, RequestKey, SessionKey, add_fences, raise, stamp};
 use super::kv::history::HistoryChange;
 use super::kv::limits::{KvLimits, KvLimitsChange};
 use super::limits::Limits;
@@ -332,6 +332,27 @@ proptest! {
         }
         prop_assert!(node.services.snapshot().len() < 3000, "{}", node.services.snapshot().len());
     }
+}
+
+#[test]
+fn a_write_with_several_fences_needs_all_of_them() {
+    let mut node = Node::default();
+    let fences = ["a", "b", "c"].map(|name| {
+        node.run(Action::LockTake { name, owner: "me", ttl_ms: 1000, wait_ms: 0, token: None });
+        Fence { token: node.services.lock(name)[0].token, lock: Some(name) }
+    });
+    let put = |first, further: &[Fence<'_>]| {
+        let action = Action::KvPut { key: "k", value: "<int>1</int>", fence: first };
+        let mut bytes = Command { request: None, time_ms: 0, author: 1, action }.encode();
+        add_fences(&mut bytes, further);
+        bytes
+    };
+    let bytes = put(Some(fences[0]), &fences[1..]);
+    assert_eq!((bytes[0], put(Some(fences[0]), &[])[0]), (14, 1), "only further fences wait for an upgrade");
+    assert!(!matches!(node.apply(&bytes), Reply::Refused(_)));
+    assert_eq!(node.apply(&put(None, &fences)), Reply::Refused(Refusal::Malformed));
+    node.run(Action::LockRelease { name: "c", owner: "me", token: Some(fences[2].token) });
+    assert!(matches!(node.apply(&bytes), Reply::Refused(Refusal::TokenOld { .. })));
 }
 
 #[test]

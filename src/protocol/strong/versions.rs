@@ -22,7 +22,7 @@ use crate::bully::Bully;
 use crate::log::Log;
 use crate::log::entries::Command;
 use crate::service::Services;
-use crate::service::command::{Command as ServiceCommand, VERSION, raise, version};
+use crate::service::command::{Command as ServiceCommand, Decoded, VERSION, add_fences, raise, version};
 use crate::service::legacy::{ADDITIONS, LastRequest};
 use crate::types::NodeId;
 
@@ -104,10 +104,14 @@ impl Versions<'_> {
     /// Converts a command before it is appended. A retry gets the form of its first attempt. The command gets a newer
     /// version if it is to raise the cluster's version.
     pub(super) fn convert_for_log(&self, mut command: Arc<[u8]>) -> Arc<[u8]> {
-        if let Some(sent) = ServiceCommand::decode(&command).ok().filter(ServiceCommand::has_additions) {
+        if let Ok(Decoded { command: sent, further_fences, .. }) = ServiceCommand::decode_parts(&command)
+            && sent.has_additions()
+        {
             let logged = sent.as_first_attempt(|client| self.last_request(client));
             if logged != sent {
-                command = logged.encode().into();
+                let mut converted = logged.encode();
+                add_fences(&mut converted, &further_fences);
+                command = converted.into();
             }
         }
         if self.should_raise_version() {

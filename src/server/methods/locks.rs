@@ -34,7 +34,7 @@ fn write_options(options: &LockOptions) -> WriteOptions {
     let LockOptions { token, session, ttl_ms, deadline_ms, .. } = *options;
     let (request, lock) = (options.request.clone(), options.lock.clone());
     // All fields are listed, so that the compiler flags a new option.
-    WriteOptions { request, token, lock, session, ttl_ms, keep_ttl: None, deadline_ms }
+    WriteOptions { request, token, lock, fences: Vec::new(), session, ttl_ms, keep_ttl: None, deadline_ms }
 }
 
 /// The requested lock mode.

@@ -4,7 +4,7 @@ use synod_api::acl::{self, Object, Space, Use};
 use synod_api::calls::{WriteOptions, Wrote};
 use synod_api::faults::{BAD_OPTION, FENCED, TOO_LARGE};
 use synod_protocol::ask::ClientRequest;
-use synod_protocol::service::command::{Action, Command, Fence, Lease, SessionKey};
+use synod_protocol::service::command::{Action, Command, Fence, Lease, SessionKey, add_fences};
 use synod_protocol::service::limits::Limits;
 use synod_protocol::service::reply::Reply;
 use synod_protocol::service::request::{caller_key, request_key};
@@ -90,6 +90,9 @@ fn check_lock_has_token(options: &WriteOptions) -> Result<(), Fault> {
     if options.lock.is_some() && options.token.is_none() {
         return Err(BAD_OPTION.fault("the option lock requires the option token; nothing was done"));
     }
+    if !options.fences.is_empty() && options.token.is_none() {
+        return Err(BAD_OPTION.fault("the option fences requires the option token; nothing was done"));
+    }
     Ok(())
 }
 
@@ -102,7 +105,8 @@ pub(super) fn plan_command<A: Send + 'static>(
 ) -> Result<Plan<A>, Fault> {
     let deadline_ticks = deadline(options.deadline_ms)?;
     let request = options.request.as_deref().map(|request| caller_key(caller.name, request));
-    let (ask, node_info) = (command_request(node_info, request.as_deref(), action)?, *node_info);
+    let fences = Vec::from_iter(options.fences.iter().map(|row| Fence { token: row.token, lock: Some(&row.lock) }));
+    let (ask, node_info) = (command_request(node_info, request.as_deref(), action, &fences)?, *node_info);
     let write = Plan::ask(ask, deadline_ticks, move |done| {
         let applied = done.applied().map_err(|failure| failed(&node_info, &failure, "nothing was written"));
         Plan::Answer(applied.and_then(answer))
@@ -165,11 +169,13 @@ pub(super) fn command_request(
     node_info: &NodeInfo,
     request: Option<&str>,
     action: Action<'_>,
+    further_fences: &[Fence<'_>],
 ) -> Result<ClientRequest, Fault> {
     let request = request.map(request_key).transpose()?;
     let command = Command { request, time_ms: 0, author: node_info.id.number(), action };
     command.check(&Limits::default()).map_err(|refusal| refusal.fault())?;
-    let command = command.encode();
+    let mut command = command.encode();
+    add_fences(&mut command, further_fences);
     check_entry_size(command.len())?;
     Ok(ClientRequest::Command { command, keyed: request.is_some() })
 }

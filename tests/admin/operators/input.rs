@@ -1,5 +1,7 @@
 //! No input is silently misread. The table over all commands is in `client/repl/command/tests/options.rs`.
 
+use std::os::unix::fs::MetadataExt;
+
 use serde_json::json;
 use synod::api::Got;
 
@@ -93,4 +95,67 @@ fn a_final_on_port_that_could_be_text_is_reported() {
     }
     assert_eq!(work.run("synod read log").success(), ["server started"; 2]);
     assert!(work.run(&format!("synod board eventual post hi on {port}")).success()[0].contains(&format!("at {port}")));
+}
+
+#[test]
+fn a_misspelt_variable_is_an_error() {
+    let work = Workdir::new();
+    for (name, meant) in
+        [("CONECT", "CONNECT"), ("connect", "CONNECT"), ("BASEPORT", "BASE_PORT"), ("TLS_AC", "TLS_CA")]
+    {
+        work.fails(&format!("SYNOD_{name}=1 synod --no-start put release v2"), 2, &format!("write SYNOD_{meant}"));
+    }
+}
+
+#[test]
+fn a_doubtful_line_stores_nothing() {
+    let nodes = Nodes::lab(2);
+    let (work, [first, second]) = (Workdir::connect(&nodes), [0, 1].map(|at| nodes.ports.all()[at]));
+    let post = format!("board eventual post hi on {first},{second}");
+    for line in
+        ["put n 5 # note", "put a 1; put b 2", "put otp 1234 ttl 60", r#"put dir "C:\new""#, "put k v on 1", &post]
+    {
+        work.write("script", line);
+        work.fails("synod -f script", 2, "to keep the text: ");
+    }
+    work.fails("synod put cmd grep -v error", 2, "put cmd -- grep -v error");
+    assert_eq!([&work.json("list")["entries"], &work.json("board eventual show")["entries"]], [&json!([]); 2]);
+    work.write("script", [r"put a 'x\ny'", r#"put a "x\ny""#, "put a 5", "put a '5'"].join("\n"));
+    let ran = work.run("synod -f script");
+    let confirmed: Vec<&str> = ran.success().iter().map(|line| line.split(" (").next().unwrap()).collect();
+    let values = [r"'x\ny'", r#""x\ny" [\n is a line feed]"#, "'5'", "the string '5'"];
+    assert_eq!(confirmed, values.map(|value| format!("Key 'a' is {value}")));
+}
+
+#[test]
+fn an_import_names_a_well_known_format() {
+    let nodes = Nodes::production(1);
+    let work = Workdir::connect(&nodes);
+    for (input, name) in [
+        (
+            r#"[{"LockIndex":0,"Key":"a","Flags":0,"Value":"MQ==","CreateIndex":1,"ModifyIndex":1}]"#,
+            "Consul's HTTP API",
+        ),
+        (r#"{"action":"get","node":{"dir":true,"nodes":[{"key":"/a","value":"1"}]}}"#, "etcd's v2 API"),
+        (r#"{"apiVersion":"v1","kind":"ConfigMap","data":{"a":"1"}}"#, "a Kubernetes object"),
+    ] {
+        work.write("input", input);
+        work.fails("synod import input", 2, name);
+    }
+}
+
+#[test]
+fn the_tools_leave_a_users_data_alone_and_write_private_files() {
+    let nodes = Nodes::lab(3);
+    let work = Workdir::connect(&nodes);
+    let prepare = ["create stage", "append stage mine", "lock stage me 600", "put bench/00000000 mine"];
+    let scenarios = ["scenario log-append", "scenario mutex-queue", "trace save saved.jsonl", "diagram --to drawn.svg"];
+    work.write("script", [prepare, scenarios].concat().join("\n"));
+    work.run("umask 022; touch drawn.svg; synod -f script").assert_exit(0);
+    work.run("synod bench --workload put --keys 1 --clients 1 --seconds 1 --warm-up 0").assert_exit(0);
+    assert_eq!([work.last_line("synod read stage"), work.last_line("synod get bench/00000000")], ["mine"; 2]);
+    assert_eq!(work.json("locks")["locks"][0]["owner"], "me");
+    for file in ["saved.jsonl", "drawn.svg"] {
+        assert_eq!(work.path(file).metadata().unwrap().mode() & 0o777, 0o600, "{file}");
+    }
 }

@@ -186,3 +186,30 @@ fn a_program_in_its_own_group_ends_with_the_wrappers_group_also_without_proc() {
         }
     }
 }
+
+#[test]
+fn a_job_ends_before_the_next_holder_starts() {
+    let (mut nodes, work) = cluster();
+    work.write("job", "trap 'echo TERM >> log' TERM; while :; do echo old >> log; sleep 0.05; done");
+    let holder = work.start("exec synod lock job 6 --grace 600 -- sh job");
+    work.wait_for("log", "old");
+    nodes.process(0).signal("STOP");
+    // The node cannot grant the lock during its pause, but the job must not rely on that.
+    let ran = holder.finish();
+    ran.assert_exit(137);
+    ran.assert_stderr(&["lock 'job' was lost: it could not be renewed, and expires within 2.0 s; writes"]);
+    nodes.process(0).signal("CONT");
+    work.run("synod lock job -- sh -c 'echo new >> log'").assert_exit(0);
+    let log = work.read("log");
+    assert!(log.contains("TERM\nold") && log.ends_with("old\nnew\n"), "{log}");
+}
+
+#[test]
+fn a_program_in_the_place_of_the_owner_is_a_usage_error() {
+    let (_nodes, work) = cluster();
+    work.run("mkdir bin; touch bin/nightly").success();
+    for program in ["./nightly", "nightly.sh", "bin/nightly", "'./my job'"] {
+        work.fails(&format!("synod lock job {program}"), 2, "did you mean:     lock job -- ");
+    }
+    assert_eq!(work.json("locks")["locks"], serde_json::json!([]));
+}

@@ -1,8 +1,8 @@
 //! `drop`: makes links lose messages at random.
 
 use super::{Change, complete_link_set, link_set};
-use crate::address::to_number;
 use crate::repl::command::{Arguments, Command, Definition, UsageError, shown};
+use synod_client::environment::address::to_number;
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "drop <percent> <ports> -> <ports>",

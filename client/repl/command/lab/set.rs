@@ -66,10 +66,10 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
 
 /// Splits the rest of the line at its last `on <port>`. The text before that is the value, exactly as typed.
 fn bare_value(words: &mut Arguments<'_>) -> Result<(Literal, Port), UsageError> {
-    let (start, (before, port)) = (words.offset(), split_last_word(words.rest()));
+    let (before, port) = split_last_word(words.rest());
     let (value, on) = split_last_word(before);
     if on.eq_ignore_ascii_case("on") {
-        words.check_free_text(value, start, "value");
+        words.check_free_text(value, "value");
         return Ok((words.bare_value(value, "value")?, words.to_port(port, "port")?));
     }
     Err(words.error(if port.eq_ignore_ascii_case("on") {

@@ -49,7 +49,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
         if prefix.is_none() {
             words.check_role("prefix", |word| {
                 let is_keyword = ["newest", "keys", "count"].contains(&word);
-                is_keyword.then(|| format!("for the option, write 'list \"\" {word}'"))
+                is_keyword.then(|| ("an option follows the prefix", format!("\"\" {word}")))
             });
             prefix = Some(words.text("prefix")?);
             continue;

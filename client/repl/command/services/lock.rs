@@ -4,6 +4,7 @@ mod options;
 mod program;
 
 use std::fmt;
+use std::path::Path;
 use std::time::Duration;
 
 use options::ProgramOptions;
@@ -15,10 +16,9 @@ use crate::cluster::caller::Caller;
 use crate::duration;
 use crate::repl::command::arguments::MAX_TIME;
 use crate::repl::command::values::{and_program, decimal_seconds};
-use crate::repl::command::warnings;
 use crate::repl::command::words::quote;
 use crate::repl::command::{
-    Answered, Arguments, Command, Definition, Ended, Failed, Kind, Lab, Status, UsageError, and, one_line, shown,
+    Answered, Arguments, Command, Definition, Ended, Failed, Kind, Lab, Status, UsageError, Word, and, one_line, shown,
     word_of,
 };
 
@@ -40,11 +40,15 @@ A TTL with a unit, such as 10m, needs --ttl or an owner before it.
 With '--' and a program: waits for the lock in FIFO order, runs the program
 while renewing the lock, releases it, and exits with the program's exit code.
 The program gets the token in SYNOD_LOCK_TOKEN and the lock name in SYNOD_LOCK.
-If the lock is lost, or this shell receives a fatal signal, the program and its
-descendants get SIGTERM, then SIGKILL after 5 seconds. The lock stays held
-while any descendant other than a daemon runs. The program is run directly: for
-pipes or variables, use sh -c '...'. It inherits the connection, and has stdout
-to itself. If this shell is killed, so is the program.
+If the lock cannot be renewed, the program and its descendants get SIGTERM 5
+seconds before it can expire, but within the last third of the TTL, and SIGKILL
+just before it does. If the lock is stolen, or this shell receives a fatal
+signal, they get SIGTERM, then SIGKILL after at most 5 seconds. The lock stays
+held while any descendant other than a daemon runs. The program is run
+directly: for pipes or variables, use sh -c '...'. It inherits the connection,
+and has stdout to itself. If this shell is killed, so is the program. This
+form starts no lab: it needs a running cluster, a prompt, or a script whose
+options describe a lab.
 
 Options for a program, before the '--':
   --wait 10        wait at most 10 seconds for the lock; 0 does not wait
@@ -61,8 +65,8 @@ when those have all finished.
 With '--steal', an administrator takes the lock from its holder, ahead of all
 waiters.
 
-If SYNOD_LOCK_TOKEN is set, a shell sends it with its writes to files and keys,
-and they are rejected once the lock is lost. This fencing keeps a lock safe
+If SYNOD_LOCK_TOKEN is set, a shell sends it with its writes to keys, files and
+queues, and they are rejected once the lock is lost. This keeps a lock safe
 when its holder is paused for longer than the TTL.
 
 Examples:
@@ -156,10 +160,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
         } else if ttl.is_none() && (is_time || words.option("--ttl")) {
             ttl = Some(time_to_live(words)?);
         } else if owner.is_none() && ttl.is_none() {
-            if let Some(advice) = misplaced_owner(&name, word.raw) {
-                let (word, quoted) = (shown(word.raw), warnings::quoted(word.raw));
-                words.warn(format!("'{word}' is the owner: {advice}; to confirm, write --owner {quoted}"));
-            }
+            check_owner(words, word);
             owner = Some(words.text("owner")?);
         } else {
             let text = format!("unexpected argument '{}'; put the command after '--'", shown(word.raw));
@@ -179,16 +180,25 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     Ok(Command::new(arguments.spelling(), arguments, lock).beginning_a_run())
 }
 
-/// Advice if the word given as the owner looks like another argument.
-fn misplaced_owner(name: &str, owner: &str) -> Option<String> {
-    let (name, word) = (shown(&word_of(name)), shown(owner));
-    if duration::with_units(owner).is_some() {
-        Some(format!("for a TTL, write 'lock {name} --ttl {word}'"))
-    } else if ["/", "./", "../", "~/"].iter().any(|start| owner.starts_with(start)) {
-        Some(format!("to run a program, write 'lock {name} -- {word}'"))
+/// Doubts a word in the owner's place that looks like another argument.
+fn check_owner(words: &mut Arguments<'_>, word: Word<'_>) {
+    // A subcommand's quotes do not show what the user has typed.
+    let text = if words.is_subcommand { word.raw.trim_matches('"') } else { word.raw };
+    let is_program = ["/", "./", "../", "~/"].iter().any(|start| text.starts_with(start))
+        || [".sh", ".py", ".rb", ".pl"].iter().any(|end| text.ends_with(end))
+        || text.contains(['/', '.']) && Path::new(text).is_file();
+    let (advice, meant) = if duration::with_units(text).is_some() {
+        ("a TTL with a unit needs --ttl", Some(format!("--ttl {text}")))
+    } else if is_program {
+        ("a program needs '--' before it", Some(format!("-- {}", word.raw)))
+    } else if text.eq_ignore_ascii_case("on") {
+        ("it selects no node here, so a port would be the TTL", None)
     } else {
-        owner.eq_ignore_ascii_case("on").then(|| "it selects no node here, so a port would be the TTL".to_owned())
-    }
+        return;
+    };
+    let (problem, as_data) =
+        (format!("'{}' would be the owner: {advice}", shown(text)), format!("--owner {}", quote(text)));
+    words.doubt(problem, word.span(), meant.as_deref(), &as_data);
 }
 
 fn time_to_live(words: &mut Arguments<'_>) -> Result<Duration, UsageError> {

@@ -20,7 +20,7 @@ use crate::repl::command::values::{and_program, decimal_seconds};
 use crate::repl::command::{
     Arguments, Command, Definition, Ended, Failed, Kind, Lab, Notation, Status, UsageError, and, one_line, word_of,
 };
-use crate::repl::runner::{Program, Runner};
+use crate::repl::runner::{Program, Runner, Unlimited};
 use crate::repl::watches::WatchFlags;
 use crate::value::{to_bytes, with_value};
 
@@ -79,7 +79,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     let streams = words.takes("--stream");
     words.check_role("prefix", |word| {
         duration::with_units(word)
-            .map(|time| format!("to watch all keys, write 'watch \"\" {}'", decimal_seconds(time)))
+            .map(|time| ("a time limit follows the prefix", format!("\"\" {}", decimal_seconds(time))))
     });
     let prefix = words.text("prefix")?;
     let has_time = words.peek().is_some_and(|word| !word.is("since") && !word.raw.starts_with("--"));
@@ -180,7 +180,7 @@ impl Lab {
             ("SYNOD_WATCH_REVISION", &event.counter.to_string()),
         ];
         let input = event.value.as_ref().map(to_bytes).unwrap_or_default();
-        let (status, what) = match runner.run(self, &variables, Some(input), &|| None) {
+        let (status, what) = match runner.run(self, &variables, Some(input), &Unlimited) {
             Ok(0) => return Ok(()),
             Ok(code) => (Status::Program(code), format!("'{}' exited with code {code}", one_line(name))),
             Err(failed) => (failed.status, failed.text),

@@ -1,7 +1,6 @@
 //! `diagram`: draws a trace as a sequence diagram.
 
-use std::fs;
-use std::io;
+use std::io::{self, Write as _};
 use std::ops::RangeInclusive;
 use std::path::Path;
 
@@ -242,7 +241,7 @@ fn run(lab: &mut Lab, request: &Request) -> Ended {
     };
     bytes
         .map_err(io::Error::other)
-        .and_then(|bytes| fs::write(home::expand(file), bytes))
+        .and_then(|bytes: Vec<u8>| crate::data_dir::create_private(&home::expand(file))?.write_all(&bytes))
         .map_err(|error| unwritten(file, &error))?;
     lab.console.put("file", json!(file));
     lab.console.say(format!("Wrote {file}."));

@@ -15,8 +15,8 @@ Without a name, lists the scenarios. Each runs on the real nodes of a lab of at
 least three. Afterwards 'explain' gives the reasons, 'diagram' draws the
 messages, and the stage in the browser replays it step by step.
 
-A scenario first heals all links and starts the nodes that are down. It
-overwrites the file, the register and the lock named 'stage', and deletes the
+A scenario first heals all links and starts the nodes that are down. It has a
+file, a register and a lock of its own, named 'synod.stage', and deletes the
 posts of earlier scenarios. Those of Bully switch to the textbook's election.
 
 Examples:

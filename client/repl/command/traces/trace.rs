@@ -1,6 +1,5 @@
 //! `trace`: controls, lists and saves the nodes' event traces.
 
-use std::fs::File;
 use std::io::BufWriter;
 
 use serde::Serialize;
@@ -9,11 +8,11 @@ use synod::rpc::client::CallError;
 use synod::xmlrpc::Value as Wire;
 
 use super::{line, unwritten};
-use crate::address::to_number;
 use crate::home;
 use crate::repl::command::{
     Arguments, Command, Definition, Ended, Failed, Lab, Status, UsageError, and, shown, word_of,
 };
+use synod_client::environment::address::to_number;
 
 const DEFAULT_SHOWN: u32 = 20;
 
@@ -85,7 +84,7 @@ fn on_all_nodes(lab: &Lab, method: &str, params: &(impl Serialize + Sync)) -> Re
 
 fn save(lab: &mut Lab, file: &str) -> Ended {
     let trace = lab.race_or(Lab::whole_trace)?;
-    let written = File::create(home::expand(file)).and_then(|to| trace.write(BufWriter::new(to)));
+    let written = crate::data_dir::create_private(&home::expand(file)).and_then(|to| trace.write(BufWriter::new(to)));
     written.map_err(|error| unwritten(file, &error))?;
     let count = trace.events.len();
     lab.console.put("events", json!(count));

@@ -170,8 +170,12 @@ impl Waiting {
         session: Option<SessionKey<'_>>,
         deadline_ticks: u64,
     ) -> Result<Plan<LockAnswer>, Fault> {
-        let ask =
-            command_request(&self.node_info, Some(self.requester.request()), self.wanted.action(wait_ms, session))?;
+        let ask = command_request(
+            &self.node_info,
+            Some(self.requester.request()),
+            self.wanted.action(wait_ms, session),
+            &[],
+        )?;
         Ok(Plan::ask(ask, deadline_ticks, move |done| self.on_applied(done)))
     }
 
@@ -250,7 +254,7 @@ impl Waiting {
 
 /// Encodes a command under the next request ID of a borrowed client name (`slot`).
 fn slot_command(slot: &mut Slot, node_info: &NodeInfo, action: Action<'_>) -> Result<ClientRequest, Fault> {
-    command_request(node_info, Some(&slot.next_id(node_info.id, node_info.process)), action)
+    command_request(node_info, Some(&slot.next_id(node_info.id, node_info.process)), action, &[])
 }
 
 /// Writes a last command under a borrowed client name, and then frees the name. If the outcome is unknown, the name is

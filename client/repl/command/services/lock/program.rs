@@ -1,7 +1,7 @@
 //! Runs a program while holding a lock.
 //!
-//! A thread renews the lock. When the [`Lease`] is lost, the program gets SIGTERM, and fencing rejects its writes once the
-//! lock has expired in the cluster.
+//! A thread renews the lock. If the renewals fail, the program gets SIGTERM a grace period before the [`Lease`] can
+//! expire, and SIGKILL shortly before it does. So the program has ended when the next holder starts.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,10 +18,43 @@ use synod_client::lock_wait::{self, WAITER_TTL, Waiter};
 use super::{Lock, millis, steal};
 use crate::cluster::caller::{ATTEMPT, Caller, LOCK, TOKEN};
 use crate::repl::command::{Ended, Failed, Lab, Status, one_line};
-use crate::repl::runner::{Program, Runner};
+use crate::repl::runner::{Permission, Program, Runner};
 
 /// How long a cancelled waiter tries to leave the queue, and then to release a late grant. Otherwise these expire.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The longest time between SIGKILL and the lease's expiry. It covers a late wake-up, and a slower clock than the leader's.
+const KILL_MARGIN: Duration = Duration::from_millis(500);
+
+/// Stops the program before its lease can expire.
+struct Exclusion<'a> {
+    held: &'a Held<'a>,
+    lease: &'a Lease,
+    grace: Duration,
+}
+
+impl Exclusion<'_> {
+    fn kill_margin(&self) -> Duration {
+        KILL_MARGIN.min(self.held.ttl / 10)
+    }
+}
+
+impl Permission for Exclusion<'_> {
+    fn why_stop(&self) -> Option<String> {
+        let Held { name, token, ttl, .. } = *self.held;
+        // Renewals begin after a third of the TTL, and get at least another third.
+        let notice = (self.grace + self.kill_margin()).min(ttl / 3);
+        if self.lease.remaining().is_ok_and(|remaining| remaining <= notice) {
+            self.lease.give_up(format!("it could not be renewed, and expires within {:.1} s", notice.as_secs_f64()));
+        }
+        let why = self.lease.remaining().err()?;
+        Some(format!("lock '{}' was lost: {why}; writes with token {token} will be rejected", one_line(name)))
+    }
+
+    fn kill_at(&self) -> Option<Duration> {
+        Some(self.lease.expiry().saturating_sub(self.kill_margin()))
+    }
+}
 
 /// A lock that this process holds for a program.
 struct Held<'a> {
@@ -111,7 +144,7 @@ impl Lab {
             let (token, lease) = lab.wait_for_lock(caller, lock, &owner)?;
             lab.console.put_all(json!({ "owner": owner, "token": token }));
             let held = Held { name: &lock.name, owner: &owner, token, ttl: lock.time_to_live() };
-            lab.run_holding(runner, &held, &lease)
+            lab.run_holding(runner, &Exclusion { held: &held, lease: &lease, grace })
         })
     }
 
@@ -142,17 +175,17 @@ impl Lab {
     }
 
     /// Runs the program while renewing the lock, and releases the lock.
-    fn run_holding(&mut self, runner: &mut Runner<'_>, held: &Held<'_>, lease: &Lease) -> Ended {
-        let (name, token, is_over) = (one_line(held.name), held.token.to_string(), Arc::new(AtomicBool::new(false)));
-        let effect = format!("writes with token {token} will be rejected");
-        let why_stop = || lease.remaining().err().map(|why| format!("lock '{name}' was lost: {why}; {effect}"));
+    fn run_holding(&mut self, runner: &mut Runner<'_>, exclusion: &Exclusion<'_>) -> Ended {
+        let Exclusion { held, lease, .. } = *exclusion;
+        let (token, is_over) = (held.token.to_string(), Arc::new(AtomicBool::new(false)));
         let mut caller = self.caller.fork().cancel_on(&is_over);
         let (ended, is_lost) = thread::scope(|scope| {
             scope.spawn(|| lease.keep(|attempt| held.renew(&mut caller, attempt).map_err(not_renewed)));
-            let ended = runner.run(self, &[(TOKEN, &token), (LOCK, held.name)], None, &why_stop);
+            let ended = runner.run(self, &[(TOKEN, &token), (LOCK, held.name)], None, exclusion);
             lease.stop();
             is_over.store(true, Ordering::Relaxed);
-            (ended, lease.remaining().is_err())
+            // The supervisor may have killed the program while this process was stopped.
+            (ended, lease.remaining().ok().is_none_or(|remaining| remaining <= exclusion.kill_margin()))
         });
         self.console.put("lost", json!(is_lost));
         let in_time = !is_lost && self.release(caller, held);

@@ -5,45 +5,45 @@ use std::env;
 use std::io::ErrorKind;
 use std::path::PathBuf;
 
+use crate::node::UNIX;
 use serde::Deserialize;
-use synod::rpc::client::UNIX;
 
-use crate::address::to_called_address;
+use super::address::to_called_address;
 
 /// The parsed context file; empty if there is none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct ContextFile {
+pub struct ContextFile {
     /// Its path, whether or not it exists; `None` if the user has no home directory.
-    pub(crate) path: Option<PathBuf>,
-    pub(crate) settings: Settings,
+    pub path: Option<PathBuf>,
+    pub settings: Settings,
 }
 
 /// The file's TOML schema.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Settings {
+pub struct Settings {
     /// The default context, used if no address is given.
     context: Option<String>,
     #[serde(default)]
-    pub(crate) contexts: BTreeMap<String, Context>,
+    pub contexts: BTreeMap<String, Context>,
 }
 
 /// A named cluster. Its settings have the names of the options.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Context {
+pub struct Context {
     /// A socket path may be relative, like the paths below.
-    pub(crate) connect: Vec<String>,
-    pub(crate) user: Option<String>,
+    pub connect: Vec<String>,
+    pub user: Option<String>,
     /// A relative path is resolved against the file's directory.
-    pub(crate) tls_ca: Option<PathBuf>,
+    pub tls_ca: Option<PathBuf>,
     /// Resolved like `tls_ca`.
-    pub(crate) client_cert: Option<PathBuf>,
+    pub client_cert: Option<PathBuf>,
 }
 
 impl ContextFile {
     /// Reads the current user's file.
-    pub(crate) fn read() -> Result<Self, String> {
+    pub fn read() -> Result<Self, String> {
         let Some(path) = path() else { return Ok(Self::default()) };
         let text = match synod_base::text::read(&path) {
             // The file is optional: a missing one defines no contexts.
@@ -53,7 +53,7 @@ impl ContextFile {
         Self::parse(path, &text)
     }
 
-    pub(crate) fn parse(path: PathBuf, text: &str) -> Result<Self, String> {
+    pub fn parse(path: PathBuf, text: &str) -> Result<Self, String> {
         // The error's own text would quote the line, and the user may have written a secret there.
         let mut settings: Settings = toml::from_str(text).map_err(|error: toml::de::Error| {
             let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
@@ -82,12 +82,12 @@ impl ContextFile {
         Ok(Self { path: Some(path), settings })
     }
 
-    pub(crate) fn default_context(&self) -> Option<String> {
+    pub fn default_context(&self) -> Option<String> {
         self.settings.context.clone()
     }
 
     /// The context of this name.
-    pub(crate) fn context(&self, name: &str) -> Result<Context, String> {
+    pub fn context(&self, name: &str) -> Result<Context, String> {
         let contexts = &self.settings.contexts;
         contexts.get(name).cloned().ok_or_else(|| {
             let known: Vec<&str> = contexts.keys().map(String::as_str).collect();

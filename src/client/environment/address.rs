@@ -1,12 +1,12 @@
 //! Parsers of node addresses, for options and the context file.
 
-use synod::rpc::client::UNIX;
+use crate::node::UNIX;
 
 /// The operating system's limit on the length of a Unix socket path, in bytes.
 const MAX_SOCKET_PATH: usize = if cfg!(target_os = "linux") { 107 } else { 103 };
 
 /// Parses the address at which a client calls a node: `HOST:PORT` or `unix:PATH`.
-pub(crate) fn to_called_address(text: &str) -> Result<String, String> {
+pub fn to_called_address(text: &str) -> Result<String, String> {
     let text = text.trim();
     match text.strip_prefix(UNIX) {
         None => to_address(text),
@@ -19,7 +19,7 @@ pub(crate) fn to_called_address(text: &str) -> Result<String, String> {
 }
 
 /// Parses a node's `HOST:PORT`; port 0 is rejected.
-pub(crate) fn to_address(text: &str) -> Result<String, String> {
+pub fn to_address(text: &str) -> Result<String, String> {
     match to_listen_address(text)? {
         address if address.ends_with(":0") => Err("port 0 is only valid for listening".to_owned()),
         address => Ok(address),
@@ -28,7 +28,7 @@ pub(crate) fn to_address(text: &str) -> Result<String, String> {
 
 /// Parses a listen address, where port 0 means any free port. An IPv6 host needs brackets. Surrounding spaces, as in a
 /// list, are trimmed.
-pub(crate) fn to_listen_address(text: &str) -> Result<String, String> {
+pub fn to_listen_address(text: &str) -> Result<String, String> {
     let text = text.trim();
     if let Some((scheme, _)) = text.split_once("://") {
         let tls = if scheme == "https" { "; use --tls-ca to connect with TLS" } else { "" };
@@ -41,6 +41,9 @@ pub(crate) fn to_listen_address(text: &str) -> Result<String, String> {
     if host.contains(char::is_whitespace) {
         return Err(format!("host '{host}' contains a space; separate addresses with commas"));
     }
+    if host.contains(['/', '@', '?', '#']) {
+        return Err("an address has no user name, path or query; expected HOST:PORT, e.g. 127.0.0.1:8000".to_owned());
+    }
     if host.contains(':') && !(host.starts_with('[') && host.ends_with(']')) {
         return Err("an IPv6 host needs brackets, as in [::1]:8000".to_owned());
     }
@@ -52,6 +55,6 @@ pub(crate) fn to_listen_address(text: &str) -> Result<String, String> {
 }
 
 /// Parses digits only; `parse` alone would accept `+5`.
-pub(crate) fn to_number(text: &str) -> Option<u32> {
+pub fn to_number(text: &str) -> Option<u32> {
     text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok()).flatten()
 }

@@ -1,11 +1,11 @@
-//! Tests of the warnings about misplaced arguments and other shells' syntax in names and values.
+//! Tests of the doubts about misplaced arguments and other shells' syntax in names and values.
 
 use std::assert_matches;
 
 use synod::guide::CHAPTERS;
 
 use super::options::examples;
-use super::{check, parse, parsed, quote};
+use super::{Command, check, parse, parsed, quote};
 use crate::repl::command::table::Subcommand;
 
 /// Every command whose value is the rest of the line; `_` marks the position of the value.
@@ -33,32 +33,57 @@ const NAMES: [&str; 13] = [
     "dht get _",
 ];
 
-fn warnings(line: &str) -> Vec<String> {
-    let command = parse(line).expect(line).unwrap();
-    command.as_data.map_or(command.warnings, |data| data.warnings).into_iter().map(|warning| warning.text).collect()
+fn errors(command: Command) -> Vec<String> {
+    let doubts = command.as_data.map_or(command.doubts, |data| data.doubts);
+    doubts.iter().map(|doubt| doubt.error().to_string()).collect()
 }
 
-fn subcommand_warnings(line: &str, removed: &[(usize, &str)]) -> Vec<String> {
+fn doubts(line: &str) -> Vec<String> {
+    errors(parse(line).expect(line).unwrap())
+}
+
+fn subcommand_doubts(line: &str, removed: &[(usize, &str)]) -> Vec<String> {
     let subcommand = Subcommand {
         words: line.split(' ').map(str::to_owned).collect(),
         removed: removed.iter().map(|&(index, option)| (index, option.to_owned())).collect(),
     };
-    subcommand.parse().expect(line).unwrap().warnings.into_iter().map(|warning| warning.text).collect()
+    errors(subcommand.parse().expect(line).unwrap())
 }
 
-/// Unquoted, `text` causes one warning with this advice. Quoted, it causes none and means the same.
+/// Unquoted, `text` is doubted with this advice. The spelling that keeps the text is not, and means the same.
 #[track_caller]
-fn check_warning(form: &str, text: &str, advice: &str) {
-    let (bare, quoted) = (form.replace('_', text), form.replace('_', &quote(text)));
-    let found = warnings(&bare);
-    assert_matches!(&found[..], [only] if only.contains(advice) && only.ends_with(&quote(text)), "{bare}: {found:?}");
-    assert_eq!(warnings(&quoted), [""; 0], "{quoted}");
+fn check_doubt(form: &str, text: &str, advice: &str) {
+    let bare = form.replace('_', text);
+    let found = doubts(&bare);
+    assert_matches!(&found[..], [only] if only.contains(advice) && only.contains(&quote(text)), "{bare}: {found:?}");
+    let (_, kept) = found[0].split_once("to keep the text: ").unwrap();
+    assert_eq!(doubts(kept), [""; 0], "{kept}");
     let command = parse(&bare).unwrap().unwrap();
-    assert_eq!(command.as_data.as_deref().unwrap_or(&command).to_string(), parsed(&quoted).to_string());
+    assert_eq!(command.as_data.as_deref().unwrap_or(&command).to_string(), parsed(kept).to_string());
 }
 
 #[test]
-fn foreign_syntax_causes_a_warning_in_a_value_but_not_in_prose() {
+fn a_doubt_shows_the_line_that_was_probably_meant() {
+    for (line, meant, kept) in [
+        ("put n 5 # note", "put n 5", r#"put n "5 # note""#),
+        ("put a 1; put b 2", "put a 1", r#"put a "1; put b 2""#),
+        ("put otp 1234 ttl 60", "put otp --ttl 60 1234", r#"put otp "1234 ttl 60""#),
+        ("put k < file", "put k --from file", r#"put k "< file""#),
+        ("list app/*", "list app/", r#"list "app/*""#),
+        ("lock job ./run.sh", "lock job -- ./run.sh", r#"lock job --owner "./run.sh""#),
+        (r#"put dir "C:\new""#, r#"put dir "C:\\new""#, r#"put dir -- "C:\new""#),
+        ("board post hi on 8000,8001", r#"board post "hi" on 8000"#, r#"board post "hi on 8000,8001""#),
+    ] {
+        let hint = format!("nothing was done\ndid you mean:     {meant}\nto keep the text: {kept}");
+        assert!(doubts(line)[0].ends_with(&hint), "{:?}", doubts(line));
+        assert_eq!([doubts(meant), doubts(kept)].concat(), [""; 0], "{line}");
+    }
+    let hint = "to keep the text: put cmd -- grep -v error";
+    assert!(subcommand_doubts("put cmd grep error", &[(3, "-v")])[0].ends_with(hint));
+}
+
+#[test]
+fn foreign_syntax_is_doubted_in_a_value_but_not_in_prose() {
     for (text, advice) in [
         ("5 # note", "a comment needs"),
         ("5 // note", "a comment needs"),
@@ -79,15 +104,15 @@ fn foreign_syntax_causes_a_warning_in_a_value_but_not_in_prose() {
         ("= 5", "no '='"),
         ("v \\", "next line"),
     ] {
-        VALUES.iter().for_each(|form| check_warning(form, text, advice));
+        VALUES.iter().for_each(|form| check_doubt(form, text, advice));
         for line in PROSE.map(|form| form.replace('_', text)) {
-            assert_eq!(warnings(&line), [""; 0], "{line}");
+            assert_eq!(doubts(&line), [""; 0], "{line}");
         }
     }
 }
 
 #[test]
-fn ordinary_values_and_sentences_cause_no_warning() {
+fn ordinary_values_and_sentences_are_not_doubted() {
     let words = ["#fff", "-5", "a;b", "@ann", "@types/node", "http://a/#b", "-Xmx1g", "-Dlog=debug", "ttl=60", "*.txt"];
     let phrases = [
         "a - b",
@@ -98,62 +123,63 @@ fn ordinary_values_and_sentences_cause_no_warning() {
         "Doors open at nine; bring your ID",
         "she said “yes”",
         "hello world on 8001",
+        "released on 2025-03-01",
         "java -Xmx1g -jar app.jar",
     ];
     for form in VALUES.iter().chain(&PROSE) {
         for line in words.iter().chain(&phrases).map(|text| form.replace('_', text)) {
-            assert_eq!([warnings(&line), subcommand_warnings(&line, &[])].concat(), [""; 0], "{line}");
+            assert_eq!([doubts(&line), subcommand_doubts(&line, &[])].concat(), [""; 0], "{line}");
         }
-        assert_eq!(warnings(&form.replace('_', r#"{"a": [1]}"#)), [""; 0], "{form}");
+        assert_eq!(doubts(&form.replace('_', r#"{"a": [1]}"#)), [""; 0], "{form}");
     }
 }
 
 #[test]
-fn foreign_syntax_in_a_name_is_kept_with_a_warning() {
+fn foreign_syntax_in_a_name_is_doubted() {
     for form in NAMES {
         for (text, advice) in
             [("app/*", "no wildcards"), ("“my", "straight quotes"), ("a;", "each command"), ("$key", "not substituted")]
         {
-            check_warning(form, text, advice);
+            check_doubt(form, text, advice);
         }
     }
 }
 
 #[test]
-fn shell_syntax_in_a_program_is_kept_with_a_warning() {
+fn shell_syntax_in_a_program_is_doubted() {
     for form in ["lock a -- echo _", "watch a -- echo _"] {
         for text in ["|", "a;", "$HOME", "*.txt", "~/f"] {
-            check_warning(form, text, "without a shell");
+            check_doubt(form, text, "without a shell");
         }
-        assert_eq!(warnings(&form.replace('_', "-n --color")), [""; 0]);
+        assert_eq!(doubts(&form.replace('_', "-n --color")), [""; 0]);
     }
 }
 
 #[test]
-fn a_word_that_resembles_another_argument_is_kept_with_a_warning() {
-    check_warning("lock job _", "600s", "'600s' is the owner: for a TTL, write 'lock job --ttl 600s'");
-    check_warning("lock job _ -- true", "10m", "--ttl 10m");
-    check_warning("lock job _", "ttl=60", "--ttl <duration>");
-    check_warning("lock job _", "./run.sh", "'lock job -- ./run.sh'");
-    check_warning("lock job _ 8000", "on", "selects no node");
-    check_warning("watch _", "1m", "'watch \"\" 60'");
-    check_warning("list _", "keys", "'list \"\" keys'");
+fn a_word_that_resembles_another_argument_is_doubted() {
+    check_doubt("lock job _", "600s", "lock job --ttl 600s");
+    check_doubt("lock job _ -- true", "10m", "--ttl 10m");
+    check_doubt("lock job _", "ttl=60", "--ttl <duration>");
+    check_doubt("lock job _", "./run.sh", "lock job -- ./run.sh");
+    check_doubt("lock job _ 8000", "on", "selects no node");
+    check_doubt("watch _", "1m", "watch \"\" 60");
+    check_doubt("list _", "keys", "list \"\" keys");
     for form in ["put k _", "cas k 1 _", "queue put q _", "session put 1 k _"] {
-        check_warning(form, "v on 8000", "is part of the");
+        check_doubt(form, "v on 8000", "would be part of the");
     }
 }
 
 #[test]
 fn words_that_are_dropped_from_free_text_are_reported() {
-    let is_dropped = |found: Vec<String>| matches!(&found[..], [only] if only.contains("not part of the"));
+    let is_dropped = |found: Vec<String>| matches!(&found[..], [only] if only.contains("would be missing from the"));
     for form in VALUES.iter().chain(&PROSE) {
         let line = |text| form.replace('_', text);
-        assert!(is_dropped(warnings(&line("-- Ann"))), "{form}");
-        assert_eq!(warnings(&line("-- ls -l")), [""; 0], "{form}");
+        assert!(is_dropped(doubts(&line("-- Ann"))), "{form}");
+        assert_eq!(doubts(&line("-- ls -l")), [""; 0], "{form}");
         let start = form.split(' ').position(|word| word == "_").unwrap();
         for (option, dropped) in [("-v", [false, true, true, true]), ("--output", [false, false, true, false])] {
             for (index, expected) in (start - 1..).zip(dropped) {
-                let found = subcommand_warnings(&line("grep x"), &[(index, option)]);
+                let found = subcommand_doubts(&line("grep x"), &[(index, option)]);
                 assert_eq!(is_dropped(found), expected, "{form}: {option} at {index}");
             }
         }
@@ -161,7 +187,7 @@ fn words_that_are_dropped_from_free_text_are_reported() {
 }
 
 #[test]
-fn a_subcommand_warns_only_of_what_the_system_shell_does_not_handle() {
+fn a_subcommand_is_doubted_only_for_what_the_system_shell_does_not_handle() {
     for line in [
         "put k 5 # note;",
         "put k $HOME",
@@ -170,19 +196,19 @@ fn a_subcommand_warns_only_of_what_the_system_shell_does_not_handle() {
         "lock a --owner 600s",
         "lock a -- echo | “",
     ] {
-        assert_eq!(subcommand_warnings(line, &[]), [""; 0], "{line}");
+        assert_eq!(subcommand_doubts(line, &[]), [""; 0], "{line}");
     }
     for line in ["put k v -ttl=60", "put “my key” v", "list a*"] {
-        assert!(subcommand_warnings(line, &[])[0].ends_with("put '--' before the arguments"), "{line}");
+        assert!(subcommand_doubts(line, &[])[0].contains(" -- "), "{line}");
     }
 }
 
 #[test]
-fn no_example_causes_a_warning() {
+fn no_example_is_doubted() {
     let guide = CHAPTERS.iter().flat_map(|chapter| chapter.markdown.lines());
     let typed = guide.filter_map(|line| line.strip_prefix("synod> "));
-    let warned: Vec<&str> = examples().chain(typed).filter(|example| !warnings(example).is_empty()).collect();
-    assert_eq!(warned, [""; 0]);
+    let doubted: Vec<&str> = examples().chain(typed).filter(|example| !doubts(example).is_empty()).collect();
+    assert_eq!(doubted, [""; 0]);
 }
 
 #[test]
