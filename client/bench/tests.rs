@@ -194,11 +194,11 @@ fn load_beyond_cluster_limits_is_refused_in_advance() {
     assert_eq!(check("--keys 10000000 --value-bytes 10", usual), Ok(()));
     let keys = check("--keys 10000001 --value-bytes 10", usual).unwrap_err();
     assert!(keys.contains("'limits keys 10000001'"), "{keys}");
-    // With its tags and its key, a value of 10 bytes takes 41.
-    let limits = KvLimits { bytes: 410, ..usual };
+    // With its tags and its key, a value of 10 bytes takes 48.
+    let limits = KvLimits { bytes: 480, ..usual };
     assert_eq!(check("--keys 10 --value-bytes 10", limits), Ok(()));
     let bytes = check("--keys 10 --value-bytes 11", limits).unwrap_err();
-    assert!(bytes.contains("420 bytes") && bytes.contains("'limits bytes 420'"), "{bytes}");
+    assert!(bytes.contains("490 bytes") && bytes.contains("'limits bytes 490'"), "{bytes}");
     let limits = KvLimits { value_bytes: 27, ..usual };
     assert_eq!(check("--value-bytes 10", limits), Ok(()));
     assert!(check("--value-bytes 11", limits).unwrap_err().contains("'limits value 28'"));

@@ -65,6 +65,9 @@ class Cluster(Router):
     `ssl.SSLContext`. `timeout` is that of all calls that are given none.
     """
 
+    #: The timeout of all calls that are given none, in seconds.
+    timeout: float
+
     def __init__(
         self,
         addresses: str | Iterable[str],

@@ -25,7 +25,7 @@ fn values_are_kept_as_typed() {
         "set value ٥ on 8000",
         "set value 5.0 on 8000",
         "set value Hello on 8000",
-        "set value #5 on 8000",
+        "set value \"#5\" on 8000",
         "set value 🦀 on 8000",
     ]);
 }
