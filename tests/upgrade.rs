@@ -86,6 +86,12 @@ fn directories_with_command_version_13_open_intact() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn directories_with_command_version_14_open_intact() {
+    fixture_opens_intact("cf02ad3", "snapshot", 8);
+}
+
+#[test]
 fn decisions_that_57fec12_left_in_a_vote_file_are_kept() {
     decisions_in_a_vote_file_are_kept("57fec12", 8);
 }
