@@ -112,8 +112,11 @@ pub(crate) fn check_unknown(command: impl FnOnce() -> Command) -> Result<(), Str
         return Ok(());
     }
     let mut known: Vec<String> = NON_OPTION_VARIABLES.map(str::to_owned).into();
-    each_option(&command(), "", &mut |arg, _| {
-        known.extend(arg.get_env().and_then(|name| name.to_str()?.strip_prefix(PREFIX)).map(str::to_owned));
+    each_option(&command(), "", &mut |arg, words| {
+        // Not `get_env`, which omits a variable that is set but empty.
+        let subcommand = if words == "config serve" { "serve" } else { words.split(' ').next().unwrap_or_default() };
+        let name = arg.get_long().and_then(|option| name_of(option, subcommand));
+        known.extend(name.and_then(|name| Some(name.strip_prefix(PREFIX)?.to_owned())));
     });
     for name in names.iter().filter(|name| !known.contains(name)) {
         environment::refuse_near_miss(name, &known)?;

@@ -468,9 +468,9 @@ fn a_waiter_learns_the_holder_and_any_deadlock() {
 }
 
 /// As in Jepsen's lock tests, the lock guards a file outside the cluster. Each write carries its fencing token, and one
-/// with a lower token than the last is refused.
+/// with a lower token than the last is refused. A paused job does not get that far: its supervisor kills it.
 #[test]
-fn a_holder_paused_beyond_its_ttl_is_fenced() {
+fn a_job_paused_beyond_its_ttl_never_resumes() {
     let fixture = Fixture::new();
     let (register, go, script) = (fixture.path("register"), fixture.path("go"), fixture.path("script"));
     fs::write(&register, "0\n").unwrap();
@@ -503,7 +503,7 @@ fn a_holder_paused_beyond_its_ttl_is_fenced() {
     holders[..2].iter().for_each(|(running, _)| signal_group(running, "CONT"));
     let tokens: Vec<u32> = holders.iter().map(|(_, token)| *token).collect();
     let codes: Vec<Option<i32>> = holders.into_iter().map(|(running, _)| running.finish().code).collect();
-    assert_eq!(codes, [Some(3), Some(3), Some(0)]);
+    assert_eq!(codes, [Some(137), Some(137), Some(0)]);
     let written = fs::read_to_string(&register).unwrap();
     let written: Vec<u32> = written.lines().map(|line| line.parse().unwrap()).collect();
     assert_eq!(written, [0, tokens[0], tokens[1], tokens[2], tokens[2]]);

@@ -106,17 +106,17 @@ fn every_path_may_start_with_a_tilde() {
 }
 
 #[test]
-fn a_warning_names_its_line_and_changes_nothing() {
+fn a_doubt_names_its_line_and_changes_nothing() {
     let nodes = Nodes::production(1);
     let dir = TempDir::new().unwrap();
     let (script, shell) = (dir.path().join("script"), || Shell::connect(nodes.ports.first()));
     fs::write(&script, "put m '5 # note'\nput n 5 # note\nget n\n").unwrap();
     let ran = shell().with(["-f"]).with([&script]).run("");
-    assert_eq!(ran.assert_exit(0).last(), Some(&"5 # note"));
-    let warning = "'#' is part of the value: a comment needs a line of its own; to confirm, write \"5 # note\"";
-    assert_eq!(ran.stderr, format!("warning: {}:2: {warning}\n", script.display()));
+    assert_eq!(ran.assert_exit(2).len(), 1);
+    ran.assert_stderr(&[&format!("error: {}:2: '#' would be part of the value", script.display())]);
     let ran = shell().with(["put", "n", "grep", "-v", "x"]).run("");
-    ran.assert_stderr(&["'-v' is an option of synod and not part of the value"]);
+    ran.assert_stderr(&["'-v' would be missing from the value"]);
+    shell().with(["get", "n"]).run("").assert_exit(1);
 }
 
 #[test]

@@ -127,7 +127,8 @@ fn a_client_has_its_own_lane_and_its_steps_keep_their_order() {
 fn production_has_no_manual_proposer_and_keeps_a_port_in_a_value() {
     let nodes = Nodes::production(1);
     let script = "accept 1 red --force => 1, only lab nodes
-        put k v on @0 => 0, 'v on @0'
+        put k v on @0 => 2, would be part of the value
+        put k 'v on @0' => 0, 'v on @0'
         get k on @0 => 0, v on @0";
     play(Shell::connect(nodes.ports.first()), nodes.ports.first(), script);
 }
@@ -135,7 +136,7 @@ fn production_has_no_manual_proposer_and_keeps_a_port_in_a_value() {
 #[test]
 fn on_port_selects_the_node_of_one_command() {
     let sandbox = Sandbox::new();
-    let script = r#"put k listens on 80 => 0, 'listens on 80'
+    let script = r#"put k listens on 80 => 2, there is no node 80
         put k v on @2 => 0, "node":@2
         get k on 80 => 2, unknown node 80
         crash on @1 => 0, @1

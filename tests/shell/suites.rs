@@ -51,7 +51,7 @@ fn up_and_a_concurrent_command_leave_one_lab() {
     }
 }
 
-/// `synod lock` has started a lab, and runs a program that calls `synod put`. Meanwhile `synod up` waits for that lab
+/// `synod -c` has started a lab, and runs a program that calls `synod put`. Meanwhile `synod up` waits for that lab
 /// to stop, and must not keep `synod put` from using the lab.
 #[test]
 fn a_waiting_up_lets_a_nested_command_finish() {
@@ -59,7 +59,7 @@ fn a_waiting_up_lets_a_nested_command_finish() {
     let (port, data) = (sandbox.port(0).to_string(), sandbox.data.path().display().to_string());
     let lab = ["--base-port", &port, "--data", &data];
     let inner = format!("touch {data}/began; read go; {SYNOD} {} put k v", lab.join(" "));
-    let mut outer = Shell::bare().with(lab).with(["lock", "l", "--", "sh", "-c", &inner]).into_command();
+    let mut outer = Shell::bare().with(lab).with(["-c", &format!("lock l -- sh -c '{inner}'")]).into_command();
     let mut outer = Process(outer.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap());
     wait_for("the outer command", || sandbox.data.path().join("began").exists());
     let mut up = Process(Shell::bare().with(["up"]).with(lab).into_command().stdout(Stdio::piped()).spawn().unwrap());

@@ -26,7 +26,7 @@ fn options_and_node_selectors_are_not_stored_as_data() {
     let post = &work.json("board show")["posts"][0];
     assert_eq!([&post["text"], &post["author"]], [&json!("hello"), &json!(last)]);
     work.fails("synod board post hello on 1", 2, "unknown node 1");
-    work.fails(&format!("synod put k v on {last}"), 0, "is part of the value");
+    work.fails(&format!("synod put k v on {last}"), 2, "would be part of the value");
 
     for (option, exists, code) in [("", false, 0), ("--check", false, 1), ("--check", true, 0)] {
         work.run(&format!(r#"synod txn {option} '[{{"key": "k", "exists": {exists}}}]' '[]'"#)).assert_exit(code);
@@ -149,7 +149,7 @@ fn the_tools_leave_a_users_data_alone_and_write_private_files() {
     let nodes = Nodes::lab(3);
     let work = Workdir::connect(&nodes);
     let prepare = ["create stage", "append stage mine", "lock stage me 600", "put bench/00000000 mine"];
-    let scenarios = ["scenario log-append", "scenario mutex-queue", "trace save saved.jsonl", "diagram --to drawn.svg"];
+    let scenarios = ["scenario log-append", "scenario mutex-queue", "trace save saved.jsonl", "diagram drawn.svg"];
     work.write("script", [prepare, scenarios].concat().join("\n"));
     work.run("umask 022; touch drawn.svg; synod -f script").assert_exit(0);
     work.run("synod bench --workload put --keys 1 --clients 1 --seconds 1 --warm-up 0").assert_exit(0);
