@@ -14,8 +14,10 @@ from typing import Any
 from unittest import mock
 from xmlrpc.client import Fault, dumps
 
-import synod
 from nodes import SYNOD, Nodes, free_ports, until
+from test_errors import request_from
+
+import synod
 from synod import (
     Cluster,
     IndefiniteError,
@@ -24,7 +26,6 @@ from synod import (
     SessionLost,
     Unavailable,
 )
-from test_errors import request_from
 
 
 class FakeNode:

@@ -8,10 +8,12 @@ from itertools import product
 from pathlib import Path
 from unittest import mock
 
-import synod
 from nodes import SYNOD, Nodes, until
-from synod import Cluster
 from test_errors import certify, run
+from timing import timing
+
+import synod
+from synod import Cluster
 
 
 class SecuredCluster(unittest.TestCase):
@@ -78,6 +80,6 @@ class SecuredCluster(unittest.TestCase):
             until("a probe", lambda: cluster._probe(cluster._good, cluster._identity).health == synod._hedging._CURRENT)
         self.nodes.pause(self.nodes.ports[0])
         self.addCleanup(self.nodes.resume, self.nodes.ports[0])
-        with mock.patch.object(synod._hedging, "ATTEMPT", 30), self.connect(SYNOD_SECRET=self.secret) as cluster:
+        with timing(ATTEMPT=30), self.connect(SYNOD_SECRET=self.secret) as cluster:
             cluster.kv.put("app/a", "x" * 500_000)
             self.assertEqual(len(cluster.kv.get("app/a")), 500_000)

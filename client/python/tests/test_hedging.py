@@ -3,8 +3,10 @@
 import unittest
 from unittest import mock
 
-import synod
 from nodes import Nodes, until
+from timing import timing
+
+import synod
 from synod import Cluster, IndefiniteError, Unavailable
 
 
@@ -16,9 +18,9 @@ class OneFaultyNode(unittest.TestCase):
 
     def setUp(self):
         # Without hedging, one attempt now uses up the whole timeout, so no test needs to measure time.
-        patch = mock.patch.multiple(synod, _ATTEMPT=30, _MARGIN=0)
-        patch.start()
-        self.addCleanup(patch.stop)
+        patch = timing(ATTEMPT=30, MARGIN=0)
+        patch.__enter__()
+        self.addCleanup(patch.__exit__, None, None, None)
         admin = self.connect(self.nodes.addresses)
         for address in self.nodes.addresses:
             admin.call("kv.put", "ready", True, node=address)

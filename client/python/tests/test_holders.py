@@ -15,10 +15,10 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from types import FrameType
 from typing import Any
-from unittest import mock
 
 from nodes import until
 from test_sharing import OneNode, spawn
+from timing import timing
 
 import synod
 from synod import LockBusy, LockLost, SessionLost
@@ -225,7 +225,7 @@ class Close(OneNode):
                 cluster.close()
             return len(visited) > before
 
-        with mock.patch.object(synod._cluster, "GRACE", 0.05):
+        with timing(GRACE=0.05):
             while spawn(interrupt_one_new_line).result(30):
                 pass
         cluster.close()

@@ -2,8 +2,10 @@
 
 import unittest
 
-import synod
 from nodes import Nodes, until
+from test_errors import Listener, forwards
+
+import synod
 from synod import (
     Cluster,
     Fenced,
@@ -13,7 +15,6 @@ from synod import (
     SessionLost,
     Unavailable,
 )
-from test_errors import Listener, forwards
 
 
 def cluster_id(address):

@@ -6,8 +6,9 @@ import textwrap
 import unittest
 from unittest import mock
 
-import synod
 from nodes import Nodes
+
+import synod
 from synod import (
     Cluster,
     Decision,

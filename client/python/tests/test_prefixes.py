@@ -3,6 +3,7 @@
 import unittest
 
 from nodes import Nodes
+
 from synod import Cluster, DefiniteError, Fenced
 
 

@@ -452,6 +452,7 @@ class Services(unittest.TestCase):
         with self.assertRaises(ZeroDivisionError), queue.take() as item:
             self.assertEqual((item.id, item.value, item.deliveries), (ids[0], {"job": 0}, 1))
             self.cluster.kv.put("result", 1 / 0, fence=item)
+        item.release()
         with queue.take() as item, queue.take() as other:
             self.assertEqual((item.id, item.deliveries, other.id), (ids[0], 2, ids[1]))
             self.assertEqual([row["token"] for row in queue.list()], [item.token, other.token])

@@ -9,12 +9,14 @@ import traceback
 import unittest
 import warnings
 from collections.abc import Callable
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future
 from typing import Any
 from unittest import mock
 
-import synod
 from nodes import Nodes, until
+from timing import timing
+
+import synod
 from synod import Cancelled, Cluster, LockBusy, LockLost, SessionLost
 
 
@@ -166,10 +168,7 @@ class Waits(OneNode):
             with mock.patch.object(synod._barriers, "Wait", wraps=synod._waits.Wait) as wait:
                 waits = [spawn(leaving.result().release)]
                 until("the barrier's wait", lambda: wait.called)
-            with contextlib.ExitStack() as patches:
-                patches.enter_context(mock.patch.object(synod._waits, "is_outage", record))
-                for module in (synod._elections, synod._watches):
-                    patches.enter_context(mock.patch.object(module, "POLL", 0.1))
+            with mock.patch.object(synod._waits, "is_outage", record), timing(POLL=0.1):
                 self.nodes.kill(port)
                 waits += [spawn(next, leaders), spawn(next, instances), spawn(lambda: item.acquire().value)]
                 waits += [spawn(lambda: next(cluster.watch("ready", existing=True)).key)]

@@ -8,11 +8,13 @@ import unittest
 from typing import Any
 from unittest import mock
 
-import synod
 from nodes import free_ports, until
-from synod import Cluster, DefiniteError, IndefiniteError, Unavailable
 from test_deployment import FakeNode
 from test_errors import Listener, says_nothing
+from timing import timing
+
+import synod
+from synod import Cluster, DefiniteError, IndefiniteError, Unavailable
 
 
 class Outcomes(unittest.TestCase):
@@ -73,7 +75,7 @@ class Members(unittest.TestCase):
 
     def test_a_holder_refreshes_between_its_renewals(self) -> None:
         node, other = map(FakeNode, free_ports(2))
-        with node.listening(), mock.patch.multiple(synod, _REFRESH=0, _IDLE_REFRESH=0.05), Cluster(node.address) as cluster:
+        with node.listening(), timing(REFRESH=0, IDLE_REFRESH=0.05), Cluster(node.address) as cluster:
             cluster.kv.get("color")
             lease = synod._leases.Lease(cluster, 3600)
             lease.until = synod._timing.lease_time() + lease.ttl

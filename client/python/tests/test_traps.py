@@ -16,8 +16,9 @@ from queue import SimpleQueue
 from types import SimpleNamespace
 from unittest import mock
 
-import synod
 from nodes import SYNOD, Nodes, until
+
+import synod
 from synod import Cancelled, Cluster, DefiniteError, Fenced, LockBusy
 
 MINUTE = timedelta(minutes=1)

@@ -25,8 +25,9 @@ from pathlib import Path
 from types import SimpleNamespace
 
 from nodes import SYNOD, Nodes, until
-from synod import Cluster, Conflict, DefiniteError, IndefiniteError, ResultEvicted
 from test_errors import Listener
+
+from synod import Cluster, Conflict, DefiniteError, IndefiniteError, ResultEvicted
 
 UTC = timezone(timedelta())
 DATES = {
