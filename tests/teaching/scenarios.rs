@@ -167,7 +167,7 @@ fn a_slow_follower_and_a_retransmission_add_no_step() {
 fn a_scenario_leaves_nothing_that_disturbs_the_next_command() {
     let sandbox = Sandbox::new();
     let posts = ["'Bob: sushi?'", "'Ann: pizza?'", "a", "b", "c", "d"].map(|text| format!("board post {text}"));
-    let rest = ["scenario board-conflict", "scenario mutex-queue", "lock stage"].map(str::to_owned);
+    let rest = ["scenario board-conflict", "scenario mutex-queue", "lock synod.stage"].map(str::to_owned);
     let ran = sandbox.shell().commands(posts.into_iter().chain(rest));
     assert_eq!(ran.code, Some(0), "{ran:?}");
     assert!(ran.stdout.contains("The post is deleted on all boards."), "{ran:?}");
