@@ -122,7 +122,7 @@ class WithoutNodes(unittest.TestCase):
         self.assertIn("(refused)", str(error_after("kv.get", unreached(refused), unreached(timeout))))
         self.assertIn("(refused)", str(error_after("kv.get", unreached(timeout), unreached(refused))))
         self.assertIn("(timed out)", str(error_after("kv.get", unreached(timeout))))
-        no_majority = synod.Fault(100, "no majority")
+        no_majority = synod._calls.Fault(100, "no majority")
         self.assertEqual(error_after("kv.get", no_majority, timeout).code, 100)
         self.assertIn("timed out", str(error_after("kv.get", timeout)))
         self.assertIsInstance(error_after("propose", no_majority, timeout), IndefiniteError)
