@@ -71,7 +71,7 @@ pub(crate) fn keep_private() {
 /// Creates or empties a file for stored values, which only its owner may read.
 pub(crate) fn create_private(path: &Path) -> io::Result<File> {
     let file = File::options().write(true).create(true).truncate(true).mode(0o600).open(path)?;
-    // An existing file keeps its mode. Devices, pipes and the files of other users cannot be changed.
+    // `mode` applies only to a new file. Devices, pipes and the files of other users cannot be changed.
     if file.metadata()?.is_file() {
         _ = file.set_permissions(Permissions::from_mode(0o600));
     }

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 class Post(NamedTuple):
-    """A text on the board, with the id of the node that took it."""
+    """A post on the board. `author` is the ID of the node that received it."""
 
     id: int
     text: str
@@ -29,11 +29,11 @@ class Board:
         self._cluster = cluster
 
     def post(self, text: str, **options: Unpack[Options]) -> int:
-        """Posts a text, and returns its id."""
+        """Adds a post, and returns its ID."""
         return int(self._cluster._write("board.strong.post", (text,), **options)["id"])
 
     def modify(self, id: int, text: str, **options: Unpack[Options]) -> None:
-        """Gives a post another text. If there is no such post: `NotFound`."""
+        """Replaces the text of a post. If there is no such post: `NotFound`."""
         self._cluster._write("board.strong.modify", (id, text), **options)
 
     def delete(self, id: int, **options: Unpack[Options]) -> None:

@@ -88,7 +88,7 @@ class Call:
         self.answer: Any = None
 
     def params(self, span: float) -> list[Any]:
-        """For a node that has so many seconds."""
+        """The parameters for an attempt of `span` seconds."""
         args = self.args
         if self.has_options:
             deadline = max(1, int(1000 * (span - min(MARGIN, span / 2))))

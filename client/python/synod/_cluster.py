@@ -40,7 +40,7 @@ if TYPE_CHECKING:
 
 
 class Decision(NamedTuple):
-    """What `propose` came to: the chosen value, for good, and in which ballot.
+    """The result of `propose`: the value that is permanently chosen, and its ballot.
 
     `outcome` is 'yours' if it is the value that was proposed, and else "another's".
     """
@@ -58,7 +58,7 @@ class Cluster(Router):
 
     The attributes `kv`, `files` and `board` have the methods of `Keys`, `Files` and `Board`.
 
-    `user` and `secret` are what `synod credentials add` made; the secret may stand in the variable SYNOD_SECRET, or
+    `user` and `secret` are what `synod credentials add` made; the secret may be in the variable SYNOD_SECRET, or
     else in the file named by SYNOD_SECRET_FILE.
 
     With `ca`, TLS is spoken: it is a file with the authorities that the nodes' certificates come from, or an
@@ -204,7 +204,7 @@ class Cluster(Router):
         return answer
 
     def propose(self, value: Any, instance: str = "default", *, timeout: Duration | None = None) -> Decision:
-        """Proposes a value, and returns the one that was chosen, for good: this one, or an earlier one."""
+        """Proposes a value, and returns the one that is permanently chosen: this one, or an earlier one."""
         answer = self.call("propose", value, instance, timeout=timeout)
         return Decision(answer["value"], answer["outcome"], answer["ballot"])
 
@@ -277,7 +277,7 @@ class Cluster(Router):
         """A lock, to be taken by `with`. It waits for as long as it takes, or for `wait` seconds.
 
         With `shared`, all that share the lock may hold it at the same time, like the readers of a file; who writes takes it
-        without that. With `holders`, so many may hold it at the same time. With `session`, the lock, and the place in its
+        without that. With `holders`, that many may hold it at the same time. With `session`, the lock, and the place in its
         queue, end with that session instead of `ttl` seconds after this program.
         """
         share: dict[str, Any] = {"shared": True} if shared else {}
@@ -288,7 +288,7 @@ class Cluster(Router):
     def barrier(
         self, name: str, parties: int, ttl: Duration = 10.0, *, wait: Duration | None = None, owner: str | None = None
     ) -> Barrier:
-        """A `with` block that begins when so many parties have come to theirs, and ends when all have ended theirs."""
+        """A `with` block that begins when `parties` clients have entered theirs, and ends when all have ended theirs."""
         return Barrier(self, name, ttl, wait, owner or own_name(), {"together": parties})
 
     def queue(self, name: str) -> Queue:
@@ -323,7 +323,7 @@ class Cluster(Router):
 
         Keys that begin like one of `also` are watched, too. With `existing`, the keys that there are come first. With
         `previous`, events have the value that was replaced. `since` goes on from the `position` of an earlier watch, or
-        after a counter. With `idle`, the loop ends when nothing has happened for so many seconds.
+        after a counter. With `idle`, the loop ends when nothing has happened for that many seconds.
 
         During an outage this call waits too, for at most `idle`. Setting `cancel` ends it, like `Watch.cancel` later.
         The waiting thread calls `on_connection(False)` when it has lost the cluster, and `on_connection(True)` when it is back.

@@ -47,7 +47,7 @@ class Exists(DefiniteError):
 
 
 class HistoryLost(DefiniteError):
-    """The cluster does not know any more what happened since. Begin anew: `cluster.watch(prefix, existing=True)`."""
+    """The cluster has compacted the changes since then. Start again: `cluster.watch(prefix, existing=True)`."""
 
 
 class LockBusy(DefiniteError):

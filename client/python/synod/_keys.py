@@ -88,7 +88,7 @@ class Keys:
         """The value of a key, or the default if there is no such key.
 
         With `at`, as it was after the change with this counter; what is not kept any more raises `HistoryLost`. With
-        `max_behind`, it may be as old as so many seconds: then most reads need no other node than the one asked.
+        `max_behind`, it may be that many seconds old: then most reads need no other node than the one asked.
         """
         entry = self.entry(key, at=at, max_behind=max_behind, timeout=timeout)
         return default if entry is None else entry.value

@@ -292,10 +292,9 @@ class Lock(Renewed):
         self._end_block(self._leave_block(kind), kind, threading.Event())
 
     async def __aenter__(self) -> Self:
-        held, block, cancel = self._grant, self._enclosing_block(), threading.Event()
-        is_own = block.task is current_task() if block and block.grant is held else held.caller is caller() and not held.has_block
-        if held.number is not None and is_own:
+        if self._is_held_by_task():
             raise self._not_reentrant()
+        cancel = threading.Event()
         self._enter_block(Block(await run_step(lambda: self._acquire(cancel), cancel, self._release), current_task()))
         return self
 
@@ -304,6 +303,15 @@ class Lock(Renewed):
         if is_cancellation(kind):
             cancel.set()
         await run_step(lambda: self._end_block(grant, kind, cancel), cancel)
+
+    def _is_held_by_task(self) -> bool:
+        """Whether the calling task would wait for its own grant."""
+        held, block = self._grant, self._enclosing_block()
+        if held.number is None:
+            return False
+        if block and block.grant is held:
+            return block.task is current_task()
+        return held.caller is caller() and not held.has_block
 
     def _enter_block(self, block: Block) -> None:
         block.grant.enter_block()

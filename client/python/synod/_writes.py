@@ -28,7 +28,7 @@ class KeyOptions(Options, total=False):
 
     #: The key is deleted when this session ends. It may also be the id of one.
     session: Session | int
-    #: The key is deleted after so many seconds.
+    #: The key is deleted after this many seconds.
     ttl: Duration
     #: The key keeps its current TTL or session. Excludes `ttl` and `session`.
     keep_ttl: bool
