@@ -102,6 +102,10 @@ finish() {
 # Gives the rest of this lane only the CPU time that other lanes leave.
 when_idle() { chrt --idle --pid 0 "$BASHPID"; }
 
+# The same for the lane's Rust compilers alone. Cargo itself must not starve: its downloads would time out, and it would
+# hold the lock of the package cache meanwhile.
+compile_when_idle() { export RUSTC_WRAPPER=$PWD/.ci/idle; }
+
 # Ends a command that hangs, so that the later lanes still run.
 bounded() { timeout --foreground --verbose 30m "$@"; }
 
