@@ -71,6 +71,13 @@ class Block:
         self.has_ended = False
         self._failed_token: int | None = None
 
+    def is_of_caller(self) -> bool:
+        """Whether the caller, which has this block in its context, acts for the block.
+
+        A task acts through `to_thread`. Another thread has its own grants, even where Python gives it its creator's context.
+        """
+        return self.task is not None or self._caller is caller()
+
     def end(self, has_failed: bool) -> None:
         self.has_ended = True
         if has_failed or self.grant.lapse():

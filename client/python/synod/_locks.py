@@ -121,7 +121,7 @@ class Lock(Renewed):
         """
         grant = self._acquire()
         # A block that has released its grant continues with this one.
-        if block := self._enclosing_block():
+        if (block := self._enclosing_block()) and block.is_of_caller():
             grant.enter_block()
             block.grant = grant
         return self
@@ -316,7 +316,9 @@ class Lock(Renewed):
     def _enter_block(self, block: Block) -> None:
         block.grant.enter_block()
         self._block = block
-        BLOCKS.set((*BLOCKS.get(), block))
+        # A task that has outlived a block of this lock now has a grant of its own.
+        outer = [other for other in BLOCKS.get() if not (other.has_ended and other.grant.name == self.name)]
+        BLOCKS.set((*outer, block))
 
     def _enclosing_block(self) -> Block | None:
         own = [block for block in BLOCKS.get() if block.grant.holder() is self and not block.has_ended]

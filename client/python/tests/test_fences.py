@@ -106,6 +106,21 @@ class Blocks(OneNode):
         asyncio.run(hold())
         self.assertEqual((type(late.result(60)), self.cluster.kv.get("key")), (Fenced, "new"))
 
+    def test_a_task_that_outlives_a_failed_block_may_take_the_lock_itself(self) -> None:
+        async def retry() -> None:
+            async with self.cluster.lock("job", 600):
+                await asyncio.to_thread(self.cluster.kv.put, "key", "retried")
+
+        async def fail() -> None:
+            with contextlib.suppress(KeyError):
+                async with self.cluster.lock("job", 600):
+                    task = asyncio.create_task(retry())
+                    raise KeyError
+            await task
+
+        asyncio.run(fail())
+        self.assertEqual(self.cluster.kv.get("key"), "retried")
+
     def test_a_block_fences_its_task_and_not_the_others(self) -> None:
         async def other(is_lost: asyncio.Event) -> int:
             await is_lost.wait()

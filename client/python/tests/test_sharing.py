@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import contextvars
 import os
 import threading
 import traceback
@@ -102,7 +103,8 @@ class Threads(OneNode):
         lock = self.cluster.lock("job", 600)
         with lock:
             lock.release()
-            spawn(lock.acquire).result(60)
+            # Free-threaded Python gives every new thread such a copy.
+            spawn(contextvars.copy_context().run, lock.acquire).result(60)
         self.assertEqual([row["token"] for row in self.cluster.call("lock.list")], [lock.token])
         lock.release()
 
