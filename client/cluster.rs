@@ -115,6 +115,8 @@ pub(crate) struct Cluster {
     is_new: bool,
     /// This shell's lock as a user of the local lab: see [`sharing`].
     users: Option<File>,
+    /// Whether another command has started this lab, which then ends with its last user.
+    pub(crate) is_others_brief_lab: bool,
     keeper: Option<Child>,
     /// The ports and the directory that `--base-port 0` has chosen. They are released after the nodes have stopped.
     free_ports: Option<FreePorts>,
@@ -190,6 +192,7 @@ impl Cluster {
             mode,
             is_new: false,
             users: None,
+            is_others_brief_lab: false,
             keeper: None,
             free_ports: None,
             options: Vec::new(),

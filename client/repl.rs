@@ -126,7 +126,7 @@ fn run_source(args: &ShellArgs, source: Source, console: Console, interrupted: &
         Err(status) => return status,
     };
     lab.connection = resolved;
-    lab.runs_programs = wants_lab || !lab.cluster.is_own();
+    lab.runs_programs = wants_lab || !lab.cluster.is_own() && !lab.cluster.is_others_brief_lab;
     if matches!(source, Source::Terminal) {
         // The guard restores the terminal if a signal ends the shell.
         lab.guard =
@@ -202,7 +202,7 @@ impl Executor for Lab {
         };
         if command.runs_program && !self.runs_programs {
             let text = format!(
-                "no lab was running, and {NO_LAB_FOR_PROGRAMS}; select a cluster with --connect, or run 'synod up'"
+                "no lasting lab is running, and {NO_LAB_FOR_PROGRAMS}; select a cluster with --connect, or run 'synod up'"
             );
             let status = self.fail(&Failed::new(Status::Unavailable, text));
             return self.console.end(&command.to_string(), status);

@@ -7,7 +7,8 @@ use clap::{Arg, Command};
 use crate::repl::command::table::{Subcommand, find};
 
 /// If the arguments name a shell command, removes and returns its words. The program's own options remain, wherever
-/// they appear before a `--`. A request for help becomes `synod help COMMAND`.
+/// they appear before a `--`. A request for help becomes `synod help COMMAND`, unless it may be part of a
+/// value, as in `synod put cmd df -h`: the shell then refuses the command.
 pub(super) fn extract(program: &Command, arguments: &mut Vec<OsString>) -> Result<Subcommand, String> {
     let mut start = 1;
     while let Some(width) = arguments.get(start).and_then(|argument| option_width(program, argument)) {
@@ -18,12 +19,11 @@ pub(super) fn extract(program: &Command, arguments: &mut Vec<OsString>) -> Resul
         return Ok(Subcommand::default());
     }
     let (mut rest, mut words) = (arguments.split_off(start).into_iter(), Vec::<OsString>::new());
-    let mut removed = Vec::new();
+    let (mut removed, mut help) = (Vec::new(), None);
     while let Some(argument) = rest.next() {
         if argument == "--help" || argument == "-h" {
-            arguments.truncate(1);
-            arguments.extend(["help".into(), words.swap_remove(0)]);
-            return Ok(Subcommand::default());
+            help.get_or_insert(removed.len());
+            removed.push((words.len(), argument.to_string_lossy().into_owned()));
         } else if let Some(width) = option_width(program, &argument) {
             let option = Vec::from_iter([argument].into_iter().chain(rest.by_ref().take(width - 1)));
             removed.push((words.len(), option.join(OsStr::new(" ")).to_string_lossy().into_owned()));
@@ -38,7 +38,15 @@ pub(super) fn extract(program: &Command, arguments: &mut Vec<OsString>) -> Resul
     let text = |word: OsString| {
         word.into_string().map_err(|word| format!("{word:?} is not valid UTF-8; pass bytes on stdin or with --from"))
     };
-    Ok(Subcommand { words: words.into_iter().map(text).collect::<Result<_, _>>()?, removed })
+    let subcommand = Subcommand { words: words.into_iter().map(text).collect::<Result<_, _>>()?, removed };
+    match help {
+        Some(at) if !subcommand.may_be_text(at) => {
+            arguments.truncate(1);
+            arguments.extend(["help".into(), subcommand.words[0].as_str().into()]);
+            Ok(Subcommand::default())
+        }
+        _ => Ok(subcommand),
+    }
 }
 
 /// How many arguments one of the program's options takes up; `None` for any other argument.

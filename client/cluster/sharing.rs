@@ -12,6 +12,7 @@ use std::fs::{File, TryLockError};
 use std::os::fd::AsFd;
 use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 use std::{io, thread};
@@ -43,8 +44,7 @@ impl Cluster {
         let deadline = Instant::now() + BRIEF_LAB_TIMEOUT;
         let start = loop {
             let start = lock(local, "start", true, File::try_lock)?;
-            let is_brief = start.as_ref().and_then(|file| file.metadata().ok()).is_some_and(|file| file.len() > 0);
-            if !is_brief || Self::listening(local).is_empty() || Instant::now() >= deadline {
+            if !is_marked_brief(start.as_ref()) || Self::listening(local).is_empty() || Instant::now() >= deadline {
                 break start;
             }
             // Unlock while waiting: the command that owns the lab may wait for a second command, as in a pipeline, and
@@ -86,11 +86,14 @@ impl Cluster {
     fn open_at(local: &LocalArgs, forbidden: Option<&str>, is_brief: bool) -> Result<Self, ClusterError> {
         let creates = forbidden.is_none() && Self::listening(local).is_empty();
         let start = lock(local, "start", creates, File::try_lock)?;
+        let is_others_brief_lab = is_marked_brief(start.as_ref()) && has_users(local);
         let users = lock(local, "users", creates, File::try_lock_shared)?;
         let listening = Self::listening(local);
         let mut cluster = if let Some(&first) = listening.first() {
             drop(start);
-            Self::join(local, first, &listening)?
+            let mut cluster = Self::join(local, first, &listening)?;
+            cluster.is_others_brief_lab = is_others_brief_lab;
+            cluster
         } else if let Some(why) = forbidden {
             return Err(ClusterError::NotOurs(format!(
                 "no lab runs on port {}, and {why}; select a cluster with --connect or --context, or run 'synod up'",
@@ -153,6 +156,19 @@ fn mark(start: Option<&File>, is_brief: bool) {
     _ = start.map(|file| file.set_len(is_brief.into()));
 }
 
+fn is_marked_brief(start: Option<&File>) -> bool {
+    start.and_then(|file| file.metadata().ok()).is_some_and(|file| file.len() > 0)
+}
+
+/// Whether a shell's lab runs. Otherwise the mark in `lab-PORT.start` is that of an earlier lab.
+fn has_users(local: &LocalArgs) -> bool {
+    File::open(path_of(local, "users")).is_ok_and(|file| matches!(file.try_lock(), Err(TryLockError::WouldBlock)))
+}
+
+fn path_of(local: &LocalArgs, kind: &str) -> PathBuf {
+    local.data_dir().path().join(format!("lab-{}.{kind}", local.base_port))
+}
+
 /// Waits for a lock; `None` if the file cannot be locked. Safety does not depend on it: each node locks its directory.
 fn lock(
     local: &LocalArgs,
@@ -160,12 +176,11 @@ fn lock(
     creates: bool,
     try_lock: fn(&File) -> Result<(), TryLockError>,
 ) -> Result<Option<File>, ClusterError> {
-    let data = local.data_dir();
     if creates {
         // Starting a node reports the error.
-        _ = synod::store::create_directory(data.path());
+        _ = synod::store::create_directory(local.data_dir().path());
     }
-    let path = data.path().join(format!("lab-{}.{kind}", local.base_port));
+    let path = path_of(local, kind);
     let Ok(file) = File::options().read(true).append(true).create(creates).mode(0o600).open(&path) else {
         return Ok(None);
     };

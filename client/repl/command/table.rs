@@ -137,6 +137,15 @@ impl Subcommand {
         let removed: Vec<_> = self.removed.iter().map(|(index, option)| (offset(*index), option.as_str())).collect();
         parse_line(&words.join(" "), Some(&removed))
     }
+
+    /// Whether the removed option with this index may be part of a value.
+    pub(crate) fn may_be_text(&self, option: usize) -> bool {
+        let doubts = |removed: &[(usize, String)]| {
+            let command = Self { words: self.words.clone(), removed: removed.to_vec() }.parse();
+            command.ok().flatten().map_or(0, |command| command.doubts.len())
+        };
+        doubts(&self.removed[option..=option]) > doubts(&[])
+    }
 }
 
 /// Parses a line. `removed` is `Some` only for a subcommand of `synod`: see [`Arguments::removed`].

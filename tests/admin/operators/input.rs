@@ -118,7 +118,12 @@ fn a_doubtful_line_stores_nothing() {
         work.write("script", line);
         work.fails("synod -f script", 2, "to keep the text: ");
     }
-    work.fails("synod put cmd grep -v error", 2, "put cmd -- grep -v error");
+    for value in ["grep -v error", "curl --verbose", "curl --data foo", "df -h", "ls --help"] {
+        work.fails(&format!("synod put cmd {value}"), 2, &format!("put cmd -- {value}"));
+    }
+    for line in ["synod put --help", "synod board post -h", "synod get cmd -h"] {
+        assert!(work.run(line).success().concat().contains("Example"), "{line}");
+    }
     assert_eq!([&work.json("list")["entries"], &work.json("board eventual show")["entries"]], [&json!([]); 2]);
     work.write("script", [r"put a 'x\ny'", r#"put a "x\ny""#, "put a 5", "put a '5'"].join("\n"));
     let ran = work.run("synod -f script");

@@ -41,6 +41,13 @@ fn a_command_that_runs_a_program_starts_no_lab() {
     }
     // A pipe cannot be read ahead.
     work.fails(&format!("echo 'lock job -- touch ran' | {by_default}"), 3, "never starts one");
+    // The lab that another command has started is just as private.
+    let other =
+        work.start(&format!("{synod} -c 'lock other -- sh -c \"echo up > up; while [ -s up ]; do sleep 0.1; done\"'"));
+    work.wait_for("up", "up");
+    work.fails(&format!("{synod} lock job -- touch ran"), 3, "never starts one");
+    work.write("up", "");
+    other.finish().assert_exit(0);
     assert!(!work.path("ran").exists());
 }
 

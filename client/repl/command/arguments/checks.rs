@@ -11,6 +11,9 @@ use crate::repl::command::words::{Shape, Word, is_option, quote, unquote};
 
 /// A longer line is shortened in a message.
 const MAX_SHOWN: usize = 120;
+/// The options of `synod` that users put after a command: they select a running cluster, or the form of the output.
+const USUAL_OPTIONS: [&str; 8] =
+    ["--connect", "--context", "--user", "--tls-ca", "--client-cert", "--base-port", "--no-start", "--output"];
 
 impl Arguments<'_> {
     /// Records a doubt about these bytes of the line, with their replacement for each meaning.
@@ -77,11 +80,11 @@ impl Arguments<'_> {
     /// Doubts the unquoted `text` if an option of `synod` was removed from it, or if it ends in a list of nodes.
     pub(in crate::repl::command) fn check_free_text(&mut self, text: &str, what: &str) {
         let span = self.span_of(text);
-        // A long option directly before or after the text is normal usage. A short one such as `-v` there may be part
-        // of a command line that the user wants to store.
-        let is_dropped = |&&(offset, option): &&(usize, &str)| match is_option(option) {
-            true => (span.start + 1..span.end).contains(&offset),
-            false => (span.start..span.end + 2).contains(&offset),
+        // Other options beside the text may be part of a command line that the user wants to store.
+        let is_dropped = |&&(offset, option): &&(usize, &str)| match option.split([' ', '=']).next() {
+            Some(name) if USUAL_OPTIONS.contains(&name) => (span.start + 1..span.end).contains(&offset),
+            _ if is_option(option) => (span.start + 1..span.end + 2).contains(&offset),
+            _ => (span.start..span.end + 2).contains(&offset),
         };
         if let Some(&(offset, option)) = self.removed.iter().find(is_dropped) {
             let (before, after) = text.split_at((offset - span.start).min(text.len()));
