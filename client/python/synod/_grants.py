@@ -48,6 +48,11 @@ class Grant(Lease):
     def is_needed(self) -> bool:
         return (self._outlives_holder or self.holder() is not None) and super().is_needed()
 
+    def is_of_same_lock(self, other: Grant) -> bool:
+        """A queue, or a lock of another cluster, may have the same name."""
+        is_same_cluster = self._cluster is other._cluster or self.identity.id == other.identity.id
+        return self.fences_block and other.fences_block and self.name == other.name and is_same_cluster
+
     def take_token(self) -> int | None:
         """Returns the token to the one caller that may end this grant, and None to all others."""
         if self.number is None or not self._ending.acquire(blocking=False):

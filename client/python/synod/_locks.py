@@ -317,7 +317,7 @@ class Lock(Renewed):
         block.grant.enter_block()
         self._block = block
         # A task that has outlived a block of this lock now has a grant of its own.
-        outer = [other for other in BLOCKS.get() if not (other.has_ended and other.grant.name == self.name)]
+        outer = [other for other in BLOCKS.get() if not (other.has_ended and other.grant.is_of_same_lock(block.grant))]
         BLOCKS.set((*outer, block))
 
     def _enclosing_block(self) -> Block | None:

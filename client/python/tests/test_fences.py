@@ -108,6 +108,12 @@ class Blocks(OneNode):
 
     def test_a_task_that_outlives_a_failed_block_may_take_the_lock_itself(self) -> None:
         async def retry() -> None:
+            self.cluster.queue("job").put(1, fence=False)
+            # This returns once the failed block has released the lock.
+            (await asyncio.to_thread(self.cluster.lock("job", 600).acquire)).release()
+            async with self.cluster.queue("job").take(600):
+                with self.assertRaises(Fenced):
+                    await asyncio.to_thread(self.cluster.kv.put, "key", "unfenced")
             async with self.cluster.lock("job", 600):
                 await asyncio.to_thread(self.cluster.kv.put, "key", "retried")
 
